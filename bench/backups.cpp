@@ -11,6 +11,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 namespace {
 

@@ -1,6 +1,6 @@
 // Erases a range of a thousand rows and one of ten million: the time of the call and of the next scan over the range,
 // and the size of the store on disk before and some seconds after.
-// docs/decisions/0034-a-range-is-erased-by-one-record.md
+// docs/decisions/0034-delete-key-ranges-with-range-tombstones.md
 #include <kvilt/kvilt.hpp>
 
 #include "measuring.hpp"
@@ -10,6 +10,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 namespace {
 

@@ -1,7 +1,7 @@
 // Simulates the membership protocol of a large ring whose links lose 1 % of all packets: how soon all nodes know of a
 // failure, what that costs, and how often nodes are suspected wrongly. Prints each figure beside its formula. The
 // output depends on no clock and no machine: see docs/design/scaling.md.
-#include <kvilt/testing/sim/swim_nodes.hpp>
+#include <kvilt/testing/detail/sim/swim_nodes.hpp>
 
 #include "measuring.hpp"
 #include <cmath>
@@ -10,8 +10,9 @@
 #include <limits>
 
 using namespace kvilt;
-using cluster::PeerChange;
-using cluster::PeerStatus;
+using namespace kvilt::testing;
+using detail::ring::PeerChange;
+using detail::ring::PeerStatus;
 
 namespace {
 
@@ -19,7 +20,7 @@ constexpr std::uint64_t second = 1'000'000;
 constexpr double loss = 0.01;
 constexpr double header_bytes = 28; // IP and UDP
 
-const cluster::SwimOptions protocol{};
+const detail::ring::SwimOptions protocol{};
 
 double percentile(std::vector<double> values, double part) {
     std::sort(values.begin(), values.end());
@@ -102,16 +103,16 @@ private:
     }
 
     std::uint32_t count_;
-    sim::EventQueue queue_{};
-    sim::NetworkModel model_;
-    sim::Network network_;
+    sim::detail::EventQueue queue_{};
+    sim::detail::NetworkModel model_;
+    sim::detail::Network network_;
     NodeId failed_ = no_node;
     std::uint64_t failed_us_ = 0;
     std::vector<std::uint64_t> suspected_us_{};
     std::vector<std::uint64_t> dead_us_{};
     std::vector<std::uint64_t> suspected_{};
     std::vector<std::uint64_t> killed_{};
-    sim::SwimNodes members_;
+    sim::detail::SwimNodes members_;
 };
 
 void print(const char* what, double measured, const char* formula, double expected) {
@@ -122,7 +123,7 @@ void print(const char* what, double measured, const char* formula, double expect
 // have not heard it, which is less than one node after log(n) / f rounds.
 double spread_seconds(double nodes) {
     return std::log(nodes) / static_cast<double>(protocol.gossip_nodes) *
-           static_cast<double>(to_us(protocol.gossip_interval)) / 1e6;
+           static_cast<double>(detail::to_us(protocol.gossip_interval)) / 1e6;
 }
 
 void measure_failures(Ring& ring, std::uint32_t nodes, std::uint32_t failures) {
@@ -134,7 +135,7 @@ void measure_failures(Ring& ring, std::uint32_t nodes, std::uint32_t failures) {
         dead.push_back(detection.dead);
     }
     // About one node probes the failed one in each period T, at random times, and waits T for an ack.
-    const double period = static_cast<double>(to_us(protocol.probe_interval)) / 1e6;
+    const double period = static_cast<double>(detail::to_us(protocol.probe_interval)) / 1e6;
     const double half = period * (1 + std::log(2.0));
     const double most = period * (1 + std::log(100.0));
     const double spread = spread_seconds(nodes);
@@ -160,7 +161,7 @@ void measure_quiet(Ring& ring, std::uint32_t nodes, double hours) {
     const double helped = 1 - std::pow(1 - loss, 4);
     const auto helpers = static_cast<double>(protocol.helpers);
     const double expected_packets =
-        2 + 4 * helpers * direct + 1e6 / static_cast<double>(to_us(protocol.exchange_interval));
+        2 + 4 * helpers * direct + 1e6 / static_cast<double>(detail::to_us(protocol.exchange_interval));
     print("packets a second and node", packets, "(2 + 4 k p) / T + 1 / X", expected_packets);
     print("bytes a second and node", (after.bytes - before.bytes) / node_seconds + header_bytes * packets,
           "39 for each packet", (header_bytes + 11) * expected_packets);
@@ -168,7 +169,7 @@ void measure_quiet(Ring& ring, std::uint32_t nodes, double hours) {
     print("false suspicions an hour, of all nodes", static_cast<double>(ring.suspicions - suspicions) / hours,
           "3600 n p r^k / T", expected);
     const double pings = static_cast<double>(protocol.suspicion_us(nodes, protocol.confirmations)) /
-                         static_cast<double>(to_us(protocol.probe_interval));
+                         static_cast<double>(detail::to_us(protocol.probe_interval));
     print("false deaths an hour, of all nodes", static_cast<double>(ring.deaths - deaths) / hours,
           "that, times q^(4 log10 n)", expected * std::pow(loss, pings));
 }

@@ -71,10 +71,10 @@ private:
 void measure_synced(Bank& bank, int calls) {
     constexpr auto delay = 20ms;
     auto admin = kvilt::cluster_of(bank.db).value();
-    for (const kvilt::NodeStatus& node : admin.nodes()) admin.delay_disk(node.node, delay).value();
+    for (const kvilt::NodeStatus& node : admin.nodes()) admin.faults().delay_disk(node.node, delay).value();
     std::vector<double> delays;
     for (int call = 0; call < calls; ++call) delays.push_back(1s / (bank.transfer(1, true) * delay));
-    for (const kvilt::NodeStatus& node : admin.nodes()) admin.delay_disk(node.node, 0s).value();
+    for (const kvilt::NodeStatus& node : admin.nodes()) admin.faults().delay_disk(node.node, 0s).value();
     std::printf("with 20 ms per sync, a synced transfer takes %.2f delays\n", bench::median(delays));
 }
 

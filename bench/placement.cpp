@@ -10,6 +10,7 @@
 #include <limits>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 namespace {
 
 constexpr std::size_t key_count = 200'000;

@@ -63,7 +63,7 @@ private:
     PGconn* get() const { return connection_.get(); }
 
     static Id number_in(const std::vector<std::string>& column) {
-        return column.empty() ? 0 : std::byteswap(kvilt::coding::load<Id>(column[0].data()));
+        return column.empty() ? 0 : std::byteswap(kvilt::detail::coding::load<Id>(column[0].data()));
     }
     std::vector<std::string> take(PGresult* raw) const {
         const std::unique_ptr<PGresult, void (*)(PGresult*)> result(raw, &PQclear);

@@ -86,7 +86,7 @@ void run(bool sequential, std::uint64_t file_bytes) {
     const auto record_bytes = static_cast<double>(store.approximate_size(between(keys[0], keys[0])).value());
     measure_estimates(store, keys, name + " in the memtable", record_bytes * key_count);
     store.compact().value();
-    const auto table_bytes = static_cast<double>(store.stats().table_bytes);
+    const auto table_bytes = static_cast<double>(store.stats().sstable_bytes);
     measure_estimates(store, keys, name + " in SSTables", table_bytes);
     std::printf("%.0f MB in files of %.0f MiB, after overwriting 1,000 adjacent keys:\n", table_bytes / 1e6,
                 static_cast<double>(file_bytes) / 1_MiB);

@@ -12,6 +12,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 namespace {
 

@@ -9,6 +9,7 @@
 #include <optional>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 namespace {
 
@@ -62,7 +63,7 @@ void measure_rebuild(std::uint64_t keys) {
         DiskRing ring = DiskRing::open(place.path() + "/ring", {.partition = {.nodes = nodes}}).value();
         const std::string value(value_bytes, 'v');
         for (std::uint64_t key = 0; key < keys; ++key) ring.put(key_of(key), value).value();
-        ring.cluster().crash(NodeId{1}).value();
+        ring.cluster().faults().crash(NodeId{1}).value();
         const double seconds = seconds_of([&] { (void)ring.cluster().rebuild(NodeId{1}).value(); });
         speeds.push_back(static_cast<double>(keys * (value_bytes + 16) * 3 / nodes) / seconds / 1e6);
     }

@@ -22,7 +22,7 @@ int main() {
 
     std::size_t found = 0;
     const bench::Stopwatch reading;
-    for (std::size_t n = 0; n < count; ++n) found += store.get(key(kvilt::mix(1, n) % count)).value() == value;
+    for (std::size_t n = 0; n < count; ++n) found += store.get(key(kvilt::ext::mix(1, n) % count)).value() == value;
     const double read_s = reading.seconds();
 
     const kvilt::Stats stats = store.stats();
@@ -30,7 +30,7 @@ int main() {
                 static_cast<unsigned long long>(stats.flushes));
     std::printf("reads:  %9.0f operations per second\n", count / read_s);
     std::printf("Afterwards: %llu keys in the memtable, %llu tables, %llu bytes on disk\n",
-                static_cast<unsigned long long>(stats.memtable_keys), static_cast<unsigned long long>(stats.tables),
+                static_cast<unsigned long long>(stats.memtable_keys), static_cast<unsigned long long>(stats.sstables),
                 static_cast<unsigned long long>(stats.disk_bytes()));
     return found == count ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -21,6 +21,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 namespace {
 
@@ -81,13 +82,13 @@ void run_client(Ring& ring, std::size_t client, const bench::Stopwatch& watch, c
 template <class Ring>
 Phase run_phase(Ring& ring, const char* name, NodeId victim, Duration delay, const bench::Stopwatch& watch,
                 double seconds) {
-    ring.cluster().delay_disk(victim, delay).value();
+    ring.cluster().faults().delay_disk(victim, delay).value();
     const double began = watch.seconds();
     Phase phase{name, began, began, began + seconds};
     for (bool agrees = false; watch.seconds() < phase.ended;
          std::this_thread::sleep_for(std::chrono::milliseconds(10))) {
         if (agrees) continue;
-        agrees = (ring.cluster().nodes()[victim.number].liveness == Liveness::alive) == (to_us(delay) == 0);
+        agrees = (ring.cluster().nodes()[victim.number].liveness == Liveness::alive) == (detail::to_us(delay) == 0);
         phase.detected = watch.seconds();
     }
     return phase;
@@ -139,14 +140,14 @@ void measure_timeline(Ring& ring, const char* name, double seconds) {
 template <class Ring>
 void measure_delayed_syncs(Ring& ring, const char* name) {
     constexpr std::chrono::milliseconds delay(20);
-    for (std::uint32_t node = 0; node < 3; ++node) ring.cluster().delay_disk(NodeId{node}, delay).value();
+    for (std::uint32_t node = 0; node < 3; ++node) ring.cluster().faults().delay_disk(NodeId{node}, delay).value();
     std::vector<double> delays;
     for (int number = 0; number < 25; ++number) {
         const bench::Stopwatch watch;
         (void)ring.put("delayed " + std::to_string(number), "value", {.sync = true}).value();
         delays.push_back(watch.seconds() * 1e3 / delay.count());
     }
-    for (std::uint32_t node = 0; node < 3; ++node) ring.cluster().delay_disk(NodeId{node}, 0s).value();
+    for (std::uint32_t node = 0; node < 3; ++node) ring.cluster().faults().delay_disk(NodeId{node}, 0s).value();
     std::printf("# %s: with 20 ms added to every sync, a synced put takes %.2f times that delay\n", name,
                 bench::median(delays));
 }
@@ -164,7 +165,7 @@ void measure_memory(std::size_t writes) {
     typename Ring::Options options{.partition = {.nodes = 3}, .memory_bytes_max = 96_MiB};
     options.replication.slow_disks.disk_timeout = never;
     auto ring = Ring::open(place.path(), options).value();
-    ring.cluster().delay_disk(NodeId{1}, never).value();
+    ring.cluster().faults().delay_disk(NodeId{1}, never).value();
     const std::string value(100, 'v');
     double peak_mib = 0;
     for (std::size_t number = 1; number <= writes; ++number) {

@@ -14,6 +14,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using bench::median;
 
 namespace {

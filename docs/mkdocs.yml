@@ -119,6 +119,7 @@ nav:
       - Maps and tables: reference/collections.md
       - Composition and custom policies: reference/composition.md
       - Presets: reference/presets.md
+      - API stability: reference/stability.md
       - Errors: reference/errors.md
       - Thread safety: reference/threads.md
       - Consistency: reference/consistency.md

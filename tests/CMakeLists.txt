@@ -7,7 +7,7 @@
 #   simulation/**/*_test.cpp    crash, fault and ring simulations, grouped like compositions/
 #   remote/**/*_test.cpp        tests with real servers, grouped likewise; skipped if their component is missing
 #   fuzz/*_fuzz.cpp             libFuzzer targets, each with a test that replays its corpus
-#   refusals/**/*.cpp           code that must fail to compile with a given diagnostic
+#   compile_fail/**/*.cpp       code that must fail to compile with a given diagnostic
 #   tidy/                       checks of the source text, and the `lint` target
 #   coverage/                   the `coverage` target
 #   objects/                    checks of the generated object code
@@ -40,7 +40,8 @@ include(together.cmake)
 
 # Each translation unit recompiles the standard templates and the common stores, which takes about 25 s with g++. To
 # save that time, KVILT_TESTS_TOGETHER merges the matching executables into the ones below. Each row has the form
-# <executable>=<regex>, and the first match wins. See docs/decisions/0064-separate-compilation.md.
+# <executable>=<regex>, and the first match wins.
+# See docs/decisions/0064-offer-optional-separate-compilation-of-cold-functions.md.
 set(joined
     "simulation_ring=^simulation_ring$"
     "long_tests=${KVILT_LONG_TESTS}"
@@ -161,7 +162,7 @@ endfunction()
 # only once. Each row has the form <executable>=<folders or files>, and the last match wins. Every other folder gets an
 # executable named after it.
 set(unit_groups
-    "store=backend|backup|database|engine|expiry|feed|front|monitoring|salvage|shards|transfer"
+    "store=backend|backup|database|engine|expiry|front|monitoring|salvage|shards|transfer"
     "store=codec/alternatives|codec/time|secondary"
     "store=collections/field_types|collections/multi_valued|collections/sequence"
     "store=collections/atomic_upgrade"
@@ -329,24 +330,25 @@ mark_as_advanced(KVILT_SECOND_COMPILER)
 if(KVILT_SECOND_COMPILER AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     list(APPEND compilers ${KVILT_SECOND_COMPILER})
 endif()
-option(KVILT_REFUSALS_IN_TURNS "Run each compile-failure test with one compiler only (g++ gets every 16th)" OFF)
-set(refusals_dir ${CMAKE_CURRENT_BINARY_DIR}/refusals)
-set(refusal_options -DKVILT_SEPARATE_COMPILATION) # the .ipp files take most of the time, and see no user types
-function(kvilt_refusal name compiler source)
+option(KVILT_COMPILE_FAIL_IN_TURNS "Run each compile-failure test with one compiler only (g++ gets every 16th)" OFF)
+set(compile_fail_dir ${CMAKE_CURRENT_BINARY_DIR}/compile_fail)
+set(compile_fail_options -DKVILT_SEPARATE_COMPILATION) # the .ipp files take most of the time, and see no user types
+function(kvilt_compile_fail name compiler source)
     cmake_path(GET compiler FILENAME compiler_name)
-    set(headers ${refusals_dir}/${compiler_name}/headers.hpp)
+    set(headers ${compile_fail_dir}/${compiler_name}/headers.hpp)
     if(name MATCHES "_without_.*_header$") # the precompiled header would supply the missing include
         set(headers kvilt/version.hpp)
     endif()
-    add_test(NAME refusal_${name}_${compiler_name}
+    add_test(NAME compile_fail_${name}_${compiler_name}
         COMMAND ${CMAKE_COMMAND} -D COMPILER=${compiler} -D SOURCE=${source} -D INCLUDE=${CMAKE_SOURCE_DIR}/include
-            -D OPTIONS=${refusal_options} -D HEADERS=${headers} -P ${CMAKE_CURRENT_SOURCE_DIR}/refusals/check.cmake)
-    set_tests_properties(refusal_${name}_${compiler_name} PROPERTIES LABELS refusal TIMEOUT 120
-        FIXTURES_REQUIRED refusal_headers_${compiler_name})
+            -D OPTIONS=${compile_fail_options} -D HEADERS=${headers}
+            -P ${CMAKE_CURRENT_SOURCE_DIR}/compile_fail/check.cmake)
+    set_tests_properties(compile_fail_${name}_${compiler_name} PROPERTIES LABELS compile_fail TIMEOUT 120
+        FIXTURES_REQUIRED compile_fail_headers_${compiler_name})
 endfunction()
 
 # Precompile every header that these tests include, so that each test takes about a second.
-file(GLOB_RECURSE sources CONFIGURE_DEPENDS refusals/*.cpp)
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS compile_fail/*.cpp)
 kvilt_remove_without_engine(sources)
 set(includes)
 foreach(source IN LISTS sources)
@@ -357,22 +359,22 @@ list(REMOVE_DUPLICATES includes)
 list(JOIN includes "\n" includes)
 foreach(compiler IN LISTS compilers)
     cmake_path(GET compiler FILENAME compiler_name)
-    set(header ${refusals_dir}/${compiler_name}/headers.hpp)
+    set(header ${compile_fail_dir}/${compiler_name}/headers.hpp)
     file(CONFIGURE OUTPUT ${header} CONTENT "#pragma once\n${includes}\n")
-    set(options ${refusal_options})
+    set(options ${compile_fail_options})
     if(compiler_name MATCHES "clang") # saves each test a second of instantiating the headers' templates
         list(APPEND options -fpch-instantiate-templates)
     endif()
-    add_test(NAME refusal_headers_${compiler_name}
+    add_test(NAME compile_fail_headers_${compiler_name}
         COMMAND ${compiler} -std=c++23 ${options} -I${CMAKE_SOURCE_DIR}/include -x c++-header ${header}
             -o ${header}.gch)
-    set_tests_properties(refusal_headers_${compiler_name} PROPERTIES LABELS refusal TIMEOUT 300
-        FIXTURES_SETUP refusal_headers_${compiler_name})
+    set_tests_properties(compile_fail_headers_${compiler_name} PROPERTIES LABELS compile_fail TIMEOUT 300
+        FIXTURES_SETUP compile_fail_headers_${compiler_name})
 endforeach()
 foreach(source IN LISTS sources)
     cmake_path(GET source STEM name)
     set(judges ${compilers})
-    if(KVILT_REFUSALS_IN_TURNS)
+    if(KVILT_COMPILE_FAIL_IN_TURNS)
         math(EXPR turn "(0${turn} + 1) % 16")
         list(GET compilers -1 judges) # clang, which is twice as fast
         if(turn EQUAL 0)
@@ -380,7 +382,7 @@ foreach(source IN LISTS sources)
         endif()
     endif()
     foreach(compiler IN LISTS judges)
-        kvilt_refusal(${name} ${compiler} ${source})
+        kvilt_compile_fail(${name} ${compiler} ${source})
     endforeach()
 endforeach()
 
@@ -388,12 +390,12 @@ endforeach()
 set(planted_dir ${CMAKE_CURRENT_BINARY_DIR}/planted)
 file(CONFIGURE OUTPUT ${planted_dir}/accepted.cpp CONTENT "// expect: these words\nint main() {}\n")
 file(CONFIGURE OUTPUT ${planted_dir}/misnamed.cpp CONTENT "// expect: these words\nstatic_assert(false, \"b\");\n")
-kvilt_refusal(check_sees_acceptance ${CMAKE_CXX_COMPILER} ${planted_dir}/accepted.cpp)
-kvilt_refusal(check_sees_another_reason ${CMAKE_CXX_COMPILER} ${planted_dir}/misnamed.cpp)
+kvilt_compile_fail(check_sees_acceptance ${CMAKE_CXX_COMPILER} ${planted_dir}/accepted.cpp)
+kvilt_compile_fail(check_sees_another_reason ${CMAKE_CXX_COMPILER} ${planted_dir}/misnamed.cpp)
 cmake_path(GET CMAKE_CXX_COMPILER FILENAME compiler_name)
-set_tests_properties(refusal_check_sees_acceptance_${compiler_name}
+set_tests_properties(compile_fail_check_sees_acceptance_${compiler_name}
     PROPERTIES PASS_REGULAR_EXPRESSION "The file compiled, but should")
-set_tests_properties(refusal_check_sees_another_reason_${compiler_name}
+set_tests_properties(compile_fail_check_sees_another_reason_${compiler_name}
     PROPERTIES PASS_REGULAR_EXPRESSION "Compilation failed, but without")
 
 # An unsupported platform or language standard must produce a clear message before any other compiler error.
@@ -405,11 +407,11 @@ foreach(platform IN LISTS platforms)
     string(REGEX MATCH "^(.*)=(-.*)$" match ${platform})
     set(source ${planted_dir}/platform${CMAKE_MATCH_2}.cpp)
     file(CONFIGURE OUTPUT ${source} CONTENT "// expect: kvilt needs @CMAKE_MATCH_1@\n" @ONLY)
-    add_test(NAME refusal_platform${CMAKE_MATCH_2}
+    add_test(NAME compile_fail_platform${CMAKE_MATCH_2}
         COMMAND ${CMAKE_COMMAND} -D COMPILER=${CMAKE_CXX_COMPILER} -D OPTIONS=${CMAKE_MATCH_2} -D SOURCE=${source}
             -D INCLUDE=${CMAKE_SOURCE_DIR}/include -D HEADERS=${CMAKE_SOURCE_DIR}/include/kvilt/core/bytes.hpp
-            -P ${CMAKE_CURRENT_SOURCE_DIR}/refusals/check.cmake)
-    set_tests_properties(refusal_platform${CMAKE_MATCH_2} PROPERTIES LABELS refusal TIMEOUT 120)
+            -P ${CMAKE_CURRENT_SOURCE_DIR}/compile_fail/check.cmake)
+    set_tests_properties(compile_fail_platform${CMAKE_MATCH_2} PROPERTIES LABELS compile_fail TIMEOUT 120)
 endforeach()
 
 # Inspect the symbols of one composition to check that it contains no code for features that it does not use.

@@ -15,6 +15,7 @@
 namespace overwrites {
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 template <class T>
 std::string error_of(const Result<T>& result) {

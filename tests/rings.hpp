@@ -7,6 +7,7 @@
 namespace documented {
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 using ReadmeRing = Store<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, partition::Ring<>,
                          replication::Quorum<3, 2, 2>, conflict::VectorClock<>>;

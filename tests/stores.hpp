@@ -1,6 +1,7 @@
 // The local store types that tests share. Each new combination of memtable, log, table and conflict policy is a new
 // engine, which takes about five seconds to compile in every translation unit that uses it. Pick a type from this list
-// unless the test is about the difference. See docs/decisions/0064-separate-compilation.md.
+// unless the test is about the difference. See
+// docs/decisions/0064-offer-optional-separate-compilation-of-cold-functions.md.
 #pragma once
 
 #include <kvilt/log/buffered.hpp>

@@ -232,7 +232,7 @@ struct Interruption {};
 // The upgrade of the table "users" in a shared store, as the client `store` sees it.
 template <class S>
 struct SharedUpgrade {
-    using Lease = kvilt::collections::UpgradeLease;
+    using Lease = kvilt::detail::collections::UpgradeLease;
 
     // Returns a key that identifies the upgrade, or an empty string if there is none.
     std::string key() const {
@@ -248,7 +248,7 @@ struct SharedUpgrade {
         shifted.renewed_us += static_cast<std::uint64_t>(skew_us);
         shifted.duration_us = duration_us;
         kvilt::detail::BackendAccess::backend(store)
-            .write(key(), kvilt::Bytes(shifted.encode()), kvilt::Always(), kvilt::WriteOptions())
+            .write(key(), kvilt::Bytes(shifted.encode()), kvilt::ext::Always(), kvilt::WriteOptions())
             .value();
     }
     void let_lapse() const { shift_lease(-3'600'000'000, 1'000); }
@@ -261,7 +261,9 @@ struct SharedUpgrade {
         throw Interruption();
     }
 
-    kvilt::collections::Catalogue catalogue() const { return kvilt::collections::catalogue_of(store).value(); }
+    kvilt::detail::collections::Catalogue catalogue() const {
+        return kvilt::detail::collections::catalogue_of(store).value();
+    }
 
     S& store;
 };
@@ -578,8 +580,8 @@ private:
     }
     bool is_outdated(int version) const { return migration_of(version) < migration_ || (version < 3 && is_wide_); }
 
-    kvilt::collections::Catalogue catalogue(std::size_t slot = 0) {
-        return kvilt::collections::catalogue_of(store(slot)).value();
+    kvilt::detail::collections::Catalogue catalogue(std::size_t slot = 0) {
+        return kvilt::detail::collections::catalogue_of(store(slot)).value();
     }
 
     void follow_catalogue(std::size_t slot = 0) {
@@ -623,7 +625,8 @@ private:
             return;
         }
         if (!*written) return model_.contains(id) ? fail("an update has missed its row") : void();
-        if (is_shared && kind == Write::erase && !model_.contains(id)) return; // no commit, so no check of the fence
+        if (is_shared && kind == Write::erase && !model_.contains(id))
+            return; // no commit, so no check of the schema check
         if (migration_of(program.version) != migration_) fail("a program has written that lacks a migration");
         ++totals_.writes;
         if (has_maps_) {
@@ -700,7 +703,7 @@ private:
     }
 
     void plant_bug() {
-        using namespace kvilt::collections;
+        using namespace kvilt::detail::collections;
         StoredEntry stored = catalogue().find("users").value();
         CatalogueEntry entry = stored.entry;
         if (entry.kind.empty()) return;
@@ -711,7 +714,8 @@ private:
         for (CatalogueSchema& schema : entry.schemas)
             if (bug_ == Bug::forgets_schemas) schema.state = SchemaState::retired;
         if (bug_ == Bug::forgets_migrations && entry.stage().first != 0) {
-            kvilt::erase_where(entry.schemas, [](const CatalogueSchema& schema) { return schema.migration != 0; });
+            kvilt::detail::erase_where(entry.schemas,
+                                       [](const CatalogueSchema& schema) { return schema.migration != 0; });
             if (entry.schemas.empty()) return;
         }
         const CatalogueEntry right = stored.entry;

@@ -16,7 +16,8 @@ class Permutation {
 public:
     Permutation(std::uint64_t count, std::uint64_t seed)
         : count_(count), mask_(std::bit_ceil(count | 1) - 1), shift_((static_cast<int>(std::bit_width(mask_)) + 1) / 2),
-          first_(kvilt::mix(seed, 1) | 1), second_(kvilt::mix(seed, 2) | 1), added_(kvilt::mix(seed, 3)) {}
+          first_(kvilt::ext::mix(seed, 1) | 1), second_(kvilt::ext::mix(seed, 2) | 1),
+          added_(kvilt::ext::mix(seed, 3)) {}
 
     std::uint64_t operator()(std::uint64_t n) const noexcept {
         do n = scrambled(n);
@@ -46,9 +47,9 @@ private:
 
 class Random {
 public:
-    explicit Random(std::uint64_t seed) : seed_(kvilt::mix(seed)) {}
+    explicit Random(std::uint64_t seed) : seed_(kvilt::ext::mix(seed)) {}
 
-    std::uint64_t next() noexcept { return kvilt::mix(seed_, ++count_); }
+    std::uint64_t next() noexcept { return kvilt::ext::mix(seed_, ++count_); }
     // For `count` below 2^32. The bias is below count / 2^32.
     std::uint64_t below(std::uint64_t count) noexcept { return (next() >> 32) * count >> 32; }
     double fraction() noexcept { return static_cast<double>(next() >> 11) * 0x1p-53; }

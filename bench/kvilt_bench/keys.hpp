@@ -54,7 +54,7 @@ public:
           steps_((compressible ? span_compressible : span) / step_) {
         std::string piece;
         for (std::uint64_t n = 0; pool_.size() < steps_ * step_ + bytes; ++n) {
-            kvilt::coding::append(piece, kvilt::mix(3, n));
+            kvilt::detail::coding::append(piece, kvilt::ext::mix(3, n));
             if (piece.size() < piece_bytes) continue;
             piece.resize(piece_bytes);
             pool_ += piece;
@@ -65,7 +65,7 @@ public:
 
     std::size_t bytes() const noexcept { return bytes_; }
     Bytes of(std::uint64_t number, std::uint64_t version) const noexcept {
-        return Bytes(pool_).substr(kvilt::mix(number, version) % steps_ * step_, bytes_);
+        return Bytes(pool_).substr(kvilt::ext::mix(number, version) % steps_ * step_, bytes_);
     }
     // Compares the size, the first 8 and the last 8 bytes: is_any() with all versions up to `versions_max`, is() with
     // one version.

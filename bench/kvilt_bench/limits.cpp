@@ -142,13 +142,13 @@ void measure_memory(Limits& limits) {
     });
     limits.copy_bytes_per_s = static_cast<double>(half) / copied * 1e9;
     const double summed =
-        median_nanoseconds(repeats, [&] { do_not_optimize(kvilt::checksum64({memory.data(), half}, 0)); });
+        median_nanoseconds(repeats, [&] { do_not_optimize(kvilt::ext::checksum64({memory.data(), half}, 0)); });
     limits.checksum_bytes_per_s = static_cast<double>(half) / summed * 1e9;
 
     constexpr std::size_t records = 1'000'000;
     std::uint64_t sum = 0; // the input of the next checksum, so that they do not overlap
     const double small = median_nanoseconds(repeats, [&] {
-        for (std::size_t n = 0; n < records; ++n) sum = kvilt::checksum64({memory.data(), record_bytes}, sum);
+        for (std::size_t n = 0; n < records; ++n) sum = kvilt::ext::checksum64({memory.data(), record_bytes}, sum);
         do_not_optimize(sum);
     });
     limits.checksum_132_bytes_ns = small / records;
@@ -250,7 +250,7 @@ double direct_reads_per_second(const File& file, std::size_t bytes, unsigned thr
         for (unsigned thread = 0; thread < threads; ++thread)
             readers.push_back(std::async(std::launch::async, [&, thread] {
                 for (std::size_t n = 0; n < each; ++n) {
-                    const std::size_t page = kvilt::mix(threads + thread, n) % (bytes / 4_KiB);
+                    const std::size_t page = kvilt::ext::mix(threads + thread, n) % (bytes / 4_KiB);
                     file.read_at(page * 4_KiB, pages.data() + thread * 4_KiB, 4_KiB);
                 }
             }));

@@ -27,7 +27,7 @@ std::uint64_t skewed(Random& random, double count) {
 // Appends `depth` directories below the one that `parent` identifies. Each directory has up to `fanout` children.
 void append_directories(std::string& key, Random& random, std::uint64_t parent, std::uint64_t depth, double fanout) {
     for (; depth != 0; --depth) {
-        parent = kvilt::mix(parent, skewed(random, fanout));
+        parent = kvilt::ext::mix(parent, skewed(random, fanout));
         key += word(parent % 5000) + '/';
     }
 }

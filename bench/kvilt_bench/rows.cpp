@@ -24,7 +24,7 @@ public:
     const User& operator()(std::uint64_t id) {
         row_.id = id;
         row_.email.assign(email_digits, '0').append(email_domain);
-        const std::uint64_t hash = kvilt::mix(31, id);
+        const std::uint64_t hash = kvilt::ext::mix(31, id);
         for (std::size_t at = 0; at < email_digits; ++at) row_.email[at] = "0123456789abcdef"[hash >> 4 * at & 15];
         row_.city = id % cities;
         row_.team = team_of(id);
@@ -34,7 +34,7 @@ public:
     }
 
     std::uint64_t team_of(std::uint64_t id) const {
-        return kvilt::mix(35, id % teams_) >> 1; // SQLite has no integers above 2^63
+        return kvilt::ext::mix(35, id % teams_) >> 1; // SQLite has no integers above 2^63
     }
     RowTotals team_totals(std::uint64_t id) const { return totals(id % teams_, rows_, teams_); }
     RowTotals totals(std::uint64_t begin, std::uint64_t end, std::uint64_t step = 1) const {

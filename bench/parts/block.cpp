@@ -15,6 +15,7 @@ namespace {
 
 using namespace bench;
 using namespace kvilt;
+using namespace kvilt::ext;
 
 constexpr std::size_t table_records = 100'000; // 12 MB
 const std::string value_stored(value_bytes, 'v');
@@ -37,24 +38,24 @@ Keys odd_keys(std::size_t count) {
 
 struct Block {
     Block() : keys(even_keys(1000)) {
-        table_file::BlockBuilder builder(4_KiB);
+        detail::sstable::BlockBuilder builder(4_KiB);
         for (std::size_t n = 0; builder.fits(record_of(keys[n])); ++n) builder.add(record_of(keys[n]));
         body = builder.finish(trailer);
     }
-    table_file::BlockView view() const { return {body, trailer.count, trailer.skip}; }
+    detail::sstable::BlockView view() const { return {body, trailer.count, trailer.skip}; }
 
     Keys keys;
-    table_file::BlockTrailer trailer{};
+    detail::sstable::BlockTrailer trailer{};
     std::string body{};
 };
 
 void block_build(benchmark::State& state) {
     const Keys keys = even_keys(1000);
-    table_file::BlockBuilder builder(4_KiB);
+    detail::sstable::BlockBuilder builder(4_KiB);
     const std::size_t count = Block().trailer.count;
     while (state.KeepRunningBatch(static_cast<benchmark::IterationCount>(count))) {
         for (std::size_t n = 0; n < count; ++n) builder.add(record_of(keys[n]));
-        table_file::BlockTrailer trailer;
+        detail::sstable::BlockTrailer trailer;
         benchmark::DoNotOptimize(builder.finish(trailer).data());
         builder.clear();
     }
@@ -63,7 +64,7 @@ BENCHMARK(block_build)->Name("block/build");
 
 void block_search(benchmark::State& state) {
     const Block block;
-    const table_file::BlockView view = block.view();
+    const detail::sstable::BlockView view = block.view();
     std::vector<std::size_t> places; // in an order that the branch predictor cannot learn
     for (std::size_t n = 0; n < 1 << 16; ++n) places.push_back(mix(n) % view.count());
     Cycle round(places.size());
@@ -84,14 +85,14 @@ BENCHMARK(block_check)->Name("block/check");
 
 template <class Filter, class Reads>
 struct Table {
-    using Reader = table_file::TableReader<Filter, compression::None, Reads, threads::One>;
+    using Reader = detail::sstable::TableReader<Filter, compression::None, Reads, threads::One>;
     using Cursor = typename Reader::Cursor;
 
     // Contains every `stride`th key of `keys`, beginning with number `first`.
     Table(const Keys& keys, std::size_t first = 0, std::size_t stride = 1) {
         const TableContext context{
             .environment = Environment::system(), .directory = directory.path(), .identity = 7, .read_only = false};
-        auto builder = table_file::TableBuilder<Filter, compression::None>::create(context, 1).value();
+        auto builder = detail::sstable::TableBuilder<Filter, compression::None>::create(context, 1).value();
         for (std::size_t n = first; n < keys.size(); n += stride) builder.add(record_of(keys[n])).value();
         const TableFile file = builder.finish().value();
         reader = Reader::open(context, file, std::make_shared<typename Reader::Cache>(64_MiB)).value();

@@ -19,11 +19,12 @@ namespace {
 
 using namespace bench;
 using namespace kvilt;
+using namespace kvilt::ext;
 
 // ---- Compression of the body of a block. One half of each value is random, the other half is one repeated letter.
 
 [[maybe_unused]] std::string block_body(std::size_t block_bytes) {
-    table_file::BlockBuilder builder(block_bytes);
+    detail::sstable::BlockBuilder builder(block_bytes);
     std::string key, value;
     const auto record = [&](std::uint64_t number) {
         key.clear(), value.clear();
@@ -33,7 +34,7 @@ using namespace kvilt;
         return Record{.key = key, .sequence = number, .cell = {.value = value}};
     };
     for (std::uint64_t n = 1; builder.fits(record(n)); ++n) builder.add(record(n));
-    table_file::BlockTrailer trailer;
+    detail::sstable::BlockTrailer trailer;
     return builder.finish(trailer);
 }
 
@@ -99,10 +100,10 @@ std::vector<std::uint64_t> numbers_up_to(std::size_t bytes) {
 
 void put_varint(benchmark::State& state) {
     const std::vector<std::uint64_t> numbers = numbers_up_to(size_argument(state));
-    std::string room(varints * coding::varint_bytes_max, '\0');
+    std::string room(varints * detail::coding::varint_bytes_max, '\0');
     while (state.KeepRunningBatch(varints)) {
         char* to = room.data();
-        for (const std::uint64_t number : numbers) to = coding::put_varint(to, number);
+        for (const std::uint64_t number : numbers) to = detail::coding::put_varint(to, number);
         benchmark::DoNotOptimize(to);
         benchmark::ClobberMemory();
     }
@@ -111,14 +112,14 @@ BENCHMARK(put_varint)->Name("codec/varint/put")->ArgName("bytes_max")->Arg(1)->A
 
 std::string encoded(const std::vector<std::uint64_t>& numbers) {
     std::string bytes;
-    for (const std::uint64_t number : numbers) coding::append_varint(bytes, number);
+    for (const std::uint64_t number : numbers) detail::coding::append_varint(bytes, number);
     return bytes;
 }
 
 void read_varint(benchmark::State& state) {
     const std::string bytes = encoded(numbers_up_to(size_argument(state)));
     while (state.KeepRunningBatch(varints)) {
-        coding::Reader from(bytes);
+        detail::coding::Reader from(bytes);
         while (!from.done()) benchmark::DoNotOptimize(from.varint());
     }
 }
@@ -130,7 +131,7 @@ void take_varint(benchmark::State& state) {
     while (state.KeepRunningBatch(varints)) {
         const char* at = bytes.data();
         std::uint64_t number = 0;
-        while (table_file::entry::take_varint(at, bytes.data() + bytes.size(), number))
+        while (detail::sstable::entry::take_varint(at, bytes.data() + bytes.size(), number))
             benchmark::DoNotOptimize(number);
     }
 }

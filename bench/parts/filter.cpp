@@ -8,6 +8,7 @@ namespace {
 
 using namespace bench;
 using namespace kvilt;
+using namespace kvilt::ext;
 
 constexpr std::uint64_t entry_units = 15; // of a record with a key of 16 bytes and a value of 100
 

@@ -44,7 +44,7 @@ enum class Order { sequential, random };
 
 // Appends the decimal key of 16 digits for a number, as LevelDB's benchmark does. Random keys use all 16 digits.
 inline void append_key(std::string& to, std::uint64_t number, Order order) {
-    if (order == Order::random) number = kvilt::mix(number) % 10'000'000'000'000'000u;
+    if (order == Order::random) number = kvilt::ext::mix(number) % 10'000'000'000'000'000u;
     const std::string digits = std::to_string(number);
     to.append(key_bytes - digits.size(), '0').append(digits);
 }
@@ -67,7 +67,7 @@ public:
         Keys other(text_);
         for (std::size_t left = size(); left > 1; --left) {
             char* const at = other.text_.data();
-            const std::size_t with = kvilt::mix(left, 7) % left;
+            const std::size_t with = kvilt::ext::mix(left, 7) % left;
             std::swap_ranges(at + (left - 1) * key_bytes, at + left * key_bytes, at + with * key_bytes);
         }
         return other;
@@ -95,16 +95,18 @@ private:
 // LogRecords in one piece of memory, as in a log segment, in the order of `keys`.
 class Records {
 public:
-    explicit Records(const Keys& keys) : bytes_each_(kvilt::LogRecord::bytes_for(0, key_bytes, value_bytes)) {
+    explicit Records(const Keys& keys) : bytes_each_(kvilt::ext::LogRecord::bytes_for(0, key_bytes, value_bytes)) {
         const std::string value(value_bytes, 'v');
         count_ = keys.size();
         memory_.resize(count_ * bytes_each_ / sizeof(std::uint64_t));
         for (std::size_t n = 0; n < count_; ++n)
-            kvilt::LogRecord::write(at(n), {.key = keys[n], .sequence = n + 1, .cell = {.value = value}});
+            kvilt::ext::LogRecord::write(at(n), {.key = keys[n], .sequence = n + 1, .cell = {.value = value}});
     }
 
     std::size_t size() const noexcept { return count_; }
-    kvilt::LogRecord* operator[](std::size_t place) noexcept { return reinterpret_cast<kvilt::LogRecord*>(at(place)); }
+    kvilt::ext::LogRecord* operator[](std::size_t place) noexcept {
+        return reinterpret_cast<kvilt::ext::LogRecord*>(at(place));
+    }
 
 private:
     char* at(std::size_t place) noexcept { return reinterpret_cast<char*>(memory_.data()) + place * bytes_each_; }

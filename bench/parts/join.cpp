@@ -12,7 +12,7 @@ using namespace kvilt;
 
 struct OwnedCell {
     explicit OwnedCell(const Cell& cell) : stamp(cell.stamp), value(cell.value) {}
-    Cell cell() const { return {Kind::put, stamp, value}; }
+    Cell cell() const { return {RecordKind::put, stamp, value}; }
     std::string stamp;
     std::string value;
 };
@@ -22,7 +22,7 @@ OwnedCell written(const Cell* present, std::uint32_t node, std::uint64_t time) {
     std::string room;
     const std::string context = present == nullptr ? std::string() : C::context(*present);
     const std::string value(value_bytes, static_cast<char>('a' + node % 26));
-    return OwnedCell(C::write(present, context, {.node = {node}, .time = time}, Kind::put, value, room).value());
+    return OwnedCell(C::write(present, context, {.node = {node}, .time = time}, RecordKind::put, value, room).value());
 }
 
 // A cell that each of `nodes` has written once, each after reading the write before it.
@@ -84,7 +84,8 @@ void write(benchmark::State& state, std::uint32_t nodes) {
     std::string room;
     std::uint64_t time = nodes + 1;
     for ([[maybe_unused]] auto _ : state) {
-        const Cell cell = C::write(&present, context, {.node = {0}, .time = ++time}, Kind::put, value, room).value();
+        const Cell cell =
+            C::write(&present, context, {.node = {0}, .time = ++time}, RecordKind::put, value, room).value();
         benchmark::DoNotOptimize(cell.stamp.data());
     }
 }

@@ -12,6 +12,7 @@ namespace {
 
 using namespace bench;
 using namespace kvilt;
+using namespace kvilt::ext;
 
 constexpr std::size_t value_bytes_of_132 = 132 - LogRecord::header_bytes - key_bytes;
 constexpr std::size_t body_bytes = LogRecord::bytes_for(0, key_bytes, value_bytes_of_132);

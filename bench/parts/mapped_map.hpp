@@ -41,13 +41,13 @@ public:
         const std::size_t bytes = (header_bytes + key.size() + value.size() + 7) / 8 * 8;
         if (segments_.empty() || end_ + bytes > segment_bytes) rotate();
         char* const frame = segments_.back().data + end_;
-        kvilt::coding::store(frame + 4, static_cast<std::uint32_t>(key.size()));
-        kvilt::coding::store(frame + 8, static_cast<std::uint32_t>(value.size()));
-        kvilt::coding::store(frame + 12, std::uint32_t{0});
+        kvilt::detail::coding::store(frame + 4, static_cast<std::uint32_t>(key.size()));
+        kvilt::detail::coding::store(frame + 8, static_cast<std::uint32_t>(value.size()));
+        kvilt::detail::coding::store(frame + 12, std::uint32_t{0});
         key.copy(frame + header_bytes, key.size());
         value.copy(frame + header_bytes + key.size(), value.size());
-        const std::uint64_t sum = kvilt::checksum64({frame + 4, bytes - 4}, end_);
-        kvilt::coding::store(frame, static_cast<std::uint32_t>(sum));
+        const std::uint64_t sum = kvilt::ext::checksum64({frame + 4, bytes - 4}, end_);
+        kvilt::detail::coding::store(frame, static_cast<std::uint32_t>(sum));
         end_ += bytes;
         frames_.insert_or_assign(std::string_view(frame + header_bytes, key.size()), frame);
     }
@@ -55,9 +55,9 @@ public:
     std::optional<std::string_view> find(std::string_view key) const {
         const auto at = frames_.find(key);
         if (at == frames_.end()) return std::nullopt;
-        const auto key_size = kvilt::coding::load<std::uint32_t>(at->second + 4);
+        const auto key_size = kvilt::detail::coding::load<std::uint32_t>(at->second + 4);
         return std::string_view(at->second + header_bytes + key_size,
-                                kvilt::coding::load<std::uint32_t>(at->second + 8));
+                                kvilt::detail::coding::load<std::uint32_t>(at->second + 8));
     }
 
 private:

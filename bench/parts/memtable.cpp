@@ -13,6 +13,7 @@ namespace {
 
 using namespace bench;
 using namespace kvilt;
+using namespace kvilt::ext;
 
 template <class M>
 using Index = typename M::Index;

@@ -27,7 +27,7 @@ def add_first_headings(entries):
 
 
 def qualified_names(namespace):
-    """Yields the anchor and name of each alias and enumerator in a namespace, such as table::Lsm and Errc::gap."""
+    """Yields the anchor and name of each alias and enumerator in a namespace, such as table::Lsm and Errc::io."""
     scope = namespace.findtext("name").rpartition("::")[2]
     for member in namespace.iter("member"):
         if member.get("kind") == "typedef":

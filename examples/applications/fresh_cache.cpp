@@ -1,6 +1,6 @@
 // Change data capture (CDC): a shop process owns the store and streams its change feed over a socket to a cache in
 // another process. The shop is killed repeatedly, and after each restart the feed resumes from the cache's position.
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/kvilt.hpp>
 
 #include "../expect.hpp"
@@ -74,10 +74,10 @@ bool send(Connection& cache, const kvilt::Commit& commit) {
         cache.send("begin anew", "");
         feed = kvilt::copy_and_subscribe(shop, copy);
     };
-    if (position.empty() || (!feed && feed.error() == kvilt::Errc::gap)) start_over();
+    if (position.empty() || (!feed && feed.error() == kvilt::Errc::history_unavailable)) start_over();
     for (int commits = 0; commits < 1'000;) {
         const auto commit = feed.value().next(1s);
-        if (!commit.has_value() && commit.error() == kvilt::Errc::gap)
+        if (!commit.has_value() && commit.error() == kvilt::Errc::history_unavailable)
             start_over();
         else if (commit.value() && send(cache, *commit.value()))
             ++commits;

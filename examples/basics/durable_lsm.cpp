@@ -67,7 +67,7 @@ int main() {
     ledger->compact(prefix("account/")).value();
     expect(bytes > 0, "the estimate covers memtables and SSTables");
     ledger->compact().value();
-    expect(ledger->stats().table_entries == 3, "compaction leaves only live entries");
+    expect(ledger->stats().sstable_entries == 3, "compaction leaves only live entries");
     expect(ledger->verify().value() > 0, "all checksums on disk are valid");
     ledger->close().value();
 

@@ -6,6 +6,7 @@
 #include "../expect.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 Database open_ledger(MemoryWorld& world) {
     const Environment environment = world.environment();

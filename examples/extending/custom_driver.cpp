@@ -14,7 +14,7 @@ struct User {
 using Users = kvilt::Table<User, kvilt::PrimaryKey<&User::id>, kvilt::UniqueIndex<&User::email>>;
 
 int main() {
-    const std::string broken = kvilt::laws::check_driver<MemoryDriver>([] { return MemoryDriver::Options(); });
+    const std::string broken = kvilt::testing::laws::check_driver<MemoryDriver>([] { return MemoryDriver::Options(); });
     expect(broken.empty(), broken.empty() ? "the driver keeps its promises" : broken.c_str());
 
     using InMemory = kvilt::remote::DriverStore<MemoryDriver>;

@@ -9,6 +9,7 @@
 #include <unordered_map>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 class Client {
 public:

@@ -10,6 +10,7 @@
 #include "../expect.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 struct ByTenant {
     struct Options {
@@ -20,7 +21,6 @@ struct ByTenant {
     static constexpr std::string_view name = "ByTenant";
     static constexpr std::string_view format = "by_tenant"; // open() rejects a store with a different format
     static constexpr Capabilities provides{Capability::sharded};
-    static constexpr Capabilities needs{};
 
     static Result<void> validate(const Options& options) {
         if (options.shards >= 1) return {};

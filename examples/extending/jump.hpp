@@ -8,6 +8,7 @@
 namespace extending {
 
 using namespace kvilt;
+using namespace kvilt::ext;
 namespace placement = kvilt::partition::detail;
 
 // Maps a hash to a number less than `count`. When `count` grows by one, a fraction 1 / (count + 1) of all hashes moves
@@ -51,8 +52,6 @@ struct Jump {
     static constexpr std::string_view format = "jump";
     /// Keys are spread over several shards, with no order between shards.
     static constexpr Capabilities provides{Capability::sharded};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
 
     /// Checks the options.
     /// @retval Errc::invalid_option The node list is invalid, has more nodes than slots, or has unequal capacities.

@@ -11,6 +11,7 @@
 namespace extending {
 
 using namespace kvilt;
+using namespace kvilt::ext;
 namespace placement = kvilt::partition::detail;
 
 // Returns -log2(u) in units of 2^-32, where u = (x | 1) / 2^64. Integer arithmetic makes the result identical on every
@@ -115,8 +116,6 @@ struct Rendezvous {
     static constexpr std::string_view format = "rendezvous";
     /// Keys are spread over several shards, with no order between shards.
     static constexpr Capabilities provides{Capability::sharded};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
 
     /// Checks the options.
     /// @retval Errc::invalid_option The node list is invalid, or has more nodes than slots.

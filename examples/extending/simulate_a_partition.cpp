@@ -2,19 +2,20 @@
 // operations on one key and checks whether it is linearizable.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
-#include <kvilt/testing/sim/ring/ring_of.hpp>
-#include <kvilt/testing/sim/ring/ring_verdict.hpp>
+#include <kvilt/testing/sim/ring_of.hpp>
+#include <kvilt/testing/sim/ring_verdict.hpp>
 
 #include "../expect.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
 template <class Replication>
 using Ring = sim::RingOf<
     Store<memtable::Art<>, log::Written, table::None, partition::Ring<>, Replication, conflict::LastWriteWins<>>>;
-using LinearizableRing = Ring<replication::Quorum<3, 2, 2, Mode::linearizable>>;
+using LinearizableRing = Ring<replication::Quorum<3, 2, 2, QuorumMode::linearizable>>;
 using SingleReplyRing = Ring<replication::Quorum<3, 1, 1>>;
 
 struct SimulationResult {
@@ -37,7 +38,7 @@ SimulationResult simulate(const char* name, std::uint64_t seed) {
 
     std::printf("%s, seed %llu, %s", name, static_cast<unsigned long long>(seed), text_of(options.faults).c_str());
     for (const auto& [key, operations] : simulation.clients().histories())
-        for (sim::Operation operation : registers_of(operations)) {
+        for (auto operation : registers_of(operations)) {
             operation.version = 0; // shortens the output
             std::printf("    %s\n", text_of(operation).c_str());
         }

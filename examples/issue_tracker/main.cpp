@@ -12,7 +12,8 @@ void report_error(const httplib::Request&, httplib::Response& response, const st
 } catch (const kvilt::Exception& error) {
     response.status = error.error() == kvilt::Errc::invalid_argument ? 400 : 500;
     if (error.error() == kvilt::Errc::locked) response.status = 409; // another backup is running
-    if (error.error() == kvilt::Errc::gap) response.status = 410;    // the client must list the issues again
+    if (error.error() == kvilt::Errc::history_unavailable)
+        response.status = 410; // the client must list the issues again
     response.set_content(error.what(), "text/plain");
 } catch (const std::exception& error) {
     response.status = dynamic_cast<const std::logic_error*>(&error) != nullptr ? 400 : 500;

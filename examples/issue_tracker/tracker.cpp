@@ -2,7 +2,7 @@
 #include "tracker.hpp"
 
 #include <kvilt/backup.hpp>
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/monitoring.hpp>
 #include <kvilt/table.hpp>
 

@@ -131,7 +131,7 @@ public:
         else if (property == "leveldb.approximate-memory-usage")
             text << stats.memory_bytes();
         else if (property.starts_with("leveldb.num-files-at-level")) // counts every file as part of the last level
-            text << (property == "leveldb.num-files-at-level6" ? stats.tables : 0);
+            text << (property == "leveldb.num-files-at-level6" ? stats.sstables : 0);
         else
             return false;
         *value = text.str();
@@ -204,7 +204,7 @@ kvilt::Result<void> replace_with_salvaged(const std::string& name) {
     if (report && ::renameat2(AT_FDCWD, store.c_str(), AT_FDCWD, other.c_str(), RENAME_EXCHANGE) != 0)
         report = failed(errno);
     if (!report) {
-        (void)kvilt::remove_tree(files, other);
+        (void)kvilt::ext::remove_tree(files, other);
         return std::unexpected(report.error());
     }
     std::ofstream(other + "/salvage-report.txt") << report->to_string();

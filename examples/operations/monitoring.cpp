@@ -15,6 +15,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using namespace std::chrono_literals;
 using Time = std::chrono::steady_clock;
 
@@ -70,7 +71,7 @@ int main(int count, char** arguments) {
     orders.flush().value();
     const Metrics all = metrics_of(orders);
     std::cout << all;
-    expect(all[Task::flush].count() == all.stats.flushes, "the monitor recorded every flush");
+    expect(all[BackgroundTask::flush].count() == all.stats.flushes, "the monitor recorded every flush");
 
     std::ofstream("orders.prom.new") << all.prometheus();
     std::filesystem::rename("orders.prom.new", "orders.prom"); // atomic, so a scraper never reads a partial file

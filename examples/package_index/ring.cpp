@@ -81,9 +81,9 @@ void slow_down_a_disk(OrderedRing& ring) {
     const NodeId node = ring.cluster().owners("downloads").front();
     std::cout << "       Synced puts while the disk of node " << node.number << " takes a second for each sync:\n";
     write_until(ring, node, Liveness::alive, "healthy");
-    ring.cluster().delay_disk(node, 1s).value();
+    ring.cluster().faults().delay_disk(node, 1s).value();
     const bool suspected = write_until(ring, node, Liveness::suspect, "one slow disk");
-    ring.cluster().delay_disk(node, 0s).value();
+    ring.cluster().faults().delay_disk(node, 0s).value();
     const bool returned = write_until(ring, node, Liveness::alive, "healthy again");
     expect(suspected && returned, "no put failed, and the node returned by itself");
 }
@@ -103,7 +103,7 @@ void grow_under_writes(HashRing& ring, const Dump& dump, const std::vector<std::
         ring.cluster().join({}, see).value();
         print_load(event, ring, packages);
     }
-    ring.cluster().crash(NodeId{1}).value();
+    ring.cluster().faults().crash(NodeId{1}).value();
     ring.cluster().stop(NodeId{1}).value(); // keeps maintenance from restarting it while its files are deleted
     std::filesystem::remove_all("stores/ring/node-1");
     ring.cluster().replace(NodeId{1}, {.directory = "stores/new disk"}).value();

@@ -19,18 +19,18 @@ int main() {
 
     for (const NodeStatus& node : config.cluster().nodes()) {
         if (node.node == leader) continue;
-        config.cluster().cut(leader, node.node);
-        config.cluster().cut(node.node, leader);
+        config.cluster().faults().cut(leader, node.node);
+        config.cluster().faults().cut(node.node, leader);
     }
     expect(config.via(leader).get("limit").error() == Errc::unavailable,
            "an isolated leader does not serve stale reads");
     expect(config.via(leader).put("limit", "30").error() == Errc::unavailable, "an isolated leader rejects writes");
     config.via(other).put("limit", "40").value();
-    config.cluster().heal_all();
+    config.cluster().faults().heal_all();
     expect(config.via(leader).get("limit").value() == "40",
            "the majority elected a new leader, and the old leader now follows it");
 
-    config.cluster().crash(other).value();
+    config.cluster().faults().crash(other).value();
     expect(config.get("limit").value() == "40", "no data is lost when a node crashes");
     config.cluster().start(other).value();
     config.cluster().repair().value();

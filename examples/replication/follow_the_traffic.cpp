@@ -8,6 +8,7 @@
 #include <cmath>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 using Shop = Store<memtable::Art<>, log::Mapped, table::None, partition::Slots<256>, replication::Quorum<3, 2, 2>,
                    conflict::LastWriteWins<>>;

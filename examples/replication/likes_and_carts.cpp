@@ -9,14 +9,14 @@ using namespace kvilt;
 
 namespace {
 
-using Shop = assemble<partition::Ring<>, replication::Quorum<3, 2, 2, Mode::sloppy>, conflict::Crdt>;
+using Shop = assemble<partition::Ring<>, replication::Quorum<3, 2, 2, QuorumMode::sloppy>, conflict::Crdt>;
 using Items = std::vector<std::string>;
 
 void cut_in_two(Shop& shop) {
     for (const std::uint32_t left : {0u, 1u})
         for (const std::uint32_t right : {2u, 3u, 4u}) {
-            shop.cluster().cut(NodeId{left}, NodeId{right});
-            shop.cluster().cut(NodeId{right}, NodeId{left});
+            shop.cluster().faults().cut(NodeId{left}, NodeId{right});
+            shop.cluster().faults().cut(NodeId{right}, NodeId{left});
         }
 }
 
@@ -40,7 +40,7 @@ int main() {
     carts_here.insert("ann", "jam").value();
     carts_there.remove("ann", "milk").value();
 
-    shop.cluster().heal_all();
+    shop.cluster().faults().heal_all();
     shop.cluster().repair().value();
     expect(likes.get("tea").value() == 4, "every like is counted exactly once");
     expect(carts.get("ann").value() == Items{"eggs", "jam"},

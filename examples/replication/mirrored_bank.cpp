@@ -41,7 +41,7 @@ int main() {
     std::filesystem::remove_all("disk1");
     pay(db, accounts);
 
-    for (const kvilt::Problem& problem : disks.health()) std::cout << problem.text << '\n';
+    for (const kvilt::HealthProblem& problem : disks.health()) std::cout << problem.text << '\n';
     disks.replace(kvilt::NodeId{0}, {.directory = "disk4"}).value();
 
     expect(disks.health().empty(), "the new disk has been filled");

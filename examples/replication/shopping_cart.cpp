@@ -25,7 +25,8 @@ std::string write(const Items& items) {
     return cart;
 }
 
-// A merge function must be commutative, associative and idempotent. You can test yours with laws::check_merge().
+// A merge function must be commutative, associative and idempotent. You can test yours with
+// testing::laws::check_merge().
 struct Union {
     static std::string merge(std::span<const Bytes> siblings) {
         Items all;
@@ -34,7 +35,8 @@ struct Union {
     }
 };
 
-using Carts = assemble<partition::Ring<>, replication::Quorum<3, 2, 2, Mode::sloppy>, conflict::VectorClock<Union>>;
+using Carts =
+    assemble<partition::Ring<>, replication::Quorum<3, 2, 2, QuorumMode::sloppy>, conflict::VectorClock<Union>>;
 
 template <class Side>
 void add(Side side, const std::string& item) {
@@ -53,12 +55,12 @@ int main() {
     add(carts.via(NodeId{0}), "eggs");
     for (const std::uint32_t left : {0u, 1u})
         for (const std::uint32_t right : {2u, 3u, 4u}) {
-            carts.cluster().cut(NodeId{left}, NodeId{right});
-            carts.cluster().cut(NodeId{right}, NodeId{left});
+            carts.cluster().faults().cut(NodeId{left}, NodeId{right});
+            carts.cluster().faults().cut(NodeId{right}, NodeId{left});
         }
     add(carts.via(NodeId{0}), "milk"); // on one side of the partition
     add(carts.via(NodeId{4}), "jam");  // on the other side
-    carts.cluster().heal_all();
+    carts.cluster().faults().heal_all();
     carts.cluster().repair().value();
     expect(read(*carts.get("ann").value()) == Items{"eggs", "jam", "milk"},
            "the two carts are merged, and no item is lost");

@@ -14,8 +14,8 @@ using Shop = assemble<partition::Slots<>, replication::MultiLeader<2, 3>, confli
 void cut_the_line(Shop& shop) {
     for (const std::uint32_t here : {0u, 1u, 2u})
         for (const std::uint32_t there : {3u, 4u, 5u}) {
-            shop.cluster().cut(NodeId{here}, NodeId{there});
-            shop.cluster().cut(NodeId{there}, NodeId{here});
+            shop.cluster().faults().cut(NodeId{here}, NodeId{there});
+            shop.cluster().faults().cut(NodeId{there}, NodeId{here});
         }
 }
 
@@ -36,7 +36,7 @@ int main() {
     expect(oslo.get("tea").value() == "4.50", "Oslo still has the old price");
     expect(oslo.get("tea", level::quorum).error() == Errc::unavailable, "a quorum read needs both sites, so it fails");
 
-    shop.cluster().heal_all();
+    shop.cluster().faults().heal_all();
     shop.cluster().repair().value(); // maintain() would also deliver the missed writes
     expect(oslo.get("tea").value() == "4.80", "Oslo has received Bern's write");
     expect(bern.get("coffee").value() == "3.20", "Bern has received Oslo's write");

@@ -13,12 +13,12 @@ namespace {
 
 bool is_table(const Collection& collection) { return collection.kind == "table"; }
 
-namespace catalogue = kvilt::collections;
+namespace catalogue = kvilt::detail::collections;
 
 // Also reads the catalogue of kvilt 0.6.0, which remains authoritative until it has been fully imported.
 kvilt::Result<std::vector<catalogue::CatalogueEntry>> entries_of(const StoreReader& store) {
     std::vector<catalogue::CatalogueEntry> entries;
-    const std::string key(kvilt::map_catalogue_key);
+    const std::string key(kvilt::detail::map_catalogue_key);
     if (const auto found = store.scan(kvilt::between(key, key)); found->next()) {
         KVILT_TRY_ASSIGN(root, catalogue::decode_root(found->value()));
         KVILT_TRY_ASSIGN(list, catalogue::decode_legacy_list(root));
@@ -52,8 +52,8 @@ kvilt::Result<std::vector<Collection>> Collection::all_of(const StoreReader& sto
         one.prefix = catalogue::rows_of(entry);
         if (catalogue::has_sequence_note(entry)) one.sequence_key = catalogue::sequence_key(entry.number);
         one.is_migrating = entry.staging != 0;
-        kvilt::erase_where(entry.schemas,
-                           [](const auto& schema) { return schema.state == catalogue::SchemaState::retired; });
+        kvilt::detail::erase_where(entry.schemas,
+                                   [](const auto& schema) { return schema.state == catalogue::SchemaState::retired; });
         if (entry.schemas.empty()) return catalogue::damaged_catalogue();
         const auto newest =
             std::find_if(std::reverse_iterator(entry.schemas.end()), std::reverse_iterator(entry.schemas.begin()),
@@ -61,7 +61,7 @@ kvilt::Result<std::vector<Collection>> Collection::all_of(const StoreReader& sto
         std::rotate(newest.base() - 1, newest.base(), entry.schemas.end());
         one.value = entry.schemas.back().shape;
         for (const catalogue::CatalogueSchema& schema : entry.schemas) {
-            KVILT_TRY_ASSIGN(tree, kvilt::typed::SchemaTree::parse(schema.shape));
+            KVILT_TRY_ASSIGN(tree, kvilt::detail::codec::SchemaTree::parse(schema.shape));
             one.value_types_.insert(one.value_types_.begin(),
                                     {catalogue::tag_of(schema.shape, schema.migration), std::move(tree)});
             if (&schema != &entry.schemas.back()) one.older_values.push_back(schema.shape);
@@ -71,8 +71,8 @@ kvilt::Result<std::vector<Collection>> Collection::all_of(const StoreReader& sto
         }
         for (const auto& index : entry.indexes)
             one.indexes.push_back({index.members, index.unique, index.state == catalogue::IndexState::readable,
-                                   catalogue::row_prefix(index.number, kvilt::table_marker)});
-        KVILT_TRY_ASSIGN(key_type, kvilt::typed::SchemaTree::parse(one.key));
+                                   catalogue::row_prefix(index.number, kvilt::detail::table_marker)});
+        KVILT_TRY_ASSIGN(key_type, kvilt::detail::codec::SchemaTree::parse(one.key));
         one.key_type_ = std::move(key_type);
     }
     std::sort(all.begin(), all.end(), [](const auto& a, const auto& b) { return a.name < b.name; });
@@ -123,7 +123,7 @@ bool Collection::show_value(kvilt::Bytes bytes, std::string& to) const {
     const auto row = catalogue::TaggedRow::parse(bytes);
     if (!row) return false;
     if (!row->shape.empty()) {
-        const auto merged = kvilt::typed::SchemaTree::parse(std::string(row->shape));
+        const auto merged = kvilt::detail::codec::SchemaTree::parse(std::string(row->shape));
         return merged && JsonWriter<ValueParts>(row->body).write(merged->root(), to);
     }
     const auto type = std::find_if(value_types_.begin(), value_types_.end(),

@@ -65,13 +65,13 @@ public:
 private:
     struct Shape {
         std::uint32_t schema; // the tag at the start of each value of this type
-        kvilt::typed::SchemaTree type;
+        kvilt::detail::codec::SchemaTree type;
     };
 
     bool show_key(kvilt::Bytes bytes, std::string& to) const;
     bool show_value(kvilt::Bytes bytes, std::string& to) const;
 
-    kvilt::typed::SchemaTree key_type_{};
+    kvilt::detail::codec::SchemaTree key_type_{};
     std::vector<Shape> value_types_{}; // the current type comes first
 };
 

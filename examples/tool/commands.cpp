@@ -39,13 +39,13 @@ template <class Visit>
 Result<void> for_each_own(const StoreReader& store, const Visit& visit) {
     bool more = true;
     const auto visit_more = [&](Bytes key, const Cursor& entry) { return more = visit(key, entry); };
-    KVILT_TRY(for_each(store, {.to = std::string(kvilt::row_marker)}, visit_more));
-    if (more) KVILT_TRY(for_each(store, {.from = std::string(kvilt::rows_end)}, visit_more));
+    KVILT_TRY(for_each(store, {.to = std::string(kvilt::detail::row_marker)}, visit_more));
+    if (more) KVILT_TRY(for_each(store, {.from = std::string(kvilt::detail::rows_end)}, visit_more));
     return {};
 }
 
 void print_row(std::string json, const Cursor& entry) {
-    const kvilt::Deadline deadline = kvilt::DeadlineStamp::read(entry.cell());
+    const kvilt::Deadline deadline = kvilt::ext::DeadlineStamp::read(entry.cell());
     if (deadline != kvilt::no_deadline && json.ends_with('}'))
         json.insert(json.size() - 1, ",\"" + std::string(expiry_field) + "\":" + std::to_string(deadline));
     if (entry.siblings() > 1 && json.ends_with('}'))
@@ -203,7 +203,7 @@ Result<void> get(const Source& source, const std::string& collection, const std:
     KVILT_TRY_ASSIGN(store, StoreReader::open(source));
     bool found = false;
     if (collection == own_keys) {
-        if (kvilt::is_row_key(key)) return kvilt::refuse_row_key();
+        if (kvilt::detail::is_row_key(key)) return kvilt::detail::refuse_row_key();
         KVILT_TRY(for_each(*store, kvilt::between(key, key), [&](Bytes stored, const Cursor& entry) {
             print_pair(*store, stored, entry);
             return found = true;

@@ -33,7 +33,7 @@ class Directory {
     class Backend;
 
 public:
-    using PutOptions = kvilt::ExpiringWriteOptions;
+    using PutOptions = kvilt::detail::ExpiringWriteOptions;
     using EraseOptions = kvilt::WriteOptions;
     static constexpr kvilt::Capabilities provides{Capability::ordered_keys, Capability::ordered_placement,
                                                   Capability::total_order,  Capability::expires,
@@ -49,7 +49,7 @@ private:
 
     class Backend {
     public:
-        using ReadPoint = kvilt::NoReadPoint;
+        using ReadPoint = kvilt::ext::NoReadPoint;
         using PutOptions = Directory::PutOptions;
         using EraseOptions = Directory::EraseOptions;
         using WriteResult = Result<void>;
@@ -68,43 +68,44 @@ private:
         };
 
         explicit Backend(std::unique_ptr<Store> store) : store_(std::move(store)) {
-            static_assert(kvilt::Backend<Backend>);
+            static_assert(kvilt::ext::Backend<Backend>);
         }
         Result<void> close() { return store_->handle().close(); }
 
         // The key space argument is ignored, because a copy always reads all keys, including the rows of maps and
         // tables.
-        ScanCursor cursor(kvilt::Range range, kvilt::ReadAt<ReadPoint>, kvilt::KeySpace) const {
+        ScanCursor cursor(kvilt::Range range, kvilt::ext::ReadAt<ReadPoint>, kvilt::ext::KeySpace) const {
             return {store_->scan(std::move(range))};
         }
         template <class Use>
-        Result<bool> read(Bytes key, kvilt::ReadAt<ReadPoint>, Use use) const {
+        Result<bool> read(Bytes key, kvilt::ext::ReadAt<ReadPoint>, Use use) const {
             ScanCursor found{store_->scan(kvilt::between(key, key))};
-            if (found.next()) return use(kvilt::Record{.key = key, .cell = found.cell()}), true;
+            if (found.next()) return use(kvilt::ext::Record{.key = key, .cell = found.cell()}), true;
             KVILT_TRY(found.status());
             return false;
         }
-        Result<kvilt::RemainingTtl> ttl(Bytes key, kvilt::ReadAt<ReadPoint> at) const {
-            kvilt::RemainingTtl left;
-            KVILT_TRY(read(key, at, [&](const kvilt::Record& record) {
-                left = kvilt::conflict::Expiring::ttl(kvilt::DeadlineStamp::read(record.cell), kvilt::system_time());
+        Result<kvilt::ext::RemainingTtl> ttl(Bytes key, kvilt::ext::ReadAt<ReadPoint> at) const {
+            kvilt::ext::RemainingTtl left;
+            KVILT_TRY(read(key, at, [&](const kvilt::ext::Record& record) {
+                left = kvilt::conflict::Expiring::ttl(kvilt::ext::DeadlineStamp::read(record.cell),
+                                                      kvilt::detail::system_time());
             }));
             return left;
         }
 
         Result<kvilt::Deadline> deadline_of(const PutOptions& options) {
-            return options.deadline(kvilt::system_time());
+            return options.deadline(kvilt::detail::system_time());
         }
-        Result<void> write(Bytes key, std::optional<Bytes> value, kvilt::Always, const auto& options) {
+        Result<void> write(Bytes key, std::optional<Bytes> value, kvilt::ext::Always, const auto& options) {
             KVILT_TRY_ASSIGN(deadline, deadline_of(kvilt::detail::as_put_options<PutOptions>(options)));
-            const kvilt::DeadlineStamp stamp(deadline);
+            const kvilt::ext::DeadlineStamp stamp(deadline);
             kvilt::Batch batch;
             batch.add({.key = key,
                        .cell = value ? kvilt::Cell{.stamp = stamp.bytes(), .value = *value}
-                                     : kvilt::Cell{.kind = kvilt::Kind::tombstone}});
+                                     : kvilt::Cell{.kind = kvilt::RecordKind::tombstone}});
             return store_->apply(batch);
         }
-        Result<void> commit(const kvilt::Batch& batch, kvilt::Always, const kvilt::WriteOptions&) {
+        Result<void> commit(const kvilt::Batch& batch, kvilt::ext::Always, const kvilt::WriteOptions&) {
             return store_->apply(batch);
         }
 
@@ -158,7 +159,7 @@ struct Place {
 }
 
 // Creates an LSM store with a WAL. To copy into a different kind of store, create the empty store beforehand.
-Result<void> create_if_absent(const std::string& directory, kvilt::engine::StorePermissions permissions) {
+Result<void> create_if_absent(const std::string& directory, kvilt::detail::engine::StorePermissions permissions) {
     using Empty = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
     kvilt::FileSystem& files = *kvilt::Environment::system().files;
     KVILT_TRY_ASSIGN(there, files.exists(directory));

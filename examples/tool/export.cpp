@@ -14,7 +14,7 @@ namespace {
 void restrict_output(const std::string& directory) {
     const kvilt::FileSystem& files = *kvilt::Environment::system().files;
     const auto store = files.status(directory + "/.");
-    const auto current = files.status(kvilt::engine::Manifest::current_path(directory));
+    const auto current = files.status(kvilt::detail::engine::Manifest::current_path(directory));
     if (store && current) restrict_new_output(0700 | (current->mode & (store->mode & 0011) * 7));
 }
 

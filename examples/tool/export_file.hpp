@@ -19,8 +19,8 @@ inline constexpr kvilt::Bytes export_magic = "{\"kvilt_export\":";
 inline constexpr std::uint64_t export_version = 1;
 
 // Fails unless an import can create a store with these formats.
-inline kvilt::Result<void> check_export_formats(const kvilt::engine::Formats& formats) {
-    const auto of = [&](const char* slot) { return kvilt::salvaging::format_of(formats, slot); };
+inline kvilt::Result<void> check_export_formats(const kvilt::detail::engine::Formats& formats) {
+    const auto of = [&](const char* slot) { return kvilt::detail::salvage::format_of(formats, slot); };
     const bool has_log = of("log") == "log/1";
     const bool has_tables = of("table") == "lsm/1";
     const bool known_files = has_log ? has_tables || of("table") == "none" : has_tables && of("log").empty();
@@ -42,8 +42,8 @@ public:
     explicit ExportWriter(std::ostream& out) : out_(out) {}
 
     // `stored` are the formats in the store's top-level manifest.
-    kvilt::Result<void> begin(const kvilt::engine::Formats& stored, bool has_siblings = false) {
-        const kvilt::engine::Formats formats = kvilt::salvaging::of_composition(stored);
+    kvilt::Result<void> begin(const kvilt::detail::engine::Formats& stored, bool has_siblings = false) {
+        const kvilt::detail::engine::Formats formats = kvilt::detail::salvage::of_composition(stored);
         KVILT_TRY(check_export_formats(formats));
         line_ = std::string(export_magic) + std::to_string(export_version) + ",\"formats\":{";
         for (const auto& [slot, format] : formats) {
@@ -66,7 +66,7 @@ public:
             const bool is_sibling = previous == rows.key();
             append_json_string(line_ = is_sibling ? "{\"sibling\":" : "{\"key\":", rows.key());
             append_json_string(line_ += ",\"value\":", rows.value());
-            if (const kvilt::Deadline deadline = kvilt::DeadlineStamp::read(rows.cell());
+            if (const kvilt::Deadline deadline = kvilt::ext::DeadlineStamp::read(rows.cell());
                 deadline != kvilt::no_deadline)
                 line_ += ",\"expires_at\":" + std::to_string(deadline);
             KVILT_TRY(end_line());
@@ -83,7 +83,7 @@ public:
 private:
     kvilt::Result<void> end_line() {
         line_ += '}';
-        checksum_ = kvilt::checksum64(line_, checksum_);
+        checksum_ = kvilt::ext::checksum64(line_, checksum_);
         out_ << line_ << '\n';
         return status();
     }
@@ -118,7 +118,7 @@ public:
         KVILT_TRY_ASSIGN(existed, files_.exists(directory_));
         if (existed) KVILT_TRY(check_empty());
         KVILT_TRY(read_header());
-        KVILT_TRY(kvilt::engine::prepare_checkpoint(environment_, directory_, {}));
+        KVILT_TRY(kvilt::detail::engine::prepare_checkpoint(environment_, directory_, {}));
         kvilt::Result<bool> more = true;
         for (; more && *more; progress(entries_)) more = take_line();
         const kvilt::Result<void> done = more ? finish() : std::unexpected(more.error());
@@ -129,7 +129,7 @@ public:
 
 private:
     using Errc = kvilt::Errc;
-    using ShardWriter = kvilt::salvaging::ShardWriter;
+    using ShardWriter = kvilt::detail::salvage::ShardWriter;
 
     static std::unexpected<kvilt::Error> refuse(Errc code, std::string why) {
         return kvilt::failure(code, "import", std::move(why));
@@ -155,7 +155,7 @@ private:
     }
 
     kvilt::Result<void> read_line() {
-        if (lines_++ != 0) checksum_ = kvilt::checksum64(line_, checksum_);
+        if (lines_++ != 0) checksum_ = kvilt::ext::checksum64(line_, checksum_);
         if (std::getline(in_, line_) && !in_.eof()) return {};
         if (in_.bad()) return refuse(Errc::io, "cannot read the export; nothing was imported");
         return refuse(Errc::corruption,
@@ -181,8 +181,8 @@ private:
         const Json& formats = header->items[1];
         for (std::size_t n = 0; n < formats.names.size(); ++n)
             formats_.emplace_back(formats.names[n], formats.items[n].text);
-        formats_ = kvilt::salvaging::of_composition(std::move(formats_));
-        sharded_ = kvilt::salvaging::format_of(formats_, "partition") != "single";
+        formats_ = kvilt::detail::salvage::of_composition(std::move(formats_));
+        sharded_ = kvilt::detail::salvage::format_of(formats_, "partition") != "single";
         return check_export_formats(formats_);
     }
 
@@ -204,9 +204,11 @@ private:
     kvilt::Result<void> begin_shard(const Json& json) {
         if (number_in(json.items[0]) != shards_ || (shards_ != 0 && !sharded_)) return damaged("unexpected shard");
         if (later_shard_) KVILT_TRY(later_shard_->finish(formats_, 0, true));
-        const std::string directory = sharded_ ? kvilt::cluster::shard_directory(directory_, shards_) : directory_;
-        if (sharded_) KVILT_TRY(kvilt::engine::prepare_checkpoint(environment_, directory, {files_, directory_}));
-        const bool tables = kvilt::salvaging::format_of(formats_, "table") != "none";
+        const std::string directory =
+            sharded_ ? kvilt::detail::shards::shard_directory(directory_, shards_) : directory_;
+        if (sharded_)
+            KVILT_TRY(kvilt::detail::engine::prepare_checkpoint(environment_, directory, {files_, directory_}));
+        const bool tables = kvilt::detail::salvage::format_of(formats_, "table") != "none";
         (shards_++ == 0 ? first_shard_ : later_shard_).emplace(environment_, directory, tables);
         sequence_ = 0;
         return {};
@@ -222,33 +224,34 @@ private:
         const std::string& value = json.items[1].text;
         const kvilt::Deadline deadline = expires ? number_in(json.items[2]).value_or(0) : kvilt::no_deadline;
         if (deadline == 0) return damaged("invalid expiry time");
-        if (!kvilt::check_sizes(key.size(), value.size())) return damaged("the key or value is too large");
+        if (!kvilt::detail::check_sizes(key.size(), value.size())) return damaged("the key or value is too large");
         if (sequence_ != 0 && key <= last_key_) return damaged("the keys are out of order");
         last_key_ = key;
         has_deadlines_ |= expires;
         ++entries_;
-        const kvilt::DeadlineStamp stamp(deadline);
+        const kvilt::ext::DeadlineStamp stamp(deadline);
         return (later_shard_ ? later_shard_ : first_shard_)
             ->add({key, ++sequence_, {.stamp = stamp.bytes(), .value = value}});
     }
 
     kvilt::Result<void> finish() {
         if (later_shard_) KVILT_TRY(later_shard_->finish(formats_, 0, true));
-        kvilt::engine::Formats first_formats = formats_;
+        kvilt::detail::engine::Formats first_formats = formats_;
         if (has_deadlines_) {
-            const kvilt::engine::ExpiryClock<kvilt::threads::One> clock(*environment_.clock);
+            const kvilt::detail::engine::ExpiryClock<kvilt::threads::One> clock(*environment_.clock);
             KVILT_TRY(clock.copy_to(files_, first_shard_->directory()));
-            first_formats.emplace_back(kvilt::engine::expiry_format, "1");
+            first_formats.emplace_back(kvilt::detail::engine::expiry_format, "1");
         }
         KVILT_TRY(first_shard_->finish(std::move(first_formats), 0, true));
-        if (sharded_) KVILT_TRY(kvilt::engine::Manifest::create(environment_, directory_, {.formats = formats_}));
+        if (sharded_)
+            KVILT_TRY(kvilt::detail::engine::Manifest::create(environment_, directory_, {.formats = formats_}));
         return {};
     }
 
     kvilt::Result<void> remove_files(bool keeps_directory) {
         first_shard_.reset();
         later_shard_.reset();
-        KVILT_TRY(kvilt::engine::remove_copy(files_, directory_));
+        KVILT_TRY(kvilt::detail::engine::remove_copy(files_, directory_));
         return keeps_directory ? kvilt::Result<void>() : files_.remove(directory_);
     }
 
@@ -260,7 +263,7 @@ private:
     std::uint64_t lines_ = 0;
     std::uint64_t checksum_ = 0; // of the lines before line_
     std::uint64_t entries_ = 0;
-    kvilt::engine::Formats formats_{};
+    kvilt::detail::engine::Formats formats_{};
     bool sharded_ = false;
     bool has_deadlines_ = false;
     std::size_t shards_ = 0;

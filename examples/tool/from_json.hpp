@@ -17,8 +17,8 @@
 
 namespace tool {
 
-using kvilt::typed::SchemaNode;
-using kvilt::typed::SchemaPart;
+using kvilt::detail::codec::SchemaNode;
+using kvilt::detail::codec::SchemaPart;
 
 // Returns true if the type is stored as raw bytes when it makes up the whole key or value.
 inline bool is_bytes(const SchemaPart& type) {
@@ -30,8 +30,10 @@ struct ValueFormat {
     static void number(std::string& to, const SchemaNode& type, std::uint64_t bits) {
         to.append(reinterpret_cast<const char*>(&bits), type.bytes_min);
     }
-    static void string(std::string& to, kvilt::Bytes bytes) { kvilt::coding::append_length_prefixed(to, bytes); }
-    static void count(std::string& to, std::uint64_t count) { kvilt::coding::append_varint(to, count); }
+    static void string(std::string& to, kvilt::Bytes bytes) {
+        kvilt::detail::coding::append_length_prefixed(to, bytes);
+    }
+    static void count(std::string& to, std::uint64_t count) { kvilt::detail::coding::append_varint(to, count); }
     static void before_element(std::string&) {}
     static void end(std::string&) {}
 };
@@ -150,7 +152,7 @@ private:
                   std::numeric_limits<std::int64_t>::max() >> unused);
         else
             parse(std::uint64_t{0}, std::uint64_t{0}, std::numeric_limits<std::uint64_t>::max() >> unused);
-        if (!good) return expected(kvilt::typed::type_name(type), from);
+        if (!good) return expected(kvilt::detail::codec::type_name(type), from);
         Format::number(to_, node, bits);
         return {};
     }
@@ -176,7 +178,7 @@ private:
             else if (from.kind == Json::Kind::string && from.text == "-Infinity")
                 number = -Limits::infinity();
             else if (from.kind != Json::Kind::number || !parse_real(from.text, number))
-                return expected(kvilt::typed::type_name(type), from);
+                return expected(kvilt::detail::codec::type_name(type), from);
             Format::number(to_, *type.type, std::bit_cast<Bits>(number));
             return {};
         };

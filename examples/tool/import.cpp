@@ -81,7 +81,7 @@ Result<void> write_own(Store& store, const Json& json, kvilt::Deadline deadline)
         !std::all_of(json.items.begin(), json.items.end(), is_string))
         return refuse_import(Errc::invalid_argument,
                              "a raw entry must have the form {\"key\":\"...\",\"value\":\"...\"}");
-    KVILT_TRY(kvilt::check_no_row_key(json.items[0].text));
+    KVILT_TRY(kvilt::detail::check_no_row_key(json.items[0].text));
     return store.apply({}, {{json.items[0].text, json.items[1].text, deadline}});
 }
 

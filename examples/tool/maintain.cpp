@@ -16,7 +16,7 @@ using kvilt::Result;
 
 struct RemovedAtEnd {
     std::string path;
-    ~RemovedAtEnd() { static_cast<void>(kvilt::remove_tree(*kvilt::Environment::system().files, path)); }
+    ~RemovedAtEnd() { static_cast<void>(kvilt::ext::remove_tree(*kvilt::Environment::system().files, path)); }
 };
 
 struct Grouped : std::numpunct<char> { // 1,234,567

@@ -42,10 +42,10 @@ std::size_t count_shards(const std::string& layout, const std::vector<std::strin
 // The tool writes SSTables with the default filter. Rejects a store that uses another one,
 // because the application would have to rewrite those files.
 Result<void> check_tables(kvilt::FileSystem& files, const std::string& directory) {
-    using kvilt::table_file::Footer;
-    KVILT_TRY_ASSIGN(manifest, kvilt::engine::Manifest::read(kvilt::Environment::system(), directory));
-    for (const kvilt::TableFile& table : manifest.state().tables) {
-        const std::string path = directory + "/" + kvilt::table_file::table_name(table.number);
+    using kvilt::detail::sstable::Footer;
+    KVILT_TRY_ASSIGN(manifest, kvilt::detail::engine::Manifest::read(kvilt::Environment::system(), directory));
+    for (const kvilt::ext::TableFile& table : manifest.state().tables) {
+        const std::string path = directory + "/" + kvilt::detail::sstable::table_name(table.number);
         KVILT_TRY_ASSIGN(file, files.open(path, kvilt::OpenMode::read));
         std::string end(Footer::bytes, '\0');
         KVILT_TRY(file->read_at(std::max<std::uint64_t>(table.bytes, end.size()) - end.size(), end.data(), end.size()));
@@ -74,16 +74,17 @@ Result<void> check_writable(kvilt::FileSystem& files, const std::string& directo
 }
 
 // Captures the files of a store without locking it, so that a program can keep it open, or open it at any time.
-Result<std::unique_ptr<kvilt::secondary::FrozenFiles>> freeze(kvilt::FileSystem& files, const std::string& directory) {
+Result<std::unique_ptr<kvilt::detail::secondary::FrozenFiles>> freeze(kvilt::FileSystem& files,
+                                                                      const std::string& directory) {
     raise_open_file_limit(); // every SSTable needs an open descriptor
     std::vector<std::string> directories{directory};
     KVILT_TRY_ASSIGN(names, files.list(directory));
     // The manifest of a sharded store never changes, so it can be read without a lock.
-    const auto manifest = kvilt::engine::Manifest::read(kvilt::Environment::system(), directory);
+    const auto manifest = kvilt::detail::engine::Manifest::read(kvilt::Environment::system(), directory);
     if (manifest && format_of(manifest->state().formats, "partition") != "single")
         for (const std::string& name : names)
             if (kvilt::detail::is_numbered(name, "shard-", 1)) directories.push_back(directory + "/" + name);
-    return kvilt::secondary::FrozenFiles::take(files, directories);
+    return kvilt::detail::secondary::FrozenFiles::take(files, directories);
 }
 
 Result<std::unique_ptr<Store>> open_store(const std::string& directory, Formats formats,
@@ -91,7 +92,8 @@ Result<std::unique_ptr<Store>> open_store(const std::string& directory, Formats 
                                           const kvilt::Environment& environment) {
     const bool tables = format_of(formats, "table") != "none";
     std::erase_if(formats, [](const auto& one) { // the engine adds these markers itself
-        return one.first == kvilt::engine::expiry_format || one.first == kvilt::engine::range_tombstone_format;
+        return one.first == kvilt::detail::engine::expiry_format ||
+               one.first == kvilt::detail::engine::range_tombstone_format;
     });
     KVILT_TRY_ASSIGN(
         handle, (tables ? open_with_tables : open_without_tables)(directory, formats, partition, access, environment));
@@ -127,10 +129,11 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& given, Access acce
     const std::string directory = files.absolute(given);
     KVILT_TRY_ASSIGN(there, files.exists(directory));
     if (!there) return refuse(Errc::not_found, directory + " does not exist");
-    KVILT_TRY(kvilt::engine::Manifest::check_not_foreign(files, directory));
+    KVILT_TRY(kvilt::detail::engine::Manifest::check_not_foreign(files, directory));
     if (access != Access::read) return open_files(directory, access, kvilt::Environment::system());
     const auto frozen = freeze(files, directory);
-    if (!frozen && frozen.error() == Errc::not_found && kvilt::engine::Manifest::exists(files, directory) == false)
+    if (!frozen && frozen.error() == Errc::not_found &&
+        kvilt::detail::engine::Manifest::exists(files, directory) == false)
         return refuse(Errc::not_found, directory + " does not contain a store");
     if (!frozen) return std::unexpected(frozen.error());
     kvilt::Environment environment = kvilt::Environment::system();
@@ -149,7 +152,7 @@ Result<std::unique_ptr<StoreReader>> StoreReader::open(const Source& given) {
     for (const std::string& name : names)
         if (kvilt::detail::is_numbered(name, "node-", 1)) candidates.push_back(source.directory + "/" + name);
     for (const std::string& directory : candidates) {
-        const auto manifest = kvilt::engine::Manifest::read(environment, directory);
+        const auto manifest = kvilt::detail::engine::Manifest::read(environment, directory);
         if (!manifest && manifest.error() == Errc::incompatible) break;
         if (!manifest) continue;
         if (format_of(manifest->state().formats, "replication").empty()) break;
@@ -168,7 +171,7 @@ Result<std::unique_ptr<Store>> Store::open_node(const std::string& directory) {
     kvilt::Environment environment = kvilt::Environment::system();
     KVILT_TRY_ASSIGN(frozen, freeze(*environment.files, directory));
     environment.files = frozen.get();
-    KVILT_TRY_ASSIGN(manifest, kvilt::engine::Manifest::read(environment, directory));
+    KVILT_TRY_ASSIGN(manifest, kvilt::detail::engine::Manifest::read(environment, directory));
     return open_store(directory, manifest.state().formats, {.shards = 0}, Access::read, environment);
 }
 
@@ -176,7 +179,7 @@ Result<std::unique_ptr<Store>> Store::open_files(const std::string& directory, A
                                                  const kvilt::Environment& environment) {
     kvilt::FileSystem& files = *environment.files;
     KVILT_TRY_ASSIGN(lock, files.lock(directory, kvilt::LockMode::shared)); // keeps writers from replacing the manifest
-    const auto manifest = kvilt::engine::Manifest::read(environment, directory);
+    const auto manifest = kvilt::detail::engine::Manifest::read(environment, directory);
     if (!manifest && manifest.error() == Errc::not_found)
         return refuse(Errc::not_found, directory + " does not contain a store");
     if (!manifest) return std::unexpected(manifest.error());
@@ -194,8 +197,9 @@ Result<std::unique_ptr<Store>> Store::open_files(const std::string& directory, A
     store->formats_ = manifest->state().formats;
     store->shards_ = shards;
     // Only the first shard records the marker.
-    KVILT_TRY_ASSIGN(first, kvilt::engine::Manifest::read(environment, directory + (shards > 0 ? "/shard-0" : "")));
-    store->has_ttls_ = kvilt::engine::has_format(first.state().formats, kvilt::engine::expiry_format);
+    KVILT_TRY_ASSIGN(first,
+                     kvilt::detail::engine::Manifest::read(environment, directory + (shards > 0 ? "/shard-0" : "")));
+    store->has_ttls_ = kvilt::detail::engine::has_format(first.state().formats, kvilt::detail::engine::expiry_format);
     return store;
 }
 

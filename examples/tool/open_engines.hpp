@@ -11,10 +11,10 @@
 
 namespace tool {
 
-template <kvilt::TablePolicy Table>
+template <kvilt::ext::TablePolicy Table>
 using Policies =
-    kvilt::engine::EnginePolicies<kvilt::memtable::Art<>, kvilt::log::WithHistory<kvilt::log::Mapped, false>, Table,
-                                  kvilt::conflict::Expiring>;
+    kvilt::detail::engine::EnginePolicies<kvilt::memtable::Art<>, kvilt::log::WithHistory<kvilt::log::Mapped, false>,
+                                          Table, kvilt::conflict::Expiring>;
 
 // Takes the place of kvilt::Store, which would derive the formats from its policies, on the way into a Handle.
 template <class Backend>
@@ -27,19 +27,19 @@ struct Opened : kvilt::Maintenance<Opened<Backend>> {
     kvilt::detail::BackendOwner<Backend, true> backend_;
 };
 
-template <kvilt::TablePolicy Table>
+template <kvilt::ext::TablePolicy Table>
 kvilt::Result<Handle> open_engines(const std::string& directory, const Formats& formats,
                                    const StoredPartition::Options& partition, Access access,
                                    const kvilt::Environment& environment) {
     using P = Policies<Table>;
-    kvilt::engine::EngineOptions<P> options{{.read_only = access == Access::read, .create = false}};
+    kvilt::detail::engine::EngineOptions<P> options{{.read_only = access == Access::read, .create = false}};
     options.formats = formats;
     if constexpr (P::tables) options.table.codecs = &kvilt::compression::Linked::codecs;
     if (partition.shards == 0) {
-        KVILT_TRY_ASSIGN(engine, kvilt::engine::Engine<P>::open(std::move(options), directory, environment));
+        KVILT_TRY_ASSIGN(engine, kvilt::detail::engine::Engine<P>::open(std::move(options), directory, environment));
         return Handle(Opened(std::move(engine)));
     }
-    using Router = kvilt::cluster::Router<P, StoredPartition>;
+    using Router = kvilt::detail::shards::Router<P, StoredPartition>;
     KVILT_TRY_ASSIGN(router, Router::open(std::move(options), partition, directory, environment));
     return Handle(Opened(std::move(router)));
 }

@@ -35,18 +35,18 @@ kvilt::Result<Handle> open_with_tables(const std::string& directory, const Forma
 kvilt::Result<Speeds> measure_speeds(const std::string& directory, std::uint64_t rows, std::size_t value_bytes) {
     constexpr std::uint64_t syncs = 200;
     const kvilt::Environment& environment = kvilt::Environment::system();
-    KVILT_TRY_ASSIGN(engine, kvilt::engine::Engine<Policies<Lsm>>::open({}, directory, environment));
+    KVILT_TRY_ASSIGN(engine, kvilt::detail::engine::Engine<Policies<Lsm>>::open({}, directory, environment));
     std::string value(value_bytes, 'v');
-    const auto any = [rows](std::uint64_t n) { return key_of(kvilt::mix(n) % rows); };
+    const auto any = [rows](std::uint64_t n) { return key_of(kvilt::ext::mix(n) % rows); };
     KVILT_TRY_ASSIGN(
-        puts, speed_of(rows, [&](std::uint64_t n) { return engine->write(any(n), value, kvilt::Always(), {}); }));
+        puts, speed_of(rows, [&](std::uint64_t n) { return engine->write(any(n), value, kvilt::ext::Always(), {}); }));
     KVILT_TRY_ASSIGN(synced, speed_of(syncs, [&](std::uint64_t n) {
-                         return engine->write(any(n), value, kvilt::Always(), {.sync = true});
+                         return engine->write(any(n), value, kvilt::ext::Always(), {.sync = true});
                      }));
     KVILT_TRY_ASSIGN(gets, speed_of(rows, [&](std::uint64_t n) {
                          return kvilt::detail::view_value(*engine, any(n), {}, [](kvilt::Bytes) {});
                      }));
-    auto scan = engine->cursor(kvilt::all(), {}, kvilt::KeySpace::all);
+    auto scan = engine->cursor(kvilt::all(), {}, kvilt::ext::KeySpace::all);
     std::uint64_t found = 0;
     KVILT_TRY_ASSIGN(scans, speed_of(1, [&](std::uint64_t) {
                          while (scan.next()) ++found;

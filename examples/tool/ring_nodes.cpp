@@ -11,11 +11,11 @@ namespace {
 
 using kvilt::Errc;
 using kvilt::Result;
-using kvilt::cluster::MemberTable;
-using kvilt::cluster::Position;
+using kvilt::detail::ring::MemberTable;
+using kvilt::detail::ring::Position;
 
 MemberTable read_members_file(const std::string& directory) {
-    const auto table = kvilt::cluster::MembersFile(*kvilt::Environment::system().files, directory).read();
+    const auto table = kvilt::detail::ring::MembersFile(*kvilt::Environment::system().files, directory).read();
     return table && *table ? **table : MemberTable(); // the nodes have the table too
 }
 
@@ -25,7 +25,7 @@ Result<void> load_node(RingNode& node) {
     while (records->next())
         if (!records->key().empty()) node.metadata.emplace(records->key().substr(1), records->value());
     KVILT_TRY(records->status());
-    node.record = kvilt::cluster::RingRecord::decode(node.metadata_of("ring"), 0);
+    node.record = kvilt::detail::ring::RingRecord::decode(node.metadata_of("ring"), 0);
     if (!node.metadata_of("whole").starts_with('\1'))
         return kvilt::failure(Errc::not_found, "open node", "the rebuild of " + node.directory + " did not finish");
     node.store = std::move(store);
@@ -46,7 +46,7 @@ Result<RingNodes> RingNodes::open(const Source& source, const Formats& formats, 
     ring.table_ = read_members_file(source.directory);
     const std::uint64_t version = ring.table_.version;
     for (const std::string& directory : source.nodes) KVILT_TRY(ring.add_given(directory));
-    KVILT_TRY(ring.add_members(kvilt::destroying::initial_node_count(formats)));
+    KVILT_TRY(ring.add_members(kvilt::detail::removal::initial_node_count(formats)));
     if (read_members_file(source.directory).version != version)
         return kvilt::failure(Errc::unavailable, "open ring", "shards are moving between nodes: try again later");
     KVILT_TRY(ring.check_identities());
@@ -64,7 +64,7 @@ Result<RingNodes> RingNodes::open(const Source& source, const Formats& formats, 
 Result<RingNode> RingNodes::open_node(const std::string& directory) const {
     kvilt::FileSystem& files = *kvilt::Environment::system().files;
     RingNode node{.directory = files.absolute(directory)};
-    const auto owned = kvilt::engine::NodeOwner(files, source_.directory, identity_, node.directory).check();
+    const auto owned = kvilt::detail::engine::NodeOwner(files, source_.directory, identity_, node.directory).check();
     if (!owned && owned.error() == Errc::incompatible) return std::unexpected(owned.error());
     if (const auto loaded = load_node(node); !loaded) node.problem = loaded.error().reason();
     return node;
@@ -116,7 +116,7 @@ Result<void> RingNodes::add_members(std::size_t initial_nodes) {
     return {};
 }
 
-// Applies the rules of kvilt::cluster::RingIdentity. An outdated node may have keys whose tombstones were purged.
+// Applies the rules of kvilt::detail::ring::RingIdentity. An outdated node may have keys whose tombstones were purged.
 Result<void> RingNodes::check_identities() {
     const RingNode* first = nullptr;
     for (auto& [number, node] : nodes_) {
@@ -139,8 +139,8 @@ Result<void> RingNodes::check_identities() {
 
 void RingNodes::find_overruled(const std::string& group) {
     const auto state_of = [&](const RingNode& node) {
-        std::pair<Position, kvilt::cluster::TermHistory> state;
-        kvilt::coding::Reader position(node.metadata_of("position" + group));
+        std::pair<Position, kvilt::detail::ring::TermHistory> state;
+        kvilt::detail::coding::Reader position(node.metadata_of("position" + group));
         if (node.store && !position.rest().empty() && state.second.decode(node.metadata_of("terms" + group)))
             state.first = Position::decode(position);
         return state;
@@ -157,7 +157,7 @@ bool RingNodes::holds(const RingNode& node, kvilt::ShardId shard, kvilt::Bytes k
     if (table_.version == 0) return true;
     auto next = static_cast<kvilt::ShardId>(table_.shards() - table_.splits.size());
     for (const auto& split : table_.splits) {
-        if (split.shard == shard && kvilt::placed_part(key) >= split.key) shard = next;
+        if (split.shard == shard && kvilt::detail::placed_part(key) >= split.key) shard = next;
         ++next;
     }
     return shard < table_.shards() && table_.holds(shard, node.id);

@@ -18,9 +18,9 @@ struct RingNode {
     std::unique_ptr<Store> store{};                // null if none of the node's data may be used
     std::string problem{};                         // why some or all of its data is unreadable
     std::map<std::string, std::string> metadata{}; // by name; see docs/formats/stamps.md
-    std::optional<kvilt::cluster::RingRecord> record{};
+    std::optional<kvilt::detail::ring::RingRecord> record{};
     // In a ring with leaders, the ranges (first, second] of this node's writes that a later leader does not have.
-    std::vector<std::pair<kvilt::cluster::Position, kvilt::cluster::Position>> overruled{};
+    std::vector<std::pair<kvilt::detail::ring::Position, kvilt::detail::ring::Position>> overruled{};
 
     kvilt::Bytes metadata_of(const std::string& name) const {
         const auto found = metadata.find(name);
@@ -56,7 +56,7 @@ private:
     Source source_{};
     std::uint64_t identity_ = 0;
     std::map<std::uint32_t, RingNode> nodes_{};
-    kvilt::cluster::MemberTable table_{};
+    kvilt::detail::ring::MemberTable table_{};
     std::size_t copies_ = 0;
     std::size_t written_ = 1; // the number of replicas that have each acknowledged write
     std::vector<std::string> warnings_{};

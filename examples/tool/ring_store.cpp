@@ -22,8 +22,8 @@ using kvilt::Cell;
 using kvilt::Deadline;
 using kvilt::Errc;
 using kvilt::Result;
-using kvilt::cluster::StoredKey;
-using LeaderOrder = kvilt::cluster::LeaderOrder<kvilt::conflict::Overwrite>;
+using kvilt::detail::ring::StoredKey;
+using LeaderOrder = kvilt::detail::ring::LeaderOrder<kvilt::conflict::Overwrite>;
 using Values = std::map<std::string, Deadline>; // siblings with equal values count as one
 
 // The functions of a conflict policy.
@@ -47,7 +47,7 @@ struct Conflicts {
             C::for_each_value(cell, add);
             // If a counter and a set were created concurrently under one key, that visited only the set.
             if (const std::int64_t count = C::count(cell); !C::check_set(cell))
-                add(kvilt::ValueBytes<std::int64_t>(count));
+                add(kvilt::detail::ValueBytes<std::int64_t>(count));
         } else if constexpr (!C::total_order) {
             for (clocks::SiblingCursor at(clocks::StampParts(cell.stamp).dots, cell.value); !at.done(); at.next()) {
                 Deadline& deadline = found[std::string(at.value())];
@@ -93,7 +93,7 @@ public:
         if (!values_.empty()) values_.erase(values_.begin());
         while (status_ && values_.empty() && !runs_.empty()) merge_next_key();
         if (!status_ || values_.empty()) return false;
-        stamp_ = kvilt::DeadlineStamp(values_.begin()->second);
+        stamp_ = kvilt::ext::DeadlineStamp(values_.begin()->second);
         return true;
     }
     bool prev() override {
@@ -206,7 +206,7 @@ private:
         compare(replicas, merged);
         values_ = conflicts_.values(merged);
         std::erase_if(values_, [&](const auto& value) { return value.second <= now_; });
-        if (values_.size() > 1 && kvilt::is_in_catalogue(key_) && status_) status_ = merge_catalogue();
+        if (values_.size() > 1 && kvilt::detail::is_in_catalogue(key_) && status_) status_ = merge_catalogue();
         siblings_ = values_.size();
     }
 
@@ -232,7 +232,7 @@ private:
     Result<void> merge_catalogue() {
         std::vector<std::string> siblings;
         for (const auto& [value, deadline] : values_) siblings.push_back(value);
-        KVILT_TRY_ASSIGN(merged, kvilt::collections::Catalogue::merge_siblings(key_, std::move(siblings)));
+        KVILT_TRY_ASSIGN(merged, kvilt::detail::collections::Catalogue::merge_siblings(key_, std::move(siblings)));
         values_ = {{*merged, kvilt::no_deadline}};
         return {};
     }
@@ -240,13 +240,13 @@ private:
     RingNodes& ring_;
     Conflicts conflicts_;
     kvilt::Range range_;
-    Deadline now_ = kvilt::to_us(kvilt::Environment::system().clock->wall_time());
+    Deadline now_ = kvilt::detail::to_us(kvilt::Environment::system().clock->wall_time());
     std::map<std::uint32_t, std::unique_ptr<Cursor>> cursors_{}; // by node
     std::vector<Run> runs_{};                                    // a heap
     std::string key_{};
     Values values_{}; // the current value comes first
     std::size_t siblings_ = 0;
-    kvilt::DeadlineStamp stamp_{};
+    kvilt::ext::DeadlineStamp stamp_{};
     std::uint64_t unrepaired_ = 0;
     Result<void> status_{};
 };

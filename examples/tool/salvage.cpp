@@ -29,7 +29,7 @@ Formats assumed_formats(const SalvageChoices& choices) {
 } // namespace
 
 kvilt::Result<void> salvage(const std::string& store, const std::string& to, const SalvageChoices& choices) {
-    using namespace kvilt::salvaging;
+    using namespace kvilt::detail::salvage;
     const kvilt::SalvageOptions options{.older_copy = choices.older_copy,
                                         .abandon_lost_collections = choices.abandon_lost_collections};
     kvilt::FileSystem& files = *options.environment.files;
@@ -38,7 +38,7 @@ kvilt::Result<void> salvage(const std::string& store, const std::string& to, con
     if (!there) return kvilt::failure(kvilt::Errc::not_found, "salvage", from + " does not exist");
 
     KVILT_TRY_ASSIGN(stored, stored_formats(options.environment, from));
-    if (kvilt::engine::has_format(stored, "replication"))
+    if (kvilt::detail::engine::has_format(stored, "replication"))
         return kvilt::failure(kvilt::Errc::incompatible, "salvage",
                               from + " belongs to a ring: call repair() or rebuild() from your program to restore the "
                                      "damaged node from the other replicas");
@@ -47,8 +47,8 @@ kvilt::Result<void> salvage(const std::string& store, const std::string& to, con
     KVILT_TRY_ASSIGN(shards, find_shards(files, from, layout.formats));
     layout.shard_directories.resize(shards);
     if (shards != 0) {
-        const StoredPartition::Map map({kvilt::salvaging::format_of(stored, "partition layout"), shards});
-        layout.catalogue_shard = map.shard_of(kvilt::map_catalogue_key);
+        const StoredPartition::Map map({kvilt::detail::salvage::format_of(stored, "partition layout"), shards});
+        layout.catalogue_shard = map.shard_of(kvilt::detail::map_catalogue_key);
     }
     const std::string target = real_path(to);
     KVILT_TRY_ASSIGN(report, Salvager(std::move(layout), options).run(from, target));

@@ -20,7 +20,6 @@ struct StoredPartition {
     static constexpr std::string_view name = "StoredPartition";
     static constexpr std::string_view format = "";
     static constexpr kvilt::Capabilities provides{kvilt::Capability::sharded, kvilt::Capability::ordered_placement};
-    static constexpr kvilt::Capabilities needs{};
     static constexpr bool scattered = true;
 
     static kvilt::Result<void> validate(const Options&) { return {}; }

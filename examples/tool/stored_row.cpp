@@ -26,7 +26,7 @@ struct MemberKey {
 // Returns the number of elements of the multi-valued field among `members`, or 1 if there is no such field.
 std::size_t count_elements(const Json& row, const SchemaPart& members) {
     for (const SchemaPart& member : members.type->parts)
-        if (const kvilt::collections::IndexedName name(member.name); name.is_multi_valued)
+        if (const kvilt::detail::collections::IndexedName name(member.name); name.is_multi_valued)
             if (const Json* const list = member_of(row, name.field)) return list->items.size();
     return 1;
 }
@@ -35,7 +35,7 @@ std::size_t count_elements(const Json& row, const SchemaPart& members) {
 std::optional<std::string> append_members(MemberKey& to, const Json& row, const SchemaPart& members,
                                           std::size_t element = 0) {
     for (const SchemaPart& member : members.type->parts) {
-        const kvilt::collections::IndexedName name(member.name);
+        const kvilt::detail::collections::IndexedName name(member.name);
         const Json* value = member_of(row, name.field);
         if (value != nullptr && name.is_multi_valued)
             value = element < value->items.size() ? &value->items[element] : nullptr;
@@ -47,7 +47,7 @@ std::optional<std::string> append_members(MemberKey& to, const Json& row, const 
     return {};
 }
 
-// Must match collections::IndexEntry::finish(). `row_key` excludes the table prefix.
+// Must match detail::collections::IndexEntry::finish(). `row_key` excludes the table prefix.
 Pair entry_of(const IndexOfTable& index, MemberKey key, kvilt::Bytes row_key) {
     const kvilt::Bytes members = row_key.substr(0, row_key.size() - 2);
     Pair entry;
@@ -55,11 +55,11 @@ Pair entry_of(const IndexOfTable& index, MemberKey key, kvilt::Bytes row_key) {
         entry.value = row_key;
         if (key.has_empty) key.bytes += members;
     } else {
-        kvilt::append_placed_bytes(entry.value, key.bytes.size());
+        kvilt::detail::append_placed_bytes(entry.value, key.bytes.size());
         entry.value += row_key.substr(members.size());
         key.bytes += members;
     }
-    kvilt::append_placed_bytes(key.bytes, key.placed);
+    kvilt::detail::append_placed_bytes(key.bytes, key.placed);
     entry.key = std::move(key.bytes);
     return entry;
 }
@@ -90,7 +90,7 @@ kvilt::Result<StoredRow> Collection::read(const Json& row) const {
         if (stored_value->kind != Json::Kind::string) return refuse("value", "must be a string");
         made.row.value = stored_value->text;
     } else {
-        kvilt::coding::append(made.row.value, type.schema);
+        kvilt::detail::coding::append(made.row.value, type.schema);
         if (const auto refusal = JsonReader<ValueFormat>(made.row.value).read(*stored_value, type.type.root()))
             return refuse(table ? "row" : "value", *refusal);
     }
@@ -105,11 +105,11 @@ kvilt::Result<StoredRow> Collection::read(const Json& row) const {
     } else {
         MemberKey members{made.row.key};
         if (const auto refusal = append_members(members, row, key_type_.root())) return refuse("row", *refusal);
-        kvilt::append_placed_bytes(members.bytes, members.placed);
+        kvilt::detail::append_placed_bytes(members.bytes, members.placed);
         made.row.key = std::move(members.bytes);
     }
     for (std::size_t n = 0; n < indexes.size(); ++n) {
-        KVILT_TRY_ASSIGN(shape, kvilt::typed::SchemaTree::parse(indexes[n].members));
+        KVILT_TRY_ASSIGN(shape, kvilt::detail::codec::SchemaTree::parse(indexes[n].members));
         std::set<std::string> seen;
         for (std::size_t element = 0; element < count_elements(row, shape.root()); ++element) {
             MemberKey members{indexes[n].prefix};

@@ -13,8 +13,8 @@
 
 namespace tool {
 
-using kvilt::typed::SchemaNode;
-using kvilt::typed::SchemaPart;
+using kvilt::detail::codec::SchemaNode;
+using kvilt::detail::codec::SchemaPart;
 
 // Reads the components of an encoded value in order.
 class ValueParts {
@@ -45,7 +45,7 @@ public:
     bool done() const { return from_.done(); }
 
 private:
-    kvilt::coding::Reader from_;
+    kvilt::detail::coding::Reader from_;
 };
 
 // Reads the components of a key, which uses the order-preserving encoding.
@@ -86,7 +86,7 @@ public:
     bool done() const { return from_.done(); }
 
 private:
-    kvilt::coding::Reader from_;
+    kvilt::detail::coding::Reader from_;
 };
 
 // Safe on arbitrary bytes and schemas. Each function returns false if the bytes are not a valid value of the type.

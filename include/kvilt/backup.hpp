@@ -6,7 +6,7 @@
 
 #include <kvilt/backend/backend.hpp>
 #include <kvilt/core/path.hpp>
-#include <kvilt/detail/backup/backup_nodes.hpp>
+#include <kvilt/detail/admin/backup_nodes.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/engine/any_engines.hpp>
@@ -25,7 +25,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Describes one backup in a Backups directory.
 struct Backup {
@@ -88,19 +88,21 @@ public:
     [[nodiscard]] Result<Backup> add(S& store) {
         using Backend = detail::BackendIn<S>;
         static_assert(
-            !Provides<Backend, Capability::type_erased> || Provides<Backend, Capability::durable, Capability::syncs>,
+            !ext::Provides<Backend, Capability::type_erased> ||
+                ext::Provides<Backend, Capability::durable, Capability::syncs>,
             "kvilt: a backup needs a Database, or a BasicDatabase with Capability::durable and Capability::syncs.");
         KVILT_TRY(detail::BackendAccess::check(store));
         auto& backend = detail::BackendAccess::backend(store);
         const detail::RunningCallback running(detail::identity_of(backend)); // for on_progress()
-        if constexpr (Provides<Backend, Capability::replicated>) {
+        if constexpr (ext::Provides<Backend, Capability::replicated>) {
             return add_nodes(
-                [&](cluster::WriteBackup write) { return cluster::RingBackup<Backend>(backend).run(write); });
+                [&](detail::ring::WriteBackup write) { return detail::ring::RingBackup<Backend>(backend).run(write); });
         } else {
-            if constexpr (Provides<Backend, Capability::type_erased>)
+            if constexpr (ext::Provides<Backend, Capability::type_erased>)
                 if (backend.any().actual.has(Capability::replicated))
-                    return add_nodes([&](cluster::WriteBackup write) { return backend.owner().back_up_nodes(write); });
-            engine::StoreFiles files;
+                    return add_nodes(
+                        [&](detail::ring::WriteBackup write) { return backend.owner().back_up_nodes(write); });
+            detail::engine::StoreFiles files;
             KVILT_TRY(detail::maintenance_of(backend).describe_files(files));
             return add_files(files, {});
         }
@@ -163,27 +165,28 @@ public:
     [[nodiscard]] KVILT_DECL Result<void> keep_last(std::size_t count);
 
 private:
-    using BackupList = engine::BackupList;
-    using Place = engine::BackupWriter::Place;
+    using BackupList = detail::engine::BackupList;
+    using Place = detail::engine::BackupWriter::Place;
     static constexpr const char* incomplete = ".incomplete";
 
     // The backups that were made from the same copy of a store, such as the original or a restored replacement.
     struct Series {
-        engine::BackupSource source{};       // the source of the latest backup
-        std::vector<const Place*> backups{}; // newest first
+        detail::engine::BackupSource source{}; // the source of the latest backup
+        std::vector<const Place*> backups{};   // newest first
     };
 
     KVILT_DECL Result<std::vector<Series>> split_by_source(const std::vector<Place>& places) const;
 
-    KVILT_DECL Result<Backup> add_files(const engine::StoreFiles& store, const cluster::BackupPlaces& nodes);
+    KVILT_DECL Result<Backup> add_files(const detail::engine::StoreFiles& store,
+                                        const detail::ring::BackupPlaces& nodes);
 
     // `run` is RingBackup::run().
-    KVILT_DECL Result<Backup> add_nodes(detail::FunctionRef<Result<void>(cluster::WriteBackup)> run);
+    KVILT_DECL Result<Backup> add_nodes(detail::FunctionRef<Result<void>(detail::ring::WriteBackup)> run);
 
     // `earlier` is the directory of the previous backup with a trailing slash, or empty.
-    KVILT_DECL Result<void> write_all(engine::BackupWriter& writer, const engine::StoreFiles& store,
-                                      const cluster::BackupPlaces& nodes, const engine::BackupSource& source,
-                                      const std::string& earlier);
+    KVILT_DECL Result<void> write_all(detail::engine::BackupWriter& writer, const detail::engine::StoreFiles& store,
+                                      const detail::ring::BackupPlaces& nodes,
+                                      const detail::engine::BackupSource& source, const std::string& earlier);
 
     KVILT_DECL std::string path_of(std::uint64_t number) const;
 
@@ -200,7 +203,7 @@ private:
 
     // Returns the numbers of all backups that share this file.
     KVILT_DECL static std::vector<std::uint64_t> sharing(const std::vector<Place>& places,
-                                                         const engine::BackupFile& file);
+                                                         const detail::engine::BackupFile& file);
 
     KVILT_DECL std::unexpected<Error> damaged(const std::string& directory, const std::string& path,
                                               const std::vector<std::uint64_t>& concerned) const;
@@ -210,13 +213,13 @@ private:
 
     // Returns the path of `file` in the backup `one`. If the file is missing there, looks for it in the backups in
     // `all`.
-    KVILT_DECL std::string find_file(const Place& one, const engine::BackupFile& file,
+    KVILT_DECL std::string find_file(const Place& one, const detail::engine::BackupFile& file,
                                      const std::vector<std::uint64_t>& all) const;
 
     // Verifies a file that is shared by the backups in `all`. Where the file is missing or damaged, replaces it with a
     // link to an intact copy. Returns the numbers of the backups that could not be repaired.
     KVILT_DECL Result<std::vector<std::uint64_t>> find_lost(const std::vector<std::uint64_t>& all,
-                                                            const engine::BackupFile& file);
+                                                            const detail::engine::BackupFile& file);
 
     // Returns the subset of `backups` that keep_last(count) deletes. `backups` must belong to one series. Both the
     // input and the result are ordered newest first.
@@ -225,8 +228,8 @@ private:
 
     KVILT_DECL Result<bool> is_intact(const Place& one) const;
 
-    KVILT_DECL Result<bool> is_intact(const std::string& path, const engine::BackupFile& file,
-                                      engine::CopyProgress& progress) const;
+    KVILT_DECL Result<bool> is_intact(const std::string& path, const detail::engine::BackupFile& file,
+                                      detail::engine::CopyProgress& progress) const;
 
     // Verifies an SSTable's own checksums. Matching the hash in the backup is not enough, because kvilt 0.6.0 could
     // back up a damaged SSTable and record the hash of the damaged bytes.
@@ -247,12 +250,15 @@ private:
     KVILT_DECL Result<void> check_accessible(const Place& one) const;
 
     // Creates and locks the backup directory, and removes interrupted backups.
-    KVILT_DECL Result<std::unique_ptr<DirectoryLock>> lock_for_adding(engine::StorePermissions permissions) const;
+    KVILT_DECL Result<std::unique_ptr<DirectoryLock>>
+    lock_for_adding(detail::engine::StorePermissions permissions) const;
 
     // Creates an incomplete backup with the first available number from `number` on.
-    KVILT_DECL Result<Place> begin_backup(std::uint64_t number, const engine::StorePermissions& permissions) const;
+    KVILT_DECL Result<Place> begin_backup(std::uint64_t number,
+                                          const detail::engine::StorePermissions& permissions) const;
 
-    KVILT_DECL Result<void> create_marked(const std::string& directory, engine::StorePermissions permissions) const;
+    KVILT_DECL Result<void> create_marked(const std::string& directory,
+                                          detail::engine::StorePermissions permissions) const;
 
     // Removes the files of a backup, and then its directory unless the user has put other files there.
     KVILT_DECL Result<void> remove_backup(const std::string& directory, const BackupList& list) const;
@@ -261,13 +267,13 @@ private:
 
     Environment environment_;
     std::string directory_;
-    engine::CopyProgress progress_{};
+    detail::engine::CopyProgress progress_{};
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #ifndef KVILT_SEPARATE_COMPILATION
-#include <kvilt/backup.ipp>
+#include <kvilt/detail/admin/backup.ipp>
 #endif
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -1,5 +1,5 @@
 // Bulk loading: ingests many entries by writing SSTables directly. <kvilt/kvilt.hpp> does not include this header.
-// docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
+// docs/decisions/0035-bulk-load-by-writing-sstables-with-reserved-sequence-numbers.md
 #pragma once
 
 #include <kvilt/detail/core/hide_macros.def>
@@ -26,7 +26,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Options for BulkLoad.
 struct BulkLoadOptions {
@@ -55,7 +55,7 @@ struct CanBulkLoad {
     static_assert(!S::template has<Capability::replicated>,
                   "kvilt: a replicated store does not support bulk loads, because it replicates each key separately. "
                   "Call put() from several threads instead.");
-    static_assert(S::template has<Capability::replicated> || S::template has<Capability::tables>,
+    static_assert(S::template has<Capability::replicated> || S::template has<Capability::sstables>,
                   "kvilt: a bulk load writes SSTables, and this store has none. Add table::Lsm<>, or use store.apply() "
                   "with batches of a few thousand entries.");
 };
@@ -86,10 +86,10 @@ struct CanBulkLoad {
 /// same store.
 template <class S>
 class BulkLoad : detail::CanBulkLoad<S> {
-    using Backend = collections::BackendOf<S>;
+    using Backend = detail::collections::BackendOf<S>;
     using Threads = std::conditional_t<S::template has<Capability::threads_many>, threads::Many, threads::One>;
     static constexpr bool is_supported =
-        S::template has<Capability::tables> && !S::template has<Capability::replicated>;
+        S::template has<Capability::sstables> && !S::template has<Capability::replicated>;
 
 public:
     /// Starts a load into `store`. If the store is closed or read-only, or is a Database that wraps a store without
@@ -122,7 +122,7 @@ public:
         Writer(BulkLoad& load, const Collection& collection) noexcept : load_(load), collection_(collection) {}
 
         /// Adds an entry to the map. If the store supports TTLs, `options` can set one.
-        template <class Map = Collection, class Key = typed::BracedKey<typename Map::KeyType>>
+        template <class Map = Collection, class Key = detail::codec::BracedKey<typename Map::KeyType>>
         void put(const Key& key, typename Map::ValueArgument value, const typename Map::PutOptions& options = {}) {
             load_.add_one([&] { load_.keep_error(load_.pairs_.in(collection_).put(key, value, options)); });
         }
@@ -171,9 +171,10 @@ public:
     void put(const Key& key, const Value& value, const typename S_::PutOptions& options) {
         add_one([&] {
             const KeyView bytes(key);
-            keep_error(check_no_row_key(bytes));
+            keep_error(detail::check_no_row_key(bytes));
             if (options.sync) keep_error(detail::sync_in_batch());
-            if (!error_) keep_error(detail::add_put(*backend_, pairs_, bytes, ValueBytes<Value>(value), options));
+            if (!error_)
+                keep_error(detail::add_put(*backend_, pairs_, bytes, detail::ValueBytes<Value>(value), options));
         });
     }
 
@@ -181,18 +182,18 @@ public:
     void add(const Batch& batch) {
         add_one([&] { keep_error(batch.check_entries(detail::identity_of(*backend_))); });
         add_one([&] {
-            for (const auto& fence : batch.fences()) fences_.require(*fence);
+            for (const auto& schema_check : batch.schema_checks()) schema_checks_.require(*schema_check);
         });
         bool has_deadlines = false;
-        batch.for_each([&](const LogRecord& record) { has_deadlines = has_deadlines || !record.stamp().empty(); });
+        batch.for_each([&](const ext::LogRecord& record) { has_deadlines = has_deadlines || !record.stamp().empty(); });
         if (has_deadlines) add_one([&] { begin_deadlines(); });
-        batch.for_each([&](const LogRecord& record) {
+        batch.for_each([&](const ext::LogRecord& record) {
             add_one([&] {
                 if (batch.completion() != nullptr) {
                     pairs_.set_completion(batch.completion());
-                    for (const auto& fence : batch.fences()) pairs_.require(*fence);
+                    for (const auto& schema_check : batch.schema_checks()) pairs_.require(*schema_check);
                 }
-                if (record.kind() == Kind::put)
+                if (record.kind() == RecordKind::put)
                     pairs_.add(record.record());
                 else
                     keep_error(failure(Errc::invalid_argument, "bulk load",
@@ -336,17 +337,17 @@ private:
     // Gives the row at offset `at` the fields and index entries that the program does not declare.
     [[KVILT_COLD, KVILT_NOINLINE]] void complete_row(std::size_t at) {
         const Batch row = pairs_.split_off(at);
-        for (const auto& fence : row.fences()) fences_.require(*fence);
+        for (const auto& schema_check : row.schema_checks()) schema_checks_.require(*schema_check);
         const auto read = [&](Bytes key, detail::StoredValue& value) {
             return detail::read_stored(*backend_, key, {}, value);
         };
-        const auto keep = [&](const Batch& completed, const AllEqual&, Bytes indexed) -> Result<bool> {
+        const auto keep = [&](const Batch& completed, const ext::AllEqual&, Bytes indexed) -> Result<bool> {
             if (!indexed.empty() && runs_->shards() != 1)
                 return failure(Errc::incompatible, "bulk load",
                                "the table has an index, but a load is not atomic across shards: call drop_index()");
             if (!indexed.empty()) use_indexed(indexed);
-            completed.for_each([&](const LogRecord& record) {
-                if (record.kind() == Kind::put) pairs_.add(record.record()); // an indexed table must be empty
+            completed.for_each([&](const ext::LogRecord& record) {
+                if (record.kind() == RecordKind::put) pairs_.add(record.record()); // an indexed table must be empty
             });
             return true;
         };
@@ -374,24 +375,24 @@ private:
         if (in_order_ && last) wait_for_worker();
         Group group{
             .end = end, .sequences = runs_->next_sequences(last), .one_value = !absent_.empty(), .in_order = in_order_};
-        for (const auto& fence : pairs_.fences()) fences_.require(*fence);
+        for (const auto& schema_check : pairs_.schema_checks()) schema_checks_.require(*schema_check);
         std::swap(group.pairs, pairs_);
         if (!error_ && (last || !hand_over(group))) keep_error(write(group));
         std::swap(group.pairs, pairs_);
         pairs_.clear_records();
-        waiting.for_each([&](const LogRecord& record) { pairs_.add(record.record()); });
+        waiting.for_each([&](const ext::LogRecord& record) { pairs_.add(record.record()); });
         last_at_ = 0;
     }
 
-    static const LogRecord* record_at(const Batch& batch, std::size_t at) noexcept {
-        return reinterpret_cast<const LogRecord*>(batch.bytes().data() + at);
+    static const ext::LogRecord* record_at(const Batch& batch, std::size_t at) noexcept {
+        return reinterpret_cast<const ext::LogRecord*>(batch.bytes().data() + at);
     }
 
     // Whether the keys are strictly increasing, starting from the last key of the previous group.
     bool continues_order(std::size_t end) {
         Bytes before = key_last_;
         for (std::size_t at = 0; at < end;) {
-            const LogRecord* record = record_at(pairs_, at);
+            const ext::LogRecord* record = record_at(pairs_, at);
             if (record->key() <= before) return false;
             before = record->key();
             at += record->bytes();
@@ -415,11 +416,11 @@ private:
     Result<void> write(const Group& group) {
         // While the input stays sorted, all entries go into a single run.
         if (group.in_order) return runs_->append(group.pairs.bytes().substr(0, group.end), group.sequences);
-        std::vector<const LogRecord*> records;
+        std::vector<const ext::LogRecord*> records;
         records.reserve(group.pairs.count());
         for (std::size_t at = 0; at < group.end; at += records.back()->bytes())
             records.push_back(record_at(group.pairs, at));
-        const auto [in_order, has_two_values] = table::sort_records(records);
+        const auto [in_order, has_two_values] = table::detail::sort_records(records);
         return runs_->write(records, group.sequences, in_order, has_two_values && group.one_value);
     }
 
@@ -460,19 +461,19 @@ private:
 
     Result<void> install() {
         KVILT_TRY(runs_->finish());
-        KVILT_TRY(fences_.check_fences());
+        KVILT_TRY(schema_checks_.check_schemas());
         for (const LastRow& last : last_rows_) KVILT_TRY(last.raise_sequence(last.key));
-        return runs_->install(fences_);
+        return runs_->install(schema_checks_);
     }
 
     detail::BackendRef<Backend> backend_{};
     std::size_t group_bytes_max_;
-    std::size_t group_bytes_;                 // the target size of the next group
-    std::unique_ptr<engine::AnyLoad> runs_{}; // one for each shard
-    Batch pairs_{};                           // the group being filled
-    Batch fences_{};                          // the fences of all groups so far; holds no records
-    std::size_t last_at_ = 0;                 // offset of the last entry added; a row's index entries follow it
-    std::vector<std::string> absent_{};       // key prefixes that must not exist in the store
+    std::size_t group_bytes_;                         // the target size of the next group
+    std::unique_ptr<detail::engine::AnyLoad> runs_{}; // one for each shard
+    Batch pairs_{};                                   // the group being filled
+    Batch schema_checks_{};                           // the schema checks of all groups so far; holds no records
+    std::size_t last_at_ = 0;                         // offset of the last entry added; a row's index entries follow it
+    std::vector<std::string> absent_{};               // key prefixes that must not exist in the store
     std::vector<LastRow> last_rows_{};
     bool in_order_ = true;     // all entries so far were added in key order
     std::string key_last_{};   // the last key of the sorted groups
@@ -488,6 +489,6 @@ private:
     detail::Lease<Abandoner> abandoner_{};
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -12,7 +12,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/detail/transfer/copy_in_parts.hpp>
 
 #include <optional>
@@ -20,7 +20,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Copies all entries, maps, tables and TTLs from one store to an empty store of any type.
 ///
@@ -39,7 +39,7 @@ namespace kvilt {
 ///     try again.
 /// @retval Errc::closed One of the stores is closed.
 /// @retval other An error from reading `from` or writing `to`: Errc::read_only, Errc::full, Errc::io,
-///     Errc::unavailable, Errc::unknown.
+///     Errc::unavailable, Errc::outcome_unknown.
 template <class From, class To>
     requires requires {
         From::provides;
@@ -51,7 +51,7 @@ template <class From, class To>
     const auto count_writes = [&] { return detail::write_count(detail::BackendAccess::backend(parts.from())).records; };
     const std::uint64_t writes = count_writes();
     while (!parts.state.complete) {
-        if constexpr (collections::StoreKeys<From>::listed)
+        if constexpr (detail::collections::StoreKeys<From>::listed)
             KVILT_TRY(parts.copy_list());
         else
             KVILT_TRY(parts.copy_part());
@@ -76,7 +76,7 @@ struct Differences {
 ///
 /// @retval Errc::closed One of the stores is closed.
 /// @retval Errc::unavailable Too few replicas answer, or an absent node may have the only copy of some writes.
-/// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::gap.
+/// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::history_unavailable.
 template <class A, class B>
     requires requires {
         A::provides;
@@ -86,15 +86,15 @@ template <class A, class B>
     static_cast<void>(sizeof(detail::CanBeCopied<A>) + sizeof(detail::CanBeCopied<B>));
     KVILT_TRY(detail::BackendAccess::check(a));
     KVILT_TRY(detail::BackendAccess::check(b));
-    KVILT_TRY(collections::read_barrier(a, "compare stores"));
-    KVILT_TRY(collections::read_barrier(b, "compare stores"));
+    KVILT_TRY(detail::collections::read_barrier(a, "compare stores"));
+    KVILT_TRY(detail::collections::read_barrier(b, "compare stores"));
     Differences found;
     bool lists_b = false;
     const auto compare_key = [&](const std::vector<std::string>& key) -> Result<void> {
         for (int attempt = 0; attempt < 2; ++attempt) { // the value may expire between the two reads
-            KVILT_TRY_ASSIGN(in_a, collections::read_current(a, key));
+            KVILT_TRY_ASSIGN(in_a, detail::collections::read_current(a, key));
             if (lists_b && in_a[0].value) return {}; // already compared
-            KVILT_TRY_ASSIGN(in_b, collections::read_current(b, key));
+            KVILT_TRY_ASSIGN(in_b, detail::collections::read_current(b, key));
             if (in_a[0].equals(in_b[0])) return {};
         }
         if (++found.count <= 100) found.keys.push_back(key[0]);
@@ -102,13 +102,13 @@ template <class A, class B>
     };
     Result<void> compared;
     const auto visit = [&](Bytes key) {
-        if (key != collections::copy_state_key) compared = compare_key({std::string(key)});
+        if (key != detail::collections::copy_state_key) compared = compare_key({std::string(key)});
         return compared ? Visit::more : Visit::stop;
     };
-    KVILT_TRY(collections::StoreKeys<A>::visit(a, {}, visit));
+    KVILT_TRY(detail::collections::StoreKeys<A>::visit(a, {}, visit));
     KVILT_TRY(compared);
     lists_b = true;
-    KVILT_TRY(collections::StoreKeys<B>::visit(b, {}, visit));
+    KVILT_TRY(detail::collections::StoreKeys<B>::visit(b, {}, visit));
     KVILT_TRY(compared);
     return found;
 }
@@ -123,7 +123,7 @@ template <class A, class B>
 template <class From, class To>
 class LiveCopy {
     using Feed = typename decltype(subscribe(std::declval<From&>()))::value_type;
-    static constexpr bool knows_more = !Provides<From, Capability::remote>; // true if Feed provides has_more()
+    static constexpr bool knows_more = !ext::Provides<From, Capability::remote>; // true if Feed provides has_more()
 
 public:
     /// Prepares to copy `from` to `to`. Nothing is copied until the first call to catch_up() or finish().
@@ -134,10 +134,11 @@ public:
     /// The first call copies the whole store, which can take a long time. Keep calling it regularly until you switch
     /// over, so that the source does not discard changes that have yet to be copied.
     ///
-    /// @retval Errc::gap The source has discarded the needed history, or has committed a bulk load. Start again with an
+    /// @retval Errc::history_unavailable The source has discarded the needed history, or has committed a bulk load.
+    /// Start again with an
     ///     empty target.
     /// @retval other The errors of copy(): Errc::exists, Errc::incompatible, Errc::invalid_argument, Errc::corruption,
-    ///     Errc::closed, Errc::read_only, Errc::full, Errc::io, Errc::unavailable, Errc::unknown.
+    ///     Errc::closed, Errc::read_only, Errc::full, Errc::io, Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Result<CopyProgress> catch_up() {
         KVILT_TRY(begin());
         while (!parts_.state.complete) {
@@ -155,9 +156,9 @@ public:
     ///
     /// Afterwards the application can write to the target, and further attempts to copy into it fail with Errc::exists.
     ///
-    /// @retval Errc::gap The source has discarded the needed history, or has committed a bulk load.
+    /// @retval Errc::history_unavailable The source has discarded the needed history, or has committed a bulk load.
     /// @retval other The errors of copy(): Errc::exists, Errc::incompatible, Errc::invalid_argument, Errc::corruption,
-    ///     Errc::closed, Errc::read_only, Errc::full, Errc::io, Errc::unavailable, Errc::unknown.
+    ///     Errc::closed, Errc::read_only, Errc::full, Errc::io, Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Result<CopyProgress> finish() {
         KVILT_TRY(catch_up());
         ready_ = false;
@@ -198,7 +199,7 @@ private:
             KVILT_TRY_ASSIGN(commit, feed_->next());
             all = !commit;
             if (all) break;
-            commit->records().for_each([&](const LogRecord& record) { records.add(record.record()); });
+            commit->records().for_each([&](const ext::LogRecord& record) { records.add(record.record()); });
             ++parts_.state.changes;
             if constexpr (knows_more)
                 all = !feed_->has_more();
@@ -215,6 +216,6 @@ private:
     bool ready_ = false; // the previous call succeeded
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

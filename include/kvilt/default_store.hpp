@@ -16,7 +16,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The store type that Database::open() uses: a thread-safe LSM store with a write-ahead log and TTLs.
 ///
@@ -74,6 +74,6 @@ extern template Result<Database> Database::open_with<>(const std::string&, const
                                                        const compression::Codecs&);
 #endif
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

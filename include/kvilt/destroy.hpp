@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Options for destroy().
 struct DestroyOptions {
@@ -59,19 +59,21 @@ struct DestroyOptions {
 [[nodiscard]] KVILT_DECL Result<void> destroy(const Path& directory, const DestroyOptions& options = {});
 
 /// @cond
-namespace destroying {
+
+namespace detail::removal {
 
 // Returns how many shards or nodes a store with these formats was created with. Without a "nodes/N" part, this is a
 // lower bound, because a ring may have more replicas than shards.
 KVILT_DECL std::size_t initial_node_count(const engine::Formats& formats);
 
-} // namespace destroying
+} // namespace detail::removal
+
 /// @endcond
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #ifndef KVILT_SEPARATE_COMPILATION
-#include <kvilt/destroy.ipp>
+#include <kvilt/detail/admin/destroy.ipp>
 #endif
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -19,7 +19,7 @@
 #include <memory>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Migrates data between two stores by sending each write to both, while copy() backfills the existing data. Obtain one
 /// from write_to_both().
@@ -31,10 +31,10 @@ namespace kvilt {
 /// If both stores are thread-safe, any number of threads can read and write while one thread runs copy(). The stores
 /// may be moved, but once either is closed or destroyed, calls fail with Errc::closed.
 template <class From, class To>
-class DualStore : collections::CanWriteToBoth<From, To>,
+class DualStore : detail::collections::CanWriteToBoth<From, To>,
                   public Reads<DualStore<From, To>>,
                   public Writes<DualStore<From, To>> {
-    using Backend = collections::DualBackend<From, To>;
+    using Backend = detail::collections::DualBackend<From, To>;
 
 public:
     /// The first store's options for put().
@@ -42,7 +42,7 @@ public:
     /// The first store's options for erase().
     using EraseOptions = typename From::EraseOptions;
     /// The first store's result type for put() and erase().
-    using PutResult = typename From::PutResult;
+    using WriteResult = typename From::WriteResult;
     /// The capabilities that are available through the dual store.
     static constexpr Capabilities provides = Backend::provides;
     /// True if `provides` contains the given capability.
@@ -61,7 +61,7 @@ public:
     /// @retval Errc::invalid_argument An entry exceeds the size limits of the second store.
     /// @retval Errc::closed One of the stores is closed.
     /// @retval other An error from either store: Errc::read_only, Errc::full, Errc::io, Errc::corruption,
-    ///     Errc::siblings, Errc::unavailable, Errc::unknown.
+    ///     Errc::siblings, Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Result<CopyProgress> copy(const CopyOptions& options = {}) {
         KVILT_TRY(check_usable());
         return backend_->copy(options);
@@ -74,7 +74,7 @@ public:
     /// @retval Errc::invalid_argument The second store may be incomplete. Call copy() until it succeeds.
     /// @retval Errc::closed One of the stores is closed.
     /// @retval other An error from either store: Errc::read_only, Errc::full, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Result<void> finish() {
         KVILT_TRY(check_usable());
         return backend_->finish();
@@ -127,17 +127,17 @@ private:
 /// @retval Errc::invalid_argument `from` is a Database that wraps a remote store. Pass the remote store itself.
 /// @retval Errc::closed The store is closed.
 /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
-///     Errc::corruption, Errc::unavailable, Errc::unknown.
+///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
 template <class From, class To>
 [[nodiscard]] Result<DualStore<From, To>> write_to_both(From& from, To& to) {
     KVILT_TRY(detail::BackendAccess::check(from));
     KVILT_TRY(detail::BackendAccess::check(to));
     auto first = detail::BackendAccess::borrow(from);
     auto second = detail::BackendAccess::borrow(to);
-    KVILT_TRY_ASSIGN(backend, (collections::DualBackend<From, To>::open(*first, *second)));
+    KVILT_TRY_ASSIGN(backend, (detail::collections::DualBackend<From, To>::open(*first, *second)));
     return DualStore<From, To>(std::move(first), std::move(second), std::move(backend));
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -13,7 +13,7 @@
 #include <kvilt/detail/remote/etcd/driver.hpp>
 #include <kvilt/remote/driver_store.hpp>
 
-namespace kvilt::remote {
+namespace kvilt::inline KVILT_ABI::remote {
 
 /// A store on etcd, with the same API as kvilt::Store. Its `Options` are etcd::Options.
 ///
@@ -21,9 +21,9 @@ namespace kvilt::remote {
 ///
 /// Reads and writes are linearizable, and an acknowledged write is on disk on a majority of the servers. A read at
 /// level::one is served by a single server and may return a stale value. subscribe() opens a change feed.
-using Etcd = DriverStore<etcd::Driver>;
+using Etcd = DriverStore<etcd::detail::Driver>;
 
-} // namespace kvilt::remote
+} // namespace kvilt::inline KVILT_ABI::remote
 
 #endif
 

@@ -11,17 +11,18 @@
 #include <string_view>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Returns the names of all maps in `store`, in sorted order.
 ///
 /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
 /// @retval Errc::closed The store is closed.
-/// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+/// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
+/// Errc::history_unavailable.
 template <class S>
 [[nodiscard]] Answer<std::vector<std::string>> map_names(S& store) {
-    static_cast<void>(collections::CanHoldCollections<S>());
-    KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
+    static_cast<void>(detail::collections::CanHoldCollections<S>());
+    KVILT_TRY_ASSIGN(catalogue, detail::collections::catalogue_of(store));
     return catalogue.names("map");
 }
 
@@ -33,10 +34,10 @@ template <class S>
 /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
 /// @retval Errc::closed The store is closed.
 /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
-///     Errc::corruption, Errc::unavailable, Errc::unknown.
+///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
 template <class S>
 [[nodiscard]] Result<void> rename_map(S& store, std::string_view from, std::string_view to) {
-    return collections::rename(store, "map", from, to);
+    return detail::collections::rename(store, "map", from, to);
 }
 
 /// Deletes a map and all of its entries.
@@ -50,15 +51,15 @@ template <class S>
 /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
 /// @retval Errc::closed The store is closed.
 /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
-///     Errc::corruption, Errc::unavailable, Errc::unknown.
+///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
 template <class S>
 [[nodiscard]] Answer<bool> drop_map(S& store, std::string_view name) {
     static_assert(S::template has<Capability::ordered_keys>,
                   "kvilt: drop_map() needs ordered keys to find a map's entries, and this store is unordered. Erase "
                   "them one by one, or use memtable::Art or remote::Etcd.");
-    return collections::drop(store, "map", name);
+    return detail::collections::drop(store, "map", name);
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

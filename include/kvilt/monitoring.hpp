@@ -13,7 +13,7 @@
 #include <kvilt/ring/metrics.hpp>
 #include <kvilt/store.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 namespace detail {
 
@@ -62,12 +62,12 @@ using Monitored = typename detail::MonitoredStore<S, Hook>::type;
 template <class S>
 [[nodiscard]] Metrics metrics_of(const S& store) {
     using Backend = detail::BackendIn<S>;
-    static_assert(Provides<Backend, Capability::monitored> || Provides<Backend, Capability::type_erased>,
+    static_assert(ext::Provides<Backend, Capability::monitored> || ext::Provides<Backend, Capability::type_erased>,
                   "kvilt: this store does not collect metrics. Declare it as kvilt::Monitored<S>, or call stats(), "
                   "which every store has.");
     detail::BackendAccess::check(store).value();
     Metrics metrics;
-    if constexpr (Provides<Backend, Capability::monitored> || Provides<Backend, Capability::type_erased>)
+    if constexpr (ext::Provides<Backend, Capability::monitored> || ext::Provides<Backend, Capability::type_erased>)
         detail::maintenance_of(detail::BackendAccess::backend(store)).read_metrics(metrics).value();
     return metrics;
 }
@@ -85,14 +85,14 @@ template <class M, class L, class T, class P, class R, class C>
     const auto& monitor = detail::BackendAccess::backend(ring).nodes().monitor();
     RingMetrics metrics{.nodes = admin.nodes(),
                         .problems = admin.health(),
-                        .hints_delivered = monitor.read(cluster::Repaired::hints),
-                        .repaired_cells = monitor.read(cluster::Repaired::cells),
-                        .repair_bytes = monitor.read(cluster::Repaired::bytes),
-                        .rebuilds = monitor.read(cluster::Repaired::nodes)};
+                        .hints_delivered = monitor.read(detail::ring::Repaired::hints),
+                        .repaired_cells = monitor.read(detail::ring::Repaired::cells),
+                        .repair_bytes = monitor.read(detail::ring::Repaired::bytes),
+                        .rebuilds = monitor.read(detail::ring::Repaired::nodes)};
     monitor.read_into(metrics);
     return metrics;
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -13,7 +13,7 @@
 #include <kvilt/detail/remote/postgres/driver.hpp>
 #include <kvilt/remote/driver_store.hpp>
 
-namespace kvilt::remote {
+namespace kvilt::inline KVILT_ABI::remote {
 
 /// A store on PostgreSQL 13 or later, which programs on many machines can share. Its `Options` are postgres::Options.
 ///
@@ -21,13 +21,13 @@ namespace kvilt::remote {
 ///
 /// Reads and writes are linearizable, transactions are serializable, and an acknowledged write is on the primary's disk
 /// and on its synchronous standbys. A commit whose connection fails is completed on a new one, exactly once, even
-/// after a failover. It fails with Errc::unknown only if no primary answers within `call_time_max`.
+/// after a failover. It fails with Errc::outcome_unknown only if no primary answers within `request_timeout`.
 ///
 /// A key can have at most postgres::key_bytes_max bytes, which also limits the keys of rows and index entries. Every
 /// open scan, snapshot and transaction holds a connection. There is no change feed.
-using Postgres = DriverStore<postgres::Driver>;
+using Postgres = DriverStore<postgres::detail::Driver>;
 
-} // namespace kvilt::remote
+} // namespace kvilt::inline KVILT_ABI::remote
 
 #endif
 

@@ -12,10 +12,10 @@
 #include <kvilt/table/filter_bloom.hpp>
 #include <kvilt/table/lsm.hpp>
 
-namespace kvilt::presets {
+namespace kvilt::inline KVILT_ABI::presets {
 
 /// Adapts the `MemTable` policy so that, by default, a memtable is frozen and flushed when it holds `entries` keys.
-template <MemTablePolicy MemTable, std::size_t entries>
+template <ext::MemTablePolicy MemTable, std::size_t entries>
 struct FrozenAt : MemTable {
     /// The memtable's size limits. It is full when it reaches either one.
     struct Options {
@@ -47,6 +47,6 @@ using Bitcask = Store<memtable::Hash<>, log::Mapped>;
 /// A thread-safe LSM store with a write-ahead log, leveled compaction and Bloom filters, like LevelDB.
 using LevelDb = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<compaction::Leveled, filter::Bloom<10>>>;
 
-} // namespace kvilt::presets
+} // namespace kvilt::inline KVILT_ABI::presets
 
 #include <kvilt/detail/core/restore_macros.def>

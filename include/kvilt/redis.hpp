@@ -14,16 +14,18 @@
 #include <kvilt/detail/remote/redis/backend.hpp>
 #include <kvilt/remote/store.hpp>
 
-namespace kvilt::remote {
+namespace kvilt::inline KVILT_ABI::remote {
 
-namespace redis {
-/// The remote::Engine of remote::Redis.
+namespace redis::detail {
+
+/// The ext::Engine of remote::Redis.
 struct Engine {
-    using Backend = redis::Backend;                           ///< The implementation that talks to the servers.
+    using Backend = detail::Backend;                          ///< The implementation that talks to the servers.
     using Options = redis::Options;                           ///< The connection settings.
     static constexpr std::string_view name = "remote::Redis"; ///< The engine's name in messages.
 };
-} // namespace redis
+
+} // namespace redis::detail
 
 /// A store on Redis. Redis keeps all data in memory, which suits sessions, caches and feeds.
 ///
@@ -38,9 +40,9 @@ struct Engine {
 ///
 /// Ordered scans, snapshots and general batches are not available. TTLs have millisecond resolution. Requires Redis 6.2
 /// or later; see the Redis Cluster Specification at redis.io for the underlying guarantees.
-using Redis = RemoteStore<redis::Engine>;
+using Redis = RemoteStore<redis::detail::Engine>;
 
-} // namespace kvilt::remote
+} // namespace kvilt::inline KVILT_ABI::remote
 
 #endif
 

@@ -7,7 +7,7 @@
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/conflict/version.hpp>
-#include <kvilt/detail/backup/backup_nodes.hpp>
+#include <kvilt/detail/admin/backup_nodes.hpp>
 #include <kvilt/detail/engine/live_files.hpp>
 #include <kvilt/detail/ring/cluster.hpp>
 #include <kvilt/detail/ring/leader/leader_order.hpp>
@@ -18,20 +18,20 @@
 #include <kvilt/ring/client.hpp>
 #include <kvilt/store.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // A replicated store forwards its calls to a cluster of nodes.
 template <class MemTable, class Log, class Table, class Partition, class Replication, class Conflict>
     requires(Replication::kind != ReplicationKind::none)
 struct ComposedBackend<MemTable, Log, Table, Partition, Replication, Conflict> {
     using EnginePolicies = engine::EnginePolicies<typename UnmonitoredMemTable<MemTable>::type, Log, Table,
-                                                  cluster::StoredConflictPolicy<Conflict, Replication>>;
-    using Ring = cluster::RingParts<EnginePolicies, Partition, Replication>;
-    using type = cluster::Cluster<Ring>;
+                                                  ring::StoredConflictPolicy<Conflict, Replication>>;
+    using Ring = ring::RingParts<EnginePolicies, Partition, Replication>;
+    using type = ring::Cluster<Ring>;
     using Options = RingPutOptions<typename EnginePolicies::Conflict>;
     using Put = Result<WriteSummary>;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -17,10 +17,11 @@
 #include <concepts>
 #include <string>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// @cond
-namespace salvaging {
+
+namespace detail::salvage {
 
 // Instantiated first, so that these messages are the first compiler errors.
 template <class S>
@@ -49,7 +50,8 @@ Result<Layout> layout_of(const typename S::Options& options) {
     return layout;
 }
 
-} // namespace salvaging
+} // namespace detail::salvage
+
 /// @endcond
 
 /// Copies all readable data from the damaged store in `from` to a new store in `to`, and reports what was lost.
@@ -87,9 +89,9 @@ template <class S>
 [[nodiscard]] Result<SalvageReport> salvage(const Path& from, const Path& to,
                                             const typename S::Options& store_options = {},
                                             const SalvageOptions& options = {}) {
-    static_assert(salvaging::can_be_salvaged<S>());
-    KVILT_TRY_ASSIGN(layout, salvaging::layout_of<S>(store_options));
-    return salvaging::Salvager(std::move(layout), options).run(from, to);
+    static_assert(detail::salvage::can_be_salvaged<S>());
+    KVILT_TRY_ASSIGN(layout, detail::salvage::layout_of<S>(store_options));
+    return detail::salvage::Salvager(std::move(layout), options).run(from, to);
 }
 
 /// Salvages a Database, like the overload for a Store.
@@ -106,6 +108,6 @@ template <std::same_as<Database> S = Database, class Libraries = compression::Li
     return kvilt::salvage<Real>(from, to, kvilt::default_store_options<Libraries, Real>(), options);
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -15,10 +15,11 @@
 #include <string>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// @cond
-namespace secondary {
+
+namespace detail::secondary {
 
 // Returns `wanted` if the store has it, and otherwise a capability that every handle has.
 template <class S>
@@ -50,15 +51,17 @@ Result<Handle> start(Primary primary, Open open) {
     return std::move(*handle);
 }
 
-} // namespace secondary
+} // namespace detail::secondary
+
 /// @endcond
 
 /// The type that open_secondary() returns for a store of type `S`: a BasicDatabase that can read everything `S` can.
 template <class S>
 using SecondaryOf = BasicDatabase<
-    secondary::if_provided<S>(Capability::ordered_keys), secondary::if_provided<S>(Capability::ordered_placement),
-    secondary::if_provided<S>(Capability::durable), secondary::if_provided<S>(Capability::threads_many),
-    secondary::if_provided<S>(Capability::expires), Capability::snapshots, Capability::conditional_batches>;
+    detail::secondary::if_provided<S>(Capability::ordered_keys),
+    detail::secondary::if_provided<S>(Capability::ordered_placement),
+    detail::secondary::if_provided<S>(Capability::durable), detail::secondary::if_provided<S>(Capability::threads_many),
+    detail::secondary::if_provided<S>(Capability::expires), Capability::snapshots, Capability::conditional_batches>;
 
 /// Opens the Database in `directory` for reading, even if another process has it open for writing.
 ///
@@ -88,7 +91,7 @@ template <std::same_as<Database> S = Database, class Libraries = compression::Li
     const std::string path = environment.files->absolute(directory);
     options.read_only = true;
     options.error_if_exists = false;
-    return secondary::start<S>({environment, {path}}, [path, options](const Environment& frozen) {
+    return detail::secondary::start<S>({environment, {path}}, [path, options](const Environment& frozen) {
         DatabaseOptions chosen = options;
         chosen.environment = &frozen;
         return S::template open<Libraries>(path, chosen);
@@ -112,7 +115,7 @@ template <std::same_as<Database> S = Database, class Libraries = compression::Li
 template <class S, class Handle = SecondaryOf<S>>
 [[nodiscard]] Result<Handle> open_secondary(const Path& directory, typename S::Options options = {},
                                             const Environment& environment = Environment::system()) {
-    constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::tables>;
+    constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::sstables>;
     constexpr bool local = on_disk && !S::template has<Capability::replicated>;
     static_assert(local, "kvilt: open_secondary() needs an on-disk store without replication, because it reads the "
                          "files of a single writer.");
@@ -122,7 +125,7 @@ template <class S, class Handle = SecondaryOf<S>>
         options.read_only = true;
         options.error_if_exists = false;
         KVILT_TRY(S::Composition::validate(options));
-        secondary::Primary primary{environment, {path}};
+        detail::secondary::Primary primary{environment, {path}};
         if constexpr (S::template has<Capability::sharded>) {
             const typename S::Composition::Partition::Map map(options.partition);
             for (const auto& node : map.nodes()) {
@@ -131,13 +134,13 @@ template <class S, class Handle = SecondaryOf<S>>
                 primary.directories.push_back(node.directory.empty() ? shard : files.absolute(node.directory));
             }
         }
-        return secondary::start<Handle>(
+        return detail::secondary::start<Handle>(
             std::move(primary), [path, options](const Environment& frozen) { return S::open(path, options, frozen); });
     } else {
         std::unreachable();
     }
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

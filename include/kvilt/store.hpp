@@ -5,10 +5,10 @@
 
 #include <kvilt/compose/assemble.hpp>
 #include <kvilt/compose/composition.hpp>
+#include <kvilt/compose/rules.hpp>
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/core/path.hpp>
-#include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/front/composed_backend.hpp>
@@ -28,7 +28,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 // Defined in <kvilt/ring.hpp>, which a replicated store needs.
 template <class Value>
@@ -59,10 +59,10 @@ class ClusterAdmin;
 /// @tparam Partition How keys are distributed over shards or nodes.
 /// @tparam Replication How data is replicated between nodes. Replication requires `<kvilt/ring.hpp>`.
 /// @tparam Conflict How a write is reconciled with other writes to the same key, and whether values can have a TTL.
-template <MemTablePolicy MemTable = memtable::Art<>, LogPolicy Log = log::None, TablePolicy Table = table::None,
-          PartitionPolicy Partition = partition::Single, ReplicationPolicy Replication = replication::None,
-          ConflictPolicy Conflict = conflict::Overwrite>
-class Store : compose::Rules<compose::Composition<MemTable, Log, Table, Partition, Replication, Conflict>>,
+template <ext::MemTablePolicy MemTable = memtable::Art<>, ext::LogPolicy Log = log::None,
+          ext::TablePolicy Table = table::None, PartitionPolicy Partition = partition::Single,
+          ReplicationPolicy Replication = replication::None, ConflictPolicy Conflict = conflict::Overwrite>
+class Store : compose::detail::Rules<compose::Composition<MemTable, Log, Table, Partition, Replication, Conflict>>,
               public Reads<Store<MemTable, Log, Table, Partition, Replication, Conflict>>,
               public Writes<Store<MemTable, Log, Table, Partition, Replication, Conflict>>,
               public Maintenance<Store<MemTable, Log, Table, Partition, Replication, Conflict>> {
@@ -81,9 +81,9 @@ public:
     /// The options of put(): WriteOptions, extended with a TTL, consistency level or context if the policies use them.
     using PutOptions = typename Chosen::Options;
     /// The options of erase(). Unlike PutOptions, they never include a TTL.
-    using EraseOptions = std::conditional_t<replicated, RingWriteOptions, WriteOptions>;
+    using EraseOptions = std::conditional_t<replicated, detail::RingWriteOptions, WriteOptions>;
     /// The result of put() and erase(): `Result<WriteSummary>` with replication, otherwise `Result<void>`.
-    using PutResult = typename Chosen::Put;
+    using WriteResult = typename Chosen::Put;
     /// The combined capabilities of the policies.
     static constexpr Capabilities provides = Composition::provides;
     /// The names of the policies.
@@ -179,15 +179,16 @@ public:
     {
         KVILT_TRY(check_usable());
         const detail::RunningCallback running(detail::identity_of(*backend_));
-        return backend_->bulk().for_each(range, options.level, KeySpace::user, [&](const auto& row) -> Result<bool> {
-            std::vector<std::string> encoded;
-            Fetched<Value> fetched{.context = row.read_siblings([&](Bytes one) { encoded.emplace_back(one); })};
-            for (const std::string& one : encoded) {
-                KVILT_TRY_ASSIGN(value, decode_value<Value>(one));
-                fetched.values.push_back(std::move(value));
-            }
-            return detail::wants_more(visit, row.key(), fetched);
-        });
+        return backend_->bulk().for_each(
+            range, options.level, ext::KeySpace::user, [&](const auto& row) -> Result<bool> {
+                std::vector<std::string> encoded;
+                Fetched<Value> fetched{.context = row.read_siblings([&](Bytes one) { encoded.emplace_back(one); })};
+                for (const std::string& one : encoded) {
+                    KVILT_TRY_ASSIGN(value, decode_value<Value>(one));
+                    fetched.values.push_back(std::move(value));
+                }
+                return detail::wants_more(visit, row.key(), fetched);
+            });
     }
 
     /// Returns a RingClient that uses `node` as the coordinator of its requests.
@@ -235,7 +236,7 @@ private:
         auto each = detail::engine_options<Composition, EnginePolicies>(options);
         if constexpr (replicated)
             return Backend::open({std::move(each), options.partition, options.replication, options.conflict,
-                                  engine::Monitored<Composition>},
+                                  detail::engine::Monitored<Composition>},
                                  where...);
         else if constexpr (sharded)
             return Backend::open(std::move(each), options.partition, where...);
@@ -247,7 +248,9 @@ private:
 };
 
 /// @cond
-namespace compose {
+
+namespace compose::detail {
+
 template <class Chosen>
 using StoreOf = Store<typename Chosen::MemTable, typename Chosen::Log, typename Chosen::Table,
                       typename Chosen::Partition, typename Chosen::Replication, typename Chosen::Conflict>;
@@ -258,11 +261,13 @@ struct Assembled<Ps...> {
         Defaults<memtable::Art<>, log::None, table::None, partition::Single, replication::None, conflict::Overwrite>,
         Ps...>>;
 };
-} // namespace compose
+
+} // namespace compose::detail
+
 /// @endcond
 
 using compose::explain;
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

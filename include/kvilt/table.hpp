@@ -11,25 +11,27 @@
 #include <string_view>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Returns the names of all tables in `store`, in sorted order.
 ///
 /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
 /// @retval Errc::closed The store is closed.
-/// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+/// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
+/// Errc::history_unavailable.
 template <class S>
 [[nodiscard]] Answer<std::vector<std::string>> table_names(S& store) {
-    static_cast<void>(collections::CanHoldCollections<S>());
-    KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
+    static_cast<void>(detail::collections::CanHoldCollections<S>());
+    KVILT_TRY_ASSIGN(catalogue, detail::collections::catalogue_of(store));
     // The catalogue's directory omits tables that kvilt 0.6.0 created on a ring or copied from a ring, so find those
     // tables by scanning for their entries.
     std::vector<std::string> unlisted;
     if constexpr (S::template has<Capability::ordered_keys>) {
         auto& backend = detail::BackendAccess::backend(store);
-        const Bytes first = collections::ring_entry_key_prefix;
-        const std::size_t shard = collections::shard_index(backend, collections::catalogue_key(first, ""));
-        auto rows = collections::shard_cursor(backend, shard, prefix(first));
+        const Bytes first = detail::collections::ring_entry_key_prefix;
+        const std::size_t shard =
+            detail::collections::shard_index(backend, detail::collections::catalogue_key(first, ""));
+        auto rows = detail::collections::shard_cursor(backend, shard, prefix(first));
         while (rows.next())
             unlisted.emplace_back(rows.key().substr(first.size(), rows.key().size() - first.size() - 2));
         KVILT_TRY(rows.status());
@@ -45,10 +47,10 @@ template <class S>
 /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
 /// @retval Errc::closed The store is closed.
 /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
-///     Errc::corruption, Errc::unavailable, Errc::unknown.
+///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
 template <class S>
 [[nodiscard]] Result<void> rename_table(S& store, std::string_view from, std::string_view to) {
-    return collections::rename(store, "table", from, to);
+    return detail::collections::rename(store, "table", from, to);
 }
 
 /// Deletes a table with all of its rows and indexes.
@@ -62,15 +64,15 @@ template <class S>
 /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
 /// @retval Errc::closed The store is closed.
 /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
-///     Errc::corruption, Errc::unavailable, Errc::unknown.
+///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
 template <class S>
 [[nodiscard]] Answer<bool> drop_table(S& store, std::string_view name) {
     static_assert(S::template has<Capability::ordered_keys>,
                   "kvilt: drop_table() needs ordered keys to find a table's rows, and this store is unordered. Erase "
                   "them one by one, or use memtable::Art or remote::Etcd.");
-    return collections::drop(store, "table", name);
+    return detail::collections::drop(store, "table", name);
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -1,5 +1,5 @@
 // Serializable transactions with optimistic concurrency control.
-// docs/decisions/0029-the-log-tells-of-conflicts.md
+// docs/decisions/0029-validate-optimistic-transactions-against-the-wal.md
 #pragma once
 
 #include <kvilt/detail/core/hide_macros.def>
@@ -23,7 +23,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Options for transact().
 struct TransactionOptions {
@@ -37,6 +37,8 @@ struct TransactionOptions {
     /// the transaction has the same effect.
     bool sync = false;
 };
+
+namespace detail {
 
 /// @cond
 // Instantiated first, so that these messages are the first compiler errors.
@@ -57,6 +59,8 @@ struct CanHoldTransactions {
 };
 /// @endcond
 
+} // namespace detail
+
 /// A serializable transaction on a store of type `S`. transact() passes one to your function, and begin_transaction()
 /// returns one that you commit yourself.
 ///
@@ -74,8 +78,8 @@ struct CanHoldTransactions {
 /// **Thread safety.** Only one thread at a time may use a transaction and its handles, but it does not have to be the
 /// thread that began the transaction.
 template <class S = Database>
-class Transaction : CanHoldTransactions<S>, public Reads<Transaction<S>>, public Writes<Transaction<S>> {
-    using Backend = typename collections::BackendOf<S>::Transaction;
+class Transaction : detail::CanHoldTransactions<S>, public Reads<Transaction<S>>, public Writes<Transaction<S>> {
+    using Backend = typename detail::collections::BackendOf<S>::Transaction;
     using State = detail::TransactionState<Backend>;
 
 public:
@@ -83,12 +87,12 @@ public:
     template <Capability one>
     static constexpr bool has = one != Capability::replicated && S::template has<one>;
     /// The store's options for put(), without the consistency level and the context of a ring.
-    using PutOptions =
-        std::conditional_t<S::template has<Capability::replicated>, ExpiringWriteOptions, typename S::PutOptions>;
+    using PutOptions = std::conditional_t<S::template has<Capability::replicated>, detail::ExpiringWriteOptions,
+                                          typename S::PutOptions>;
     /// The options of erase().
     using EraseOptions = WriteOptions;
     /// The result of put() and erase().
-    using PutResult = Result<void>;
+    using WriteResult = Result<void>;
 
     /// Creates a transaction that is not open. Assign it the result of begin_transaction().
     Transaction() = default;
@@ -123,7 +127,7 @@ public:
     ///     transaction's view() or view_many().
     /// @retval Errc::closed The transaction is not open.
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
-    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
+    ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Result<void> commit(const WriteOptions& options = {}) {
         KVILT_TRY(check_may_end("commit"));
         KVILT_TRY(detail::RunningTransaction::check_none(backend_->store(), "commit", "commit it afterwards"));
@@ -229,7 +233,7 @@ private:
 /// @retval Errc::closed The store is closed, or was opened before the process forked.
 template <class S>
 [[nodiscard]] Result<Transaction<S>> begin_transaction(S& store) {
-    using Backend = collections::BackendOf<Transaction<S>>;
+    using Backend = detail::collections::BackendOf<Transaction<S>>;
     using State = detail::TransactionState<Backend>;
     KVILT_TRY(detail::BackendAccess::check(store));
     auto& backend = detail::BackendAccess::backend(store);
@@ -306,7 +310,7 @@ inline void pause_after_conflict(std::size_t attempt) noexcept {
 ///     already inside a transaction on `store`, or the function bypassed the transaction. Nothing is written.
 /// @retval Errc::closed The store is closed.
 /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
-///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
+///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
 template <class S, class Function>
 [[nodiscard]] auto transact(S& store, Function&& function, const TransactionOptions& options = {})
     -> detail::TransactResult<std::remove_cvref_t<std::invoke_result_t<Function&, Transaction<S>&>>> {
@@ -323,8 +327,8 @@ template <class S, class Function>
             detail::RunningTransaction::check_none(backend, "transact", "use the transaction that is already running"));
         const detail::WorkTimer timer;
         const detail::HookDeferral deferral; // event hooks may call the store, so they run after the attempt
-        detail::TransactionState<collections::BackendOf<Transaction<S>>> state(std::in_place,
-                                                                               detail::BackendAccess::backend(store));
+        detail::TransactionState<detail::collections::BackendOf<Transaction<S>>> state(
+            std::in_place, detail::BackendAccess::backend(store));
         Transaction<S> transaction(state);
         const bool alone = !interleaved && detail::holds_back_writers(attempt, options);
         if (alone) state.backend.hold_back_writers(longest);
@@ -370,6 +374,6 @@ auto transact(S&, Function&&, const TransactionOptions& = {}) {
     return Result<void>();
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -13,6 +13,7 @@
 #include <utility>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -64,7 +65,7 @@ void fill(std::size_t budget, std::uint64_t delay_us) {
     }
     const Stats stats = store.stats();
     MESSAGE("budget " << budget << ", peak " << peak_bytes << "; " << stats.flushes << " flushes, " << stats.compactions
-                      << " compactions, " << stats.table_bytes << " bytes in tables, " << found << " found");
+                      << " compactions, " << stats.sstable_bytes << " bytes in tables, " << found << " found");
     CHECK(peak_bytes <= budget);
     CHECK(peak_bytes > budget / 4);
     CHECK(stats.compactions > 0);

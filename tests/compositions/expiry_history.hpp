@@ -17,6 +17,7 @@
 namespace history {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 inline std::chrono::system_clock::time_point time_point(Deadline deadline) {
     return std::chrono::system_clock::time_point(std::chrono::microseconds(deadline));
@@ -31,7 +32,7 @@ using ExpiringModel = std::map<std::string, Expiring>;
 
 template <class S>
 class ExpiryHistory {
-    static constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::tables>;
+    static constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::sstables>;
     static constexpr bool survives_kill = S::template has<Capability::durable>;
     static constexpr bool ordered =
         S::template has<Capability::ordered_keys> && S::template has<Capability::ordered_placement>;
@@ -79,9 +80,9 @@ private:
 
     // The time of the store: it follows the shifted wall clock or, while that is behind, a slower monotonic clock.
     Deadline now() {
-        const std::uint64_t ticks = to_us(clock().monotonic_time());
+        const std::uint64_t ticks = detail::to_us(clock().monotonic_time());
         const std::uint64_t passed = ticks - ticks_;
-        const Deadline wall = to_us(clock().wall_time()), expected = exact_ + passed;
+        const Deadline wall = detail::to_us(clock().wall_time()), expected = exact_ + passed;
         constexpr Deadline slewed = 15'000'000;
         if (expected > wall + shift_ + slewed || wall + shift_ >= expected + shift_ / 2)
             shift_ = expected > wall + slewed ? (expected - wall) / 1'000 * 1'000 : 0;
@@ -101,14 +102,14 @@ private:
         expired_ += std::erase_if(pairs_, [&](const auto& pair) { return pair.second.deadline <= time; });
     }
 
-    ExpiringWriteOptions random_deadline(RandomNumbers& draw, Deadline& deadline) {
+    detail::ExpiringWriteOptions random_deadline(RandomNumbers& draw, Deadline& deadline) {
         constexpr std::uint64_t seconds = 1'000'000;
         const std::uint64_t in = draw.one_in(4) ? 3'600 * seconds : draw.below(30) * seconds / 2;
         switch (draw.below(4)) {
         case 0:
             return {};
         case 1:
-            deadline = std::max<Deadline>(to_us(clock().wall_time()) + in, 1) + shift_;
+            deadline = std::max<Deadline>(detail::to_us(clock().wall_time()) + in, 1) + shift_;
             return {.expires_at = time_point(deadline - shift_)};
         default:
             deadline = now() + in;
@@ -122,7 +123,7 @@ private:
         const std::string value = std::to_string(draw.next()) + std::string(draw.below(200), 'v');
         const auto present = pairs_.find(key);
         Deadline deadline = no_deadline;
-        const ExpiringWriteOptions options = random_deadline(draw, deadline);
+        const detail::ExpiringWriteOptions options = random_deadline(draw, deadline);
         switch (draw.below(9)) {
         case 0:
             store_->erase(key).value();
@@ -161,8 +162,8 @@ private:
     }
 
     // Puts a key if another one is present, else erases it.
-    void write_in_transaction(const std::string& key, const std::string& value, const ExpiringWriteOptions& options,
-                              Deadline deadline) {
+    void write_in_transaction(const std::string& key, const std::string& value,
+                              const detail::ExpiringWriteOptions& options, Deadline deadline) {
         if constexpr (!S::template has<Capability::evicting>) {
             const std::string other = std::to_string(value.size() % 60);
             const bool found = transact(*store_, [&](auto& t) {
@@ -179,11 +180,11 @@ private:
     // Every change is seen by the store, which is asked for the time.
     void move_clock(RandomNumbers& draw) {
         if (draw.one_in(8))
-            clock().set_wall_time(clock().wall_time() - from_us(draw.below(7'200) * 1'000'000));
+            clock().set_wall_time(clock().wall_time() - detail::from_us(draw.below(7'200) * 1'000'000));
         else if (draw.one_in(8))
-            clock().set_wall_time(clock().wall_time() + from_us(draw.below(9'000) * 1'000));
+            clock().set_wall_time(clock().wall_time() + detail::from_us(draw.below(9'000) * 1'000));
         else
-            clock().advance(from_us(draw.below(400) * 20'000)); // of which a twentieth is whole milliseconds
+            clock().advance(detail::from_us(draw.below(400) * 20'000)); // of which a twentieth is whole milliseconds
         expire();
         expect(time_of_store() == now(), "the store has another time");
         if constexpr (on_disk)
@@ -193,7 +194,7 @@ private:
     void maintain(RandomNumbers& draw) {
         if (S::template has<Capability::evicting>) return; // a compaction evicts what was not used
         if (draw.one_in(2)) return store_->compact().value();
-        if constexpr (S::template has<Capability::tables>) store_->flush().value();
+        if constexpr (S::template has<Capability::sstables>) store_->flush().value();
         if constexpr (on_disk) {
             if (draw.one_in(4)) check_checkpoint();
         }
@@ -231,15 +232,16 @@ private:
             store_.reset();
             world_ = std::move(next);
             if (options_.loses_time) static_cast<void>(world_->files().remove("store/CLOCK"));
-            if (draw.one_in(2)) clock().set_wall_time(clock().wall_time() - from_us(draw.below(100) * 1'000'000));
-            ticks_ = to_us(clock().monotonic_time());
+            if (draw.one_in(2))
+                clock().set_wall_time(clock().wall_time() - detail::from_us(draw.below(100) * 1'000'000));
+            ticks_ = detail::to_us(clock().monotonic_time());
             open();
             if (options_.loses_time) return;
             const Deadline after = time_of_store();
             expect(after >= before, "the time of the store went back");
             // After a power loss, a kill while the time was slower, and a clean close.
             const Deadline ahead = way == 2 ? 10'001'000 : way == 1 ? 600'000 : 2'000;
-            expect(after <= std::max<Deadline>(before + ahead, to_us(clock().wall_time())),
+            expect(after <= std::max<Deadline>(before + ahead, detail::to_us(clock().wall_time())),
                    "the time of the store went forwards");
             exact_ = after;
             expire();

@@ -11,6 +11,7 @@
 #include <optional>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 

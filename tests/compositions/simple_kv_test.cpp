@@ -13,6 +13,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using presets::SimpleKv;
 
 namespace {
@@ -68,7 +69,7 @@ TEST_CASE("WAL replay recovers every write of a killed process") {
     const auto after = world.kill();
     SimpleKv store = open_in(*after, 1000);
     CHECK(store.stats().memtable_keys == 2);
-    CHECK(store.stats().tables == 0);
+    CHECK(store.stats().sstables == 0);
     CHECK(pairs_of(store.scan(all())) == Pairs{{"kept", "new"}});
 }
 
@@ -79,19 +80,19 @@ TEST_CASE("the memtable is flushed at its entry limit and newer SSTables shadow 
     store.put("a", "1").value();
     store.put("b", "1").value();
     CHECK(store.stats().memtable_keys == 2);
-    CHECK(store.stats().tables == 0);
+    CHECK(store.stats().sstables == 0);
 
     store.put("c", "1").value();
     CHECK(store.stats().memtable_keys == 0);
-    CHECK(store.stats().tables == 1);
-    CHECK(store.stats().table_bytes > 0);
+    CHECK(store.stats().sstables == 1);
+    CHECK(store.stats().sstable_bytes > 0);
     CHECK(store.stats().disk_bytes() > empty_bytes);
 
     store.put("b", "2").value();
     store.put("c", "2").value();
     store.put("d", "2").value();
     store.put("c", "3").value();
-    CHECK(store.stats().tables == 2);
+    CHECK(store.stats().sstables == 2);
     CHECK(store.stats().memtable_keys == 1);
     CHECK(store.get("a").value() == "1"); // is only in the older table
     CHECK(store.get("b").value() == "2"); // is in both tables
@@ -104,10 +105,10 @@ TEST_CASE("SimpleKv flushes its memtable at a thousand entries") {
     auto store = SimpleKv::open("course", {}, world.environment()).value();
     for (std::size_t n = 0; n < 999; ++n) store.put(numbered("key", n), "value").value();
     CHECK(store.stats().memtable_keys == 999);
-    CHECK(store.stats().tables == 0);
+    CHECK(store.stats().sstables == 0);
     store.put(numbered("key", 999), "value").value();
     CHECK(store.stats().memtable_keys == 0);
-    CHECK(store.stats().tables == 1);
+    CHECK(store.stats().sstables == 1);
 }
 
 TEST_CASE("the WAL stays small when flushes come early") {
@@ -124,15 +125,15 @@ TEST_CASE("compaction merges all SSTables into one and drops the tombstones") {
     for (const char* key : {"a", "b", "c"}) store.put(key, "old").value();
     for (const char* key : {"b", "d", "e"}) store.put(key, "new").value();
     for (const char* key : {"a", "c", "d"}) store.erase(key).value();
-    CHECK(store.stats().tables == 3);
-    CHECK(store.stats().table_tombstones == 3);
+    CHECK(store.stats().sstables == 3);
+    CHECK(store.stats().sstable_tombstones == 3);
 
     store.put("f", "new").value();
     store.compact().value();
     CHECK(store.stats().memtable_keys == 0);
-    CHECK(store.stats().tables == 1);
-    CHECK(store.stats().table_tombstones == 0);
-    CHECK(store.stats().table_entries == 3);
+    CHECK(store.stats().sstables == 1);
+    CHECK(store.stats().sstable_tombstones == 0);
+    CHECK(store.stats().sstable_entries == 3);
     CHECK(pairs_of(store.scan(all())) == Pairs{{"b", "new"}, {"e", "new"}, {"f", "new"}});
     CHECK(store.get("a").value() == std::nullopt);
 }
@@ -162,7 +163,7 @@ TEST_CASE("a scan omits erased keys wherever the key and its tombstone are store
     };
 
     for (const char* key : {"a", "b", "c", "d", "e", "f"}) put(key);
-    REQUIRE(store->stats().tables == 2);
+    REQUIRE(store->stats().sstables == 2);
     erase("a");
     erase("e");
     check("keys in two tables, tombstones in the memtable");
@@ -176,7 +177,7 @@ TEST_CASE("a scan omits erased keys wherever the key and its tombstone are store
     check("tombstones come from the log");
     store->compact().value();
     check("tombstones are dropped");
-    CHECK(store->stats().table_tombstones == 0);
+    CHECK(store->stats().sstable_tombstones == 0);
     put("a");
     check("a key that was erased is put again");
 }
@@ -195,7 +196,7 @@ TEST_CASE("power loss at any point of a flush loses nothing because the WAL is k
     MemoryWorld world;
     auto store = SimpleKv::open("course", {}, world.environment()).value();
     for (const auto& [key, value] : expected) store.put(key, value, {.sync = true}).value();
-    REQUIRE(store.stats().tables == 0);
+    REQUIRE(store.stats().sstables == 0);
     world.on_call([&](const Call& call) {
         INFO(name_of(call.kind) << (call.done ? " after " : " before ") << call.path);
         recovers(world, CrashChoice::nothing_unsynced());
@@ -204,7 +205,7 @@ TEST_CASE("power loss at any point of a flush loses nothing because the WAL is k
     });
     store.flush().value();
     world.on_call({});
-    CHECK(store.stats().tables == 1);
+    CHECK(store.stats().sstables == 1);
     CHECK(crashes > 50);
     MESSAGE(crashes << " crashes in one flush");
 }

@@ -73,9 +73,9 @@ public:
 template <class Store>
 class StoreAdapterFor final : public StoreAdapter {
     static constexpr bool has_directory =
-        Store::template has<kvilt::Capability::durable> || Store::template has<kvilt::Capability::tables>;
+        Store::template has<kvilt::Capability::durable> || Store::template has<kvilt::Capability::sstables>;
     static constexpr bool has_log = Store::template has<kvilt::Capability::durable>;
-    static constexpr bool has_tables = Store::template has<kvilt::Capability::tables>;
+    static constexpr bool has_tables = Store::template has<kvilt::Capability::sstables>;
     static constexpr bool has_scan = Store::template has<kvilt::Capability::ordered_keys> &&
                                      Store::template has<kvilt::Capability::ordered_placement>;
 

@@ -226,7 +226,7 @@ void test_transactions(Suite& suite) {
     });
     suite.test(covers<transact>, "a write whose error is ignored fails the transaction", [](auto& store) {
         store.put("number", 7).value();
-        const std::string row_key = std::string(kvilt::row_marker) + "a";
+        const std::string row_key = std::string(kvilt::detail::row_marker) + "a";
         for (int which = 0; which < 5; ++which) {
             kvilt::Batch batch;
             batch.erase(row_key);

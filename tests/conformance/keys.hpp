@@ -63,7 +63,7 @@ void test_bytes(Suite& suite) {
         CHECK(fails(store.put(key + "k", ""), kvilt::Errc::invalid_argument));
     });
     suite.test_read(covers<get>, "the keys of maps and tables are refused", [](auto& store, auto& f) {
-        const std::string key = std::string(kvilt::row_marker) + "a";
+        const std::string key = std::string(kvilt::detail::row_marker) + "a";
         CHECK(fails(store.put(key, ""), kvilt::Errc::invalid_argument));
         CHECK(fails(store.erase(key), kvilt::Errc::invalid_argument));
         const auto& reader = f.reader();

@@ -78,7 +78,7 @@ void test_scans(Suite& suite) {
         const auto write = [&](kvilt::Bytes key, std::optional<kvilt::Bytes> value) {
             value ? overwrite(store, key, *value) : static_cast<void>(store.erase(key).value());
         };
-        CHECK(kvilt::laws::check_cursor(open, write, {.cursors = 8, .snapshot = Suite::has(snapshot)}) == "");
+        CHECK(kvilt::testing::laws::check_cursor(open, write, {.cursors = 8, .snapshot = Suite::has(snapshot)}) == "");
     });
 }
 

@@ -136,7 +136,8 @@ private:
 // ---- helpers of the tests
 
 template <class FrontEnd, Capability... wanted>
-inline constexpr bool provides = kvilt::Provides<kvilt::detail::BackendIn<std::remove_cvref_t<FrontEnd>>, wanted...>;
+inline constexpr bool provides =
+    kvilt::ext::Provides<kvilt::detail::BackendIn<std::remove_cvref_t<FrontEnd>>, wanted...>;
 
 // Replaces the value of a key that may have one. With vector clocks, a put without a context would add a sibling.
 template <class FrontEnd, class Value>

@@ -11,19 +11,20 @@ using namespace kvilt;
 namespace {
 
 template <class T>
-T from_input(typed::Bits<T> bits) {
-    const volatile typed::Bits<T> input = bits;
+T from_input(detail::codec::Bits<T> bits) {
+    const volatile detail::codec::Bits<T> input = bits;
     bits = input;
     return std::bit_cast<T>(bits);
 }
 
 template <class T>
-void check(typed::Bits<T> bits, typed::Bits<T> sorted) {
+void check(detail::codec::Bits<T> bits, detail::codec::Bits<T> sorted) {
     CAPTURE(bits);
-    const std::string expected = key<typed::Bits<T>>(sorted);
+    const std::string expected = key<detail::codec::Bits<T>>(sorted);
     CHECK(key<T>(from_input<T>(bits)) == expected);
     CHECK(key<T>(KeyCodec<T>::decode(expected).value()) == expected);
-    CHECK(std::bit_cast<typed::Bits<T>>(ValueCodec<T>::decode(ValueBytes<T>(from_input<T>(bits))).value()) == bits);
+    CHECK(std::bit_cast<detail::codec::Bits<T>>(
+              ValueCodec<T>::decode(detail::ValueBytes<T>(from_input<T>(bits))).value()) == bits);
 }
 
 } // namespace
@@ -46,12 +47,12 @@ TEST_CASE("a subnormal float and the equal double find the same key") {
     const float narrow = from_input<float>(0x8000'0003);
     const double wide = from_input<double>(std::bit_cast<std::uint64_t>(-0x3p-149));
     std::string keys;
-    typed::fit_key<double>(keys, narrow);
-    typed::fit_key<float>(keys, wide);
+    detail::codec::fit_key<double>(keys, narrow);
+    detail::codec::fit_key<float>(keys, wide);
     CHECK(keys == key<double>(wide) + key<float>(narrow));
 }
 
 TEST_CASE("a TTL that is infinite or NaN never expires") {
     for (const std::uint64_t bits : {0x7ff0'0000'0000'0000U, 0x7ff8'0000'0000'0000U})
-        CHECK(Ttl(std::chrono::duration<double>(from_input<double>(bits))).count() == Ttl::max().count());
+        CHECK(Duration(std::chrono::duration<double>(from_input<double>(bits))).count() == Duration::max().count());
 }

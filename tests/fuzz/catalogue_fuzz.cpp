@@ -12,6 +12,7 @@
 namespace {
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using Memory = Store<>;
 using Entries = std::map<std::string, std::string>;
 
@@ -52,7 +53,7 @@ Entries valid_entries() {
     Users::open(store, "users").value().put({2, "bob", "bob@example.org"}).value();
     OldUsers::open(store, "users").value().put({2, "rob"}).value();
     Entries entries;
-    for (auto rows = collections::scan_all(detail::BackendAccess::backend(store), all()); rows.next();)
+    for (auto rows = detail::collections::scan_all(detail::BackendAccess::backend(store), all()); rows.next();)
         entries.emplace(rows.key(), rows.value());
     return entries;
 }
@@ -108,7 +109,7 @@ int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
 
     Memory store;
     Batch batch;
-    for (const auto& [key, value] : entries) batch.add({.key = key, .cell = {.kind = Kind::put, .value = value}});
+    for (const auto& [key, value] : entries) batch.add({.key = key, .cell = {.kind = RecordKind::put, .value = value}});
     detail::BackendAccess::backend(store).commit(batch, Always(), {}).value();
     use_maps(store, {.intact = size == 0});
     use_tables(store, {.intact = size == 0});

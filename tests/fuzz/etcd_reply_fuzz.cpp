@@ -15,7 +15,7 @@
 namespace {
 
 using namespace kvilt;
-using namespace kvilt::remote::etcd;
+using namespace kvilt::remote::etcd::detail;
 
 void expect(bool holds, const char* invariant) {
     if (holds) return;
@@ -87,7 +87,7 @@ void check_watch(Bytes message) {
     if (!reply) return;
     expect(reply->header.revision >= 0, "a revision is not negative");
     if (outcome_of(GRPC_STATUS_UNKNOWN, reply->reason) == Outcome::refused)
-        expect(rejection("follow store", reply->reason).error() != Errc::unknown, "a refusal is definite");
+        expect(rejection("follow store", reply->reason).error() != Errc::outcome_unknown, "a refusal is definite");
 }
 
 void check_cluster(Bytes message) {
@@ -103,7 +103,7 @@ void check_cluster(Bytes message) {
         const auto endpoints = other_members(*list, "10.0.0.1:2379", tls);
         expect(endpoints.size() <= 256, "the number of channels is limited");
         for (const std::string& text : endpoints) {
-            const auto endpoint = remote::Endpoint::parse(text);
+            const auto endpoint = remote::detail::Endpoint::parse(text);
             expect(endpoint && !is_loopback(endpoint->host), "a discovered endpoint is valid, and not this machine");
         }
     }
@@ -116,7 +116,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     check_reads(message);
     check_watch(message);
     check_cluster(message);
-    if (const auto position = remote::etcd::ChangeFeed::decode(message))
-        expect(remote::etcd::ChangeFeed::encode(*position) == message, "a position has one encoding");
+    if (const auto position = remote::etcd::detail::ChangeFeed::decode(message))
+        expect(remote::etcd::detail::ChangeFeed::encode(*position) == message, "a position has one encoding");
     return 0;
 }

@@ -22,10 +22,10 @@ template <class Query, class Belongs>
 void read_page(fuzz::Input& input, bool edits_text, Query query, Belongs belongs) {
     query.limit(2);
     const std::string valid = query.page().value().next;
-    std::string token = edits_text ? valid : collections::from_base64(valid).value();
+    std::string token = edits_text ? valid : detail::collections::from_base64(valid).value();
     const bool intact = input.empty();
     input.edit(std::array{&token});
-    const auto page = query.after(edits_text ? token : collections::to_base64(token)).page();
+    const auto page = query.after(edits_text ? token : detail::collections::to_base64(token)).page();
     if (!page) return fuzz::require(!intact && page.error() == Errc::invalid_argument);
     fuzz::require(page->rows.size() <= 2 && std::ranges::all_of(page->rows, belongs));
 }

@@ -12,7 +12,7 @@
 namespace {
 
 using namespace kvilt;
-using namespace kvilt::remote::redis;
+using namespace kvilt::remote::redis::detail;
 
 constexpr std::size_t text_bytes_max = 1'000;
 
@@ -44,7 +44,7 @@ std::string describe(const Reply& reply, std::size_t depth, Size& size) {
     return all + ")";
 }
 
-void check_endpoint(const remote::Endpoint& endpoint) {
+void check_endpoint(const remote::detail::Endpoint& endpoint) {
     expect(endpoint.host.size() <= 255 && !endpoint.host.contains('\0'), "a host can be resolved");
     expect(std::stoi(endpoint.port) >= 1 && std::stoi(endpoint.port) <= 65'535, "a port is in range");
 }

@@ -1,7 +1,7 @@
 #include "stores.hpp"
 
 #include <kvilt/backup.hpp>
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/salvage.hpp>
 #include <kvilt/testing/memory_world.hpp>
@@ -17,6 +17,7 @@ namespace fuzz {
 namespace {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 #if __has_include(<lz4.h>)
 using Compression = compression::Lz4;
@@ -43,7 +44,7 @@ typename S::Options options_of() {
     typename S::Options options;
     options.log.segment_bytes_min = options.log.segment_bytes_max = 4_KiB;
     options.log.spare_bytes_max = 0;
-    if constexpr (S::template has<Capability::tables>) options.table.block_bytes = 512;
+    if constexpr (S::template has<Capability::sstables>) options.table.block_bytes = 512;
     if constexpr (S::template has<Capability::sharded>) options.partition.splits = {"m"};
     return options;
 }
@@ -112,11 +113,11 @@ void fill(S& store) {
     for (int round = 0; round < 3; ++round) {
         const auto keeps_old_versions = store.snapshot();
         write_round(store, round);
-        if constexpr (S::template has<Capability::tables>) {
+        if constexpr (S::template has<Capability::sstables>) {
             if (round < 2) store.flush().value();
         }
     }
-    if constexpr (!S::template has<Capability::tables>) store.compact().value();
+    if constexpr (!S::template has<Capability::sstables>) store.compact().value();
     write_round(store, 3);
     store.sync().value();
 }

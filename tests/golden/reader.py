@@ -287,7 +287,7 @@ def in_filter(kind, filter_, hash_, place):
     return kind == 0
 
 
-def table_entries(directory, table, identity):
+def sstable_entries(directory, table, identity):
     path = directory / f"table-{table['number']:06}"
     data = path.read_bytes()
     foot = len(data) - 96
@@ -369,7 +369,7 @@ class Shard:
                 newest[key] = (sequence, kind_at(time, kind, stamp), value)
 
         for table in self.manifest.tables.values():
-            for entry in table_entries(self.directory, table, self.manifest.identity):
+            for entry in sstable_entries(self.directory, table, self.manifest.identity):
                 offer(*entry)
         for kind, records, _ in self.frames:
             for sequence, what, stamp, key, value, _ in records[1:] if kind == PART else records:

@@ -23,6 +23,7 @@
 namespace golden {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 // log::Written, whose bytes are the same in every run: in a mapped segment the links of records are addresses.
 using Tree = Store<memtable::Art<>, log::Written, table::Lsm<>>;
@@ -154,7 +155,7 @@ inline Pairs write_typed(MemoryWorld& world) {
     for (const auto& [key, account] : accounts()) {
         const std::string key_bytes = kvilt::key<AccountKey>(key);
         store.put(key_bytes, account).value();
-        const ValueBytes<Account> value_bytes(account);
+        const detail::ValueBytes<Account> value_bytes(account);
         pairs[key_bytes] = std::string(Bytes(value_bytes));
         if (++count == 3) store.flush().value();
     }
@@ -258,7 +259,7 @@ inline Pairs write_erased(MemoryWorld& world) {
         Batch batch;
         for (const Range& erased : ranges) {
             const Bytes end = erased.to ? Bytes(*erased.to) : Bytes();
-            batch.add({.key = erased.from, .cell = {.kind = Kind::range_tombstone, .value = end}});
+            batch.add({.key = erased.from, .cell = {.kind = RecordKind::range_tombstone, .value = end}});
             std::erase_if(pairs, [&](const auto& pair) { return erased.contains(pair.first); });
         }
         store.apply(batch).value();

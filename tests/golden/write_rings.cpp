@@ -71,7 +71,7 @@ void write_crdts(const std::string& directory, bool mixed) {
     for (const char* key : {"likes", "erased", "zero"}) counters.add(key, 5).value();
     for (const char* key : {"cart", "emptied"}) sets.insert(key, "milk").value();
     for (const NodeId node : {NodeId{1}, NodeId{2}}) ring.cluster().stop(node).value();
-    const RingWriteOptions alone{.level = ConsistencyLevel::one};
+    const detail::RingWriteOptions alone{.level = ConsistencyLevel::one};
     counters.add("likes", 2, alone).value();
     counters.add("zero", -5, alone).value();
     counters.erase("erased", alone).value();

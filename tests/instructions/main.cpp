@@ -48,7 +48,7 @@ void run_on_disk(const std::string& name, const std::string& directory, const Ke
         if constexpr (S::template has<Capability::ordered_keys>) scan(name, store);
     } // not closed, so that opening it replays the log
     phase(name + " recovery", [&] { (void)S::open(path).value(); });
-    if constexpr (S::template has<Capability::tables>) {
+    if constexpr (S::template has<Capability::sstables>) {
         StoppedClock clock;
         Environment environment = Environment::system();
         environment.clock = &clock;

@@ -9,6 +9,7 @@
 #include <valgrind/callgrind.h>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 inline constexpr std::uint64_t key_count = 20'000; // as in compare.py
 inline const std::string hundred_bytes(100, 'v');

@@ -5,8 +5,8 @@ if(failed OR NOT symbols MATCHES "use_cache")
     message(FATAL_ERROR "nm cannot read ${OBJECT}")
 endif()
 # Ignore the names of the chosen policies, which appear in symbols only as template arguments.
-string(REPLACE "kvilt::threads::One" "" symbols "${symbols}")
-string(REPLACE "kvilt::table::None" "" symbols "${symbols}")
+string(REPLACE "::threads::One" "" symbols "${symbols}")
+string(REPLACE "::table::None" "" symbols "${symbols}")
 foreach(word mutex pthread std::thread File Mapping DirectoryLock Manifest Tables TableReader Merge Worker Executor
              Environment fsync flock open64 Monitor Histogram Stall)
     string(REGEX MATCHALL "[^\n]*${word}[^\n]*" found "${symbols}")

@@ -23,6 +23,7 @@
 namespace platforms::exchange {
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using namespace std::chrono;
 
 enum class Colour : std::uint8_t { red, green = 7, blue = 200 };

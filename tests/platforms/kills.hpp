@@ -12,6 +12,7 @@
 namespace platforms::kills {
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 inline constexpr int slots = 500;
 

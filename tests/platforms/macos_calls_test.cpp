@@ -23,6 +23,7 @@ struct fstore_t {
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 

@@ -1,7 +1,7 @@
 // Runs every kind of store, and every operation on whole stores, on the real file system of the platform.
 #define DOCTEST_CONFIG_IMPLEMENT
 #include <kvilt/backup.hpp>
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/destroy.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/presets.hpp>
@@ -18,6 +18,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 
 int platforms::run_child(const std::vector<std::string>& words) {

@@ -8,7 +8,7 @@
 
 #include <kvilt/backup.hpp>
 #include <kvilt/bulk_load.hpp>
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/codec/path.hpp>
 #include <kvilt/copy.hpp>
 #include <kvilt/destroy.hpp>

@@ -1,7 +1,7 @@
 // Must compile: kvilt before <windows.h>, which it must leave to the program.
 #include <kvilt/backup.hpp>
 #include <kvilt/bulk_load.hpp>
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/codec/path.hpp>
 #include <kvilt/copy.hpp>
 #include <kvilt/destroy.hpp>

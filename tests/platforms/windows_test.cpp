@@ -17,6 +17,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 namespace fs = std::filesystem;
 

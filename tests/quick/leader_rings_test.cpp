@@ -5,6 +5,7 @@
 #include "model.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using quick::check_in_memory, quick::check_on_disk;
 
 TEST_CASE("presets::DynamoDb behaves like a map") { check_on_disk<presets::DynamoDb>({.partition = {.nodes = 3}}); }

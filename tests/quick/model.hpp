@@ -80,7 +80,7 @@ void check_in_memory(const typename S::Options& options = {}) {
 // Runs the workload in three sessions, and checks that each one finds what the previous one left.
 template <class S, Scans scans = Scans::no>
 void check_on_disk(const typename S::Options& options = {}) {
-    kvilt::MemoryWorld world;
+    kvilt::testing::MemoryWorld world;
     Model model;
     for (int session = 0; session < 3; ++session) {
         auto store = S::open("store", options, world.environment()).value();

@@ -5,6 +5,7 @@
 #include "model.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 using quick::check_on_disk, quick::Scans;
 

@@ -4,7 +4,7 @@
 using namespace kvilt;
 
 TEST_CASE("a simulated ring stays linearizable under node failures and network faults") {
-    using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>;
+    using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, QuorumMode::linearizable>>;
     const auto tally =
         ring::expect_no_violation<Ring>({.make = [](std::uint64_t seed) { return ring::with_faults<Ring>(seed); },
                                          .promise = ring::linearizable,

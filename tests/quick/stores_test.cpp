@@ -15,6 +15,7 @@
 #include "model.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 using quick::check_in_memory, quick::check_on_disk, quick::Scans;
 

@@ -4,7 +4,7 @@
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/etcd.hpp>
 #include <kvilt/map.hpp>
-#include <kvilt/testing/checkers/linearizability.hpp>
+#include <kvilt/testing/detail/checkers/linearizability.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
@@ -19,6 +19,7 @@
 #include <future>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 
 namespace {
@@ -34,7 +35,7 @@ public:
         for (std::size_t n = 0; n < servers_.size(); ++n) { // each store begins with another member
             auto endpoints = servers_.endpoints();
             std::rotate(endpoints.begin(), endpoints.begin() + static_cast<std::ptrdiff_t>(n), endpoints.end());
-            const remote::etcd::Options options{.endpoints = endpoints, .call_time_max = 400ms};
+            const remote::etcd::Options options{.endpoints = endpoints, .request_timeout = 400ms};
             stores_.emplace_back(until_answered([&] { return OnEtcd::open(options); }));
         }
     }
@@ -49,10 +50,10 @@ public:
         const std::size_t victim = seed % 3 == 0 ? chaos.any_server() : servers_.leader().value_or(0);
         fault_ = chaos.inject(chaos.any_fault(), victim);
         std::this_thread::sleep_for(200ms);
-        const sim::Histories histories = clients.finish();
+        const sim::detail::Histories histories = clients.finish();
         counts_ += clients.counts();
         if (!clients.surprise().empty()) return clients.surprise();
-        return sim::check_keys(histories, check_);
+        return sim::detail::check_keys(histories, check_);
     }
 
     // The same with transactions, which move money between accounts and count themselves. Each must happen once, never
@@ -74,7 +75,7 @@ public:
                 for (int step = 0; !done; ++step) {
                     const auto moved = move_money(stores_[mine], accounts[mine], 1 + static_cast<int>(n) % 4, step);
                     succeeded += moved.has_value();
-                    unknown += !moved && moved.error() == Errc::unknown;
+                    unknown += !moved && moved.error() == Errc::outcome_unknown;
                     if (const int sum = sum_of(accounts[mine]); sum != 400 && sum != -1)
                         return "the accounts have " + std::to_string(sum);
                 }
@@ -121,7 +122,7 @@ private:
 
     EtcdServers servers_{{.heartbeat_ms = 50, .election_ms = 500, .first_user = faults::network().user_of_servers()}};
     std::vector<Store> stores_{};
-    sim::LinearizabilityChecker<> check_{};
+    sim::detail::LinearizabilityChecker<> check_{};
     std::string fault_{};
     faults::Counts counts_{};
     std::size_t transactions_ = 0;

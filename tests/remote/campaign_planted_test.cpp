@@ -1,5 +1,5 @@
 // Checks that the fault tests catch planted bugs. A simulated store replaces the real servers.
-#include <kvilt/testing/checkers/linearizability.hpp>
+#include <kvilt/testing/detail/checkers/linearizability.hpp>
 
 #include <doctest/doctest.h>
 
@@ -12,6 +12,7 @@
 #include <sstream>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -54,7 +55,7 @@ private:
         const std::uint64_t draw = mix(7, ++data_->writes) % 20;
         const bool matches = !only || cell.newest == expected;
         if (matches && draw != 0) cell = {value, cell.newest};
-        if (draw < 2) return {failure(Errc::unknown, "write", "no answer"), matches};
+        if (draw < 2) return {failure(Errc::outcome_unknown, "write", "no answer"), matches};
         return {Result<void>(), matches};
     }
 
@@ -67,9 +68,9 @@ std::string judge(Store store, int run) {
     stores.push_back(std::move(store));
     faults::Clients clients(stores, {"a", "b"}, static_cast<std::uint64_t>(run));
     std::this_thread::sleep_for(std::chrono::milliseconds(50));
-    const sim::Histories histories = clients.finish();
+    const sim::detail::Histories histories = clients.finish();
     CHECK(clients.surprise() == "");
-    return sim::check_keys(histories, sim::LinearizabilityChecker<>());
+    return sim::detail::check_keys(histories, sim::detail::LinearizabilityChecker<>());
 }
 
 template <faults::Bug bug>
@@ -93,11 +94,11 @@ TEST_CASE("the checker catches stale reads and timeouts reported as failures") {
 
 namespace {
 
-using sim::Operation;
+using sim::detail::Operation;
 
 // One after the other, each takes 8 us: "w1 r1 e r0" writes 1, reads it, erases it and reads nothing.
-sim::Operations history(const std::string& text) {
-    sim::Operations operations;
+sim::detail::Operations history(const std::string& text) {
+    sim::detail::Operations operations;
     std::istringstream words(text);
     for (std::string word; words >> word;) {
         Operation one{.start_us = 10 * operations.size() + 10, .end_us = 10 * operations.size() + 18};
@@ -139,7 +140,7 @@ TEST_CASE("a write in flight at the end of a failover is lost or takes effect be
     faults::FailoverChecker checker;
     // `slow` overlaps the end of the failover and the first two operations of `after`.
     const auto allows = [&](Operation slow, const std::string& after) {
-        sim::Operations operations = history("w1 w2 w3 " + after);
+        sim::detail::Operations operations = history("w1 w2 w3 " + after);
         slow.client = 1;
         slow.start_us = 25;
         slow.end_us = 59;
@@ -168,7 +169,7 @@ TEST_CASE("a write in flight at the end of a failover is lost or takes effect be
 
     // Only a compare-and-set without a response has seen the value that survived.
     swap.outcome = Operation::Outcome::unknown;
-    sim::Operations operations = history("w1 w2 w3 w8 r9");
+    sim::detail::Operations operations = history("w1 w2 w3 w8 r9");
     operations[3] = {.kind = swap.kind, .value = 8, .expected = 9, .swapped = false, .start_us = 40, .end_us = 48};
     swap.start_us = 25;
     operations.push_back(swap);

@@ -14,6 +14,7 @@
 #include <sys/prctl.h>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using remote::Postgres;
 
 namespace {
@@ -45,7 +46,7 @@ struct Transfer {
 };
 
 struct Bank {
-    explicit Bank(const std::string& uri) : store(Postgres::open({.uri = uri, .call_time_max = patience}).value()) {}
+    explicit Bank(const std::string& uri) : store(Postgres::open({.uri = uri, .request_timeout = patience}).value()) {}
 
     Result<void> transfer(std::size_t id) {
         const Transfer one(id);
@@ -123,9 +124,9 @@ private:
             while (!journal_->ends && begun() < transfers_max - clients) {
                 const std::size_t id = journal_->begun++;
                 const Result<void> done = bank.transfer(id);
-                if (done || done.error() != Errc::unknown)
+                if (done || done.error() != Errc::outcome_unknown)
                     journal_->outcomes[id] = done ? Outcome::acknowledged : Outcome::failed;
-                if (!done && done.error() != Errc::unknown && done.error() != Errc::unavailable) done.value();
+                if (!done && done.error() != Errc::outcome_unknown && done.error() != Errc::unavailable) done.value();
                 journal_->acknowledged += done.has_value();
             }
             ::_exit(0);

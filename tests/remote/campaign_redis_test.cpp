@@ -12,6 +12,7 @@
 #include "server_faults.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 
 namespace {
@@ -24,7 +25,7 @@ class Campaign {
 public:
     explicit Campaign(std::size_t replicas_min = 0) {
         const remote::Redis::Options options{.endpoints = servers_.endpoints(),
-                                             .call_time_max = 400ms,
+                                             .request_timeout = 400ms,
                                              .replicas_min = replicas_min,
                                              .replicas_time_max = 200ms};
         stores_.emplace_back(until_answered([&] { return OnRedis::open(options); }));
@@ -51,12 +52,12 @@ public:
         const auto at_end = settled_owners();
         failover.end_us = faults::now_us();
         std::this_thread::sleep_for(200ms);
-        const sim::Histories histories = clients.finish();
+        const sim::detail::Histories histories = clients.finish();
         const auto after = servers_.owners();
         counts_ += clients.counts();
         if (!clients.surprise().empty()) return clients.surprise();
         for (const auto& [key, operations] : histories) {
-            const std::size_t shard = std::prev(before.upper_bound(remote::redis::slot_of(key)))->first;
+            const std::size_t shard = std::prev(before.upper_bound(remote::redis::detail::slot_of(key)))->first;
             // A server that waited for the processor has failed, too, but nobody knows when.
             if (before.at(shard) != at_begin.at(shard) || at_end.at(shard) != after.at(shard)) continue;
             const bool failed_over = before.at(shard) != after.at(shard);
@@ -86,7 +87,7 @@ private:
 
     RedisServers servers_{{.node_timeout_ms = 500, .first_user = faults::network().user_of_servers()}};
     std::vector<Store> stores_{};
-    sim::LinearizabilityChecker<> linearizable_{};
+    sim::detail::LinearizabilityChecker<> linearizable_{};
     faults::FailoverChecker checker_{};
     std::string fault_{};
     faults::Counts counts_{};

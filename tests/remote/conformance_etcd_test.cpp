@@ -6,6 +6,7 @@
 #include "etcd/etcd_servers.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace conformance;
 
 TEST_CASE("a store on etcd passes the conformance suite") {
@@ -16,7 +17,7 @@ TEST_CASE("a store on etcd passes the conformance suite") {
     const auto open = [&] {
         return Store::open({.endpoints = servers.endpoints(),
                             .prefix = std::to_string(++number) + "/",
-                            .call_time_max = patience})
+                            .request_timeout = patience})
             .value();
     };
     test_all(Suite<OfStore<Store>>("`remote::Etcd`", open));
@@ -30,7 +31,8 @@ TEST_CASE("the driver for etcd keeps its promises") {
     int number = 0;
     const auto new_store = [&] {
         return remote::Etcd::Options{
-            .endpoints = servers.endpoints(), .prefix = std::to_string(++number) + "/", .call_time_max = patience};
+            .endpoints = servers.endpoints(), .prefix = std::to_string(++number) + "/", .request_timeout = patience};
     };
-    CHECK(laws::check_driver<remote::etcd::Driver>(new_store, {.races = from_environment("KVILT_RACES", 12)}) == "");
+    CHECK(laws::check_driver<remote::etcd::detail::Driver>(new_store, {.races = from_environment("KVILT_RACES", 12)}) ==
+          "");
 }

@@ -12,12 +12,13 @@
 #include "postgres/postgres_servers.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace conformance;
 
 namespace {
 
 remote::Postgres::Options new_store() {
-    return {.uri = postgres_uri(), .table = new_table(), .call_time_max = patience};
+    return {.uri = postgres_uri(), .table = new_table(), .request_timeout = patience};
 }
 
 template <class Store>
@@ -39,8 +40,8 @@ TEST_CASE("a Database on PostgreSQL passes the conformance suite") {
 
 TEST_CASE("the driver for PostgreSQL has no write skew or phantom, and keeps its other promises") {
     if (!has_postgres_uri()) return;
-    CHECK(laws::check_driver<remote::postgres::Driver>(new_store, {.races = from_environment("KVILT_RACES", 50)}) ==
-          "");
+    CHECK(laws::check_driver<remote::postgres::detail::Driver>(new_store,
+                                                               {.races = from_environment("KVILT_RACES", 50)}) == "");
 }
 
 TEST_CASE("concurrent transactions on PostgreSQL are serializable") {

@@ -14,7 +14,7 @@ TEST_CASE("a store on a Redis Cluster passes the conformance suite") {
     const auto open = [&] {
         return Store::open({.endpoints = servers.endpoints(),
                             .prefix = std::to_string(++number) + "/",
-                            .call_time_max = patience})
+                            .request_timeout = patience})
             .value();
     };
     test_all(Suite<OfStore<Store>>("`remote::Redis`", open,

@@ -1,8 +1,8 @@
 // Checks the history of one key on asynchronously replicated servers, such as a Redis Cluster.
 #pragma once
 
-#include <kvilt/testing/checkers/linearizability.hpp>
-#include <kvilt/testing/checkers/write_history.hpp>
+#include <kvilt/testing/detail/checkers/linearizability.hpp>
+#include <kvilt/testing/detail/checkers/write_history.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -11,8 +11,8 @@
 
 namespace faults {
 
-using kvilt::sim::Operation;
-using kvilt::sim::Operations;
+using kvilt::testing::sim::detail::Operation;
+using kvilt::testing::sim::detail::Operations;
 
 // A replica took over the key at some time between `begin_us` and `end_us`. It had certainly all that was acknowledged
 // before `copied_us`.
@@ -31,11 +31,11 @@ class FailoverChecker {
 public:
     // Returns the violation, or an empty string. Each value must be written only once.
     std::string check(const Operations& operations, const Failover& failover) {
-        const kvilt::sim::WriteHistory writes(operations);
+        const kvilt::testing::sim::detail::WriteHistory writes(operations);
         if (!writes.violation().empty()) return writes.violation();
         lost_ = false;
         for (const Operation& read : reads_in(operations)) {
-            const auto copied = [&](const kvilt::sim::WriteEvent& write) {
+            const auto copied = [&](const kvilt::testing::sim::detail::WriteEvent& write) {
                 return write.operation()->end_us < failover.copied_us && write.operation()->before(read);
             };
             if (std::string wrong = writes.contradiction(read, writes.acknowledged(), copied); !wrong.empty())
@@ -53,8 +53,8 @@ public:
     bool lost() const noexcept { return lost_; }
 
 private:
-    static Operation::Kind kind_that_leaves(kvilt::sim::ValueId value) {
-        return value == kvilt::sim::no_value ? Operation::Kind::erase : Operation::Kind::write;
+    static Operation::Kind kind_that_leaves(kvilt::testing::sim::detail::ValueId value) {
+        return value == kvilt::testing::sim::detail::no_value ? Operation::Kind::erase : Operation::Kind::write;
     }
 
     // All values that clients have seen.
@@ -107,7 +107,8 @@ private:
                     rest.push_back({.kind = kind_that_leaves(one.expected), .value = one.expected, .end_us = 0});
             }
         }
-        std::vector<kvilt::sim::ValueId> survivors{kvilt::sim::no_value, kvilt::sim::never_us}; // the last: unseen
+        std::vector<kvilt::testing::sim::detail::ValueId> survivors{
+            kvilt::testing::sim::detail::no_value, kvilt::testing::sim::detail::never_us}; // the last: unseen
         for (const Operation& one : rest) {
             if (one.kind == Operation::Kind::read) survivors.push_back(one.value);
             if (one.kind == Operation::Kind::compare_and_set && one.swapped) survivors.push_back(one.expected);
@@ -115,7 +116,7 @@ private:
         std::sort(survivors.begin(), survivors.end());
         survivors.erase(std::unique(survivors.begin(), survivors.end()), survivors.end());
         std::string wrong;
-        for (const kvilt::sim::ValueId survivor : survivors) {
+        for (const kvilt::testing::sim::detail::ValueId survivor : survivors) {
             rest[0].value = survivor;
             rest[0].kind = kind_that_leaves(survivor);
             wrong = linearizable_(rest);
@@ -124,7 +125,7 @@ private:
         return "after the failover: " + wrong;
     }
 
-    kvilt::sim::LinearizabilityChecker<> linearizable_{};
+    kvilt::testing::sim::detail::LinearizabilityChecker<> linearizable_{};
     bool lost_ = false;
 };
 

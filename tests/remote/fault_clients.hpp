@@ -2,8 +2,8 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
-#include <kvilt/testing/checkers/operations.hpp>
-#include <kvilt/testing/sim/random.hpp>
+#include <kvilt/testing/detail/checkers/operations.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 
 #include <atomic>
 #include <chrono>
@@ -17,7 +17,8 @@
 namespace faults {
 
 using namespace kvilt;
-using sim::Operation;
+using namespace kvilt::testing;
+using sim::detail::Operation;
 using Outcome = Operation::Outcome;
 
 inline std::uint64_t now_us() {
@@ -26,7 +27,7 @@ inline std::uint64_t now_us() {
 }
 
 // "17 rrr": a number, and bytes that follow from it, so that a mixed value is recognized.
-inline std::string value_of(sim::ValueId number) {
+inline std::string value_of(sim::detail::ValueId number) {
     std::string value = std::to_string(number) + " ";
     value.append(number % 16 == 0 ? 3'000 : number % 50, static_cast<char>('a' + number % 26));
     return value;
@@ -56,7 +57,7 @@ public:
     Clients(std::vector<Store>& stores, std::vector<std::string> keys, std::uint64_t seed)
         : stores_(stores), keys_(std::move(keys)), clients_(threads) {
         for (std::uint32_t n = 0; n < threads; ++n) {
-            clients_[n].random = sim::DeterministicRandom(mix(seed, n));
+            clients_[n].random = sim::detail::DeterministicRandom(mix(seed, n));
             clients_[n].thread = std::thread([this, n] { use_store(n); });
         }
     }
@@ -65,9 +66,9 @@ public:
     ~Clients() { stop(); }
 
     // Lets each thread finish its operation. Returns all operations of each key.
-    sim::Histories finish() {
+    sim::detail::Histories finish() {
         stop();
-        sim::Histories all;
+        sim::detail::Histories all;
         for (const Client& client : clients_)
             for (const auto& [key, operation] : client.operations) all[keys_[key]].push_back(operation);
         return all;
@@ -89,7 +90,7 @@ private:
     static constexpr std::uint32_t threads = 8;
 
     struct Client {
-        sim::DeterministicRandom random{0};
+        sim::detail::DeterministicRandom random{0};
         std::vector<std::pair<std::size_t, Operation>> operations{}; // with the number of their key
         std::string surprise{};
         Counts counts{};
@@ -104,8 +105,9 @@ private:
 
     void use_store(std::uint32_t n) {
         Client& client = clients_[n];
-        std::vector<sim::ValueId> seen(keys_.size(), sim::no_value); // what this thread knows of each key
-        for (sim::ValueId next = n + 1; !done_; next += threads) {
+        std::vector<sim::detail::ValueId> seen(keys_.size(),
+                                               sim::detail::no_value); // what this thread knows of each key
+        for (sim::detail::ValueId next = n + 1; !done_; next += threads) {
             const std::size_t key = client.random.below(keys_.size());
             const std::uint64_t draw = client.random.below(100);
             Operation operation{.client = n, .value = next, .expected = seen[key]};
@@ -119,7 +121,7 @@ private:
             operation.outcome = perform(client, keys_[key], operation);
             operation.end_us = now_us();
             if (operation.outcome == Outcome::ok && operation.swapped) seen[key] = operation.leaves();
-            if (operation.outcome == Outcome::ok && !operation.swapped) seen[key] = sim::no_value;
+            if (operation.outcome == Outcome::ok && !operation.swapped) seen[key] = sim::detail::no_value;
             client.counts += {1, operation.outcome == Outcome::failed, operation.outcome == Outcome::unknown};
             client.operations.emplace_back(key, operation);
             std::this_thread::sleep_for(std::chrono::microseconds(client.random.below(3'000)));
@@ -130,7 +132,7 @@ private:
         Store& store = stores_[operation.client % stores_.size()];
         switch (operation.kind) {
         case Operation::Kind::read: {
-            operation.value = sim::no_value;
+            operation.value = sim::detail::no_value;
             const auto found = store.get(key);
             if (found.has_value() && *found) {
                 operation.value = std::strtoull((*found)->c_str(), nullptr, 10);
@@ -144,7 +146,7 @@ private:
             return outcome_of(client, store.erase(key));
         default: {
             const std::string desired = value_of(operation.value);
-            const auto swapped = operation.expected == sim::no_value
+            const auto swapped = operation.expected == sim::detail::no_value
                                      ? store.put_if_absent(key, desired)
                                      : store.compare_and_set(key, value_of(operation.expected), desired);
             operation.swapped = !swapped.has_value() || *swapped;
@@ -156,7 +158,7 @@ private:
     template <class T>
     static Outcome outcome_of(Client& client, const Result<T>& result) {
         if (result) return Outcome::ok;
-        if (result.error() == Errc::unknown) return Outcome::unknown;
+        if (result.error() == Errc::outcome_unknown) return Outcome::unknown;
         if (result.error() != Errc::unavailable) client.surprise = result.error().message();
         return Outcome::failed;
     }

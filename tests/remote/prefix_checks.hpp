@@ -25,7 +25,7 @@ public:
     Store open(std::string prefix, KeyLayout layout = KeyLayout::automatic) const {
         return Store::open({.endpoints = endpoints_,
                             .prefix = std::move(prefix),
-                            .call_time_max = patience,
+                            .request_timeout = patience,
                             .key_layout = layout})
             .value();
     }
@@ -34,7 +34,7 @@ public:
     static Keys keys_of(Store& store) {
         Keys keys;
         const auto add = [&](Bytes key) { return keys.emplace(key), Visit::more; };
-        collections::StoreKeys<Store>::visit(store, all(), add).value();
+        detail::collections::StoreKeys<Store>::visit(store, all(), add).value();
         return keys;
     }
 
@@ -55,7 +55,7 @@ public:
 private:
     bool is_refused(const std::string& prefix, KeyLayout layout = KeyLayout::automatic) const {
         const auto store =
-            Store::open({.endpoints = endpoints_, .prefix = prefix, .call_time_max = patience, .key_layout = layout});
+            Store::open({.endpoints = endpoints_, .prefix = prefix, .request_timeout = patience, .key_layout = layout});
         return !store && store.error() == Errc::incompatible;
     }
 
@@ -67,7 +67,8 @@ private:
 
         open("").put("firm/us/a", "1").value(); // an existing store still opens
         CHECK(open("firm/us/").get("a").value() == "1");
-        const auto listed = collections::StoreKeys<Store>::visit(outer, all(), [](Bytes) { return Visit::more; });
+        const auto listed =
+            detail::collections::StoreKeys<Store>::visit(outer, all(), [](Bytes) { return Visit::more; });
         CHECK((!listed && listed.error().subject.contains("firm/us/")));
 
         open("club/eu/").put("a", "1").value();
@@ -131,7 +132,7 @@ private:
         open("old").put("c", "3").value();
         CHECK(raw.get("oldc").value() == "3");
 
-        raw.erase("old2" + std::string(remote::layout_key)).value(); // as if it were evicted
+        raw.erase("old2" + std::string(remote::detail::layout_key)).value(); // as if it were evicted
         raw.put("old2 of another program", "").value();
         CHECK(open("old2").get("b").value() == "2");
         CHECK(keys_of(longer) == Keys{"b"});

@@ -18,6 +18,7 @@
 namespace round_trips {
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 struct User {
     std::int32_t id = 0;

@@ -1,7 +1,7 @@
 // Kills, pauses and partitions the servers of a cluster, one at a time.
 #pragma once
 
-#include <kvilt/testing/sim/random.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 
 #include "private_network.hpp"
 #include <chrono>
@@ -80,7 +80,7 @@ private:
     }
 
     Servers& servers_;
-    kvilt::sim::DeterministicRandom random_;
+    kvilt::testing::sim::detail::DeterministicRandom random_;
 };
 
 } // namespace faults

@@ -12,6 +12,7 @@
 namespace shared_upgrades {
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using stories::Interruption;
 using stories::SharedUpgrade;
 using stories::Users;
@@ -30,7 +31,7 @@ public:
     TwoProcesses(Open& open, const std::string& name, std::size_t batch_rows) {
         for (std::size_t n = 0; n < processes; ++n) {
             stores_.push_back(open(name));
-            collections::catalogue_of(stores_.back())->in_use()->pace() = {300'000'000, batch_rows};
+            detail::collections::catalogue_of(stores_.back())->in_use()->pace() = {300'000'000, batch_rows};
         }
     }
 
@@ -357,17 +358,18 @@ private:
     void check_deadlines() {
         const auto deadlines_under = [&](const std::string& first) {
             std::multiset<Deadline> all;
-            auto keys = collections::shard_cursor(detail::BackendAccess::backend(world_.store(0)), 0, prefix(first));
+            auto keys =
+                detail::collections::shard_cursor(detail::BackendAccess::backend(world_.store(0)), 0, prefix(first));
             while (keys.next())
-                if (!collections::is_catalogue_key(keys.key())) all.insert(DeadlineStamp::read(keys.cell()));
+                if (!detail::collections::is_catalogue_key(keys.key())) all.insert(DeadlineStamp::read(keys.cell()));
             return all;
         };
         const auto entry = upgrade().catalogue().find("users").value().entry;
-        const auto of_rows = deadlines_under(collections::rows_of(entry));
+        const auto of_rows = deadlines_under(detail::collections::rows_of(entry));
         CHECK(of_rows.count(no_deadline) == rows - 2);
         for (const auto& index : entry.indexes)
-            CHECK(deadlines_under(collections::row_prefix(index.number, table_marker)) == of_rows);
-        CHECK(deadlines_under(std::string(row_marker)).size() == (1 + entry.indexes.size()) * rows);
+            CHECK(deadlines_under(detail::collections::row_prefix(index.number, detail::table_marker)) == of_rows);
+        CHECK(deadlines_under(std::string(detail::row_marker)).size() == (1 + entry.indexes.size()) * rows);
     }
 
     TwoProcesses<S> world_;

@@ -25,8 +25,9 @@ void for_each_crash_seed(Run run) {
 // Calls run(seed, rules) for each seed, under the rules of both kinds of file system.
 template <class Run>
 void for_each_seed_and_rules(Run run) {
-    for (const kvilt::FileRules rules : {kvilt::FileRules::posix, kvilt::FileRules::windows}) {
-        INFO(std::string(rules == kvilt::FileRules::posix ? "POSIX rules" : "Windows' rules"));
+    for (const kvilt::testing::FileRules rules :
+         {kvilt::testing::FileRules::posix, kvilt::testing::FileRules::windows}) {
+        INFO(std::string(rules == kvilt::testing::FileRules::posix ? "POSIX rules" : "Windows' rules"));
         for_each_crash_seed([&](std::uint64_t seed) { run(seed, rules); });
     }
 }
@@ -40,13 +41,13 @@ inline std::string replay(std::uint64_t seed, std::uint64_t point) {
 }
 
 template <class Store>
-void crash(typename kvilt::sim::StoreCrashTester<Store>::Options options) {
+void crash(typename kvilt::testing::sim::StoreCrashTester<Store>::Options options) {
     options.only_point = from_environment("KVILT_CRASH_POINT", 0);
     options.points_every = crash_every() < 32 ? crash_every() : 4 * crash_every(); // the longest with sanitizers
-    for_each_seed_and_rules([&](std::uint64_t seed, kvilt::FileRules rules) {
+    for_each_seed_and_rules([&](std::uint64_t seed, kvilt::testing::FileRules rules) {
         options.seed = seed;
         options.rules = rules;
-        kvilt::sim::StoreCrashTester<Store> crashes(options);
+        kvilt::testing::sim::StoreCrashTester<Store> crashes(options);
         const std::string broken = crashes.run();
         CHECK_MESSAGE(broken == "", broken << "\n" << replay(seed, crashes.violation_point()));
         const auto& work = crashes.work();
@@ -58,12 +59,12 @@ void crash(typename kvilt::sim::StoreCrashTester<Store>::Options options) {
 }
 
 template <class Store>
-void fail(typename kvilt::sim::StoreFaultTester<Store>::Options options) {
+void fail(typename kvilt::testing::sim::StoreFaultTester<Store>::Options options) {
     options.calls_every = crash_every();
-    for_each_seed_and_rules([&](std::uint64_t seed, kvilt::FileRules rules) {
+    for_each_seed_and_rules([&](std::uint64_t seed, kvilt::testing::FileRules rules) {
         options.seed = seed;
         options.rules = rules;
-        kvilt::sim::StoreFaultTester<Store> faults(options);
+        kvilt::testing::sim::StoreFaultTester<Store> faults(options);
         const std::string broken = faults.run();
         CHECK_MESSAGE(broken == "", broken << "\n" << replay(seed, 0));
         CHECK(faults.faults() != 0);
@@ -71,7 +72,7 @@ void fail(typename kvilt::sim::StoreFaultTester<Store>::Options options) {
                         << " of them made the store read-only");
         auto longer = options;
         longer.actions = 300;
-        kvilt::sim::StoreFaultTester<Store> full(longer);
+        kvilt::testing::sim::StoreFaultTester<Store> full(longer);
         const std::string stuck = full.run_out_of_space();
         CHECK_MESSAGE(stuck == "", stuck << "; on a full device\n" << replay(seed, 0));
         CHECK(full.faults() > 1);

@@ -1,7 +1,7 @@
 // Crashes a store at every point of an operation and checks the recovered state.
 #pragma once
 
-#include <kvilt/testing/sim/crash_tester.hpp>
+#include <kvilt/testing/detail/sim/crash_tester.hpp>
 
 #include <doctest/doctest.h>
 
@@ -13,8 +13,9 @@
 template <class S, class Check, class Work>
 std::string crash_during(const typename S::Options& options, Check check, Work work) {
     using namespace kvilt;
+    using namespace kvilt::testing;
     const std::uint64_t only = from_environment("KVILT_CRASH_POINT", 0);
-    sim::CrashTester crashes({.every = crash_every(), .only = only}, check);
+    sim::detail::CrashTester crashes({.every = crash_every(), .only = only}, check);
     MemoryWorld world({.file_bytes_max = 1_MiB, .rules = FileRules::windows});
     auto store = S::open("store", options, world.environment()).value();
     work(store, crashes, world);

@@ -9,6 +9,7 @@
 #include <map>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace kvilt::test_stores;
 
 namespace {
@@ -27,23 +28,25 @@ public:
     Workload(const typename S::Options& options, bool loses_time) : options_(options), loses_time_(loses_time) {}
 
     std::string run() {
-        const auto check_after = [this](const sim::CrashState& crash) { return check(crash); };
-        return crash_during<S>(options_, check_after, [this](S& store, sim::CrashTester& crashes, MemoryWorld& world) {
-            crashes.watch(world);
-            for (std::uint64_t number = 1; number <= 150 && crashes.violation().empty(); ++number) {
-                write(store, number, world);
-                if (number % 20 == 0) store.compact().value();
-                if (number % 10 == 0) {
-                    store.sync().value();
-                    synced_ = number;
+        const auto check_after = [this](const sim::detail::CrashState& crash) { return check(crash); };
+        return crash_during<S>(
+            options_, check_after, [this](S& store, sim::detail::CrashTester& crashes, MemoryWorld& world) {
+                crashes.watch(world);
+                for (std::uint64_t number = 1; number <= 150 && crashes.violation().empty(); ++number) {
+                    write(store, number, world);
+                    if (number % 20 == 0) store.compact().value();
+                    if (number % 10 == 0) {
+                        store.sync().value();
+                        synced_ = number;
+                    }
+                    if (number % 3 == 0) world.clock().advance(detail::from_us(mix(number) % 4 * seconds));
+                    if (number % 7 == 0)
+                        world.clock().set_wall_time(world.clock().wall_time() +
+                                                    detail::from_us(mix(number) % 4 * seconds / 2));
+                    seen_ = std::max(seen_, time_of(store));
+                    crashes.point(world, "after a write");
                 }
-                if (number % 3 == 0) world.clock().advance(from_us(mix(number) % 4 * seconds));
-                if (number % 7 == 0)
-                    world.clock().set_wall_time(world.clock().wall_time() + from_us(mix(number) % 4 * seconds / 2));
-                seen_ = std::max(seen_, time_of(store));
-                crashes.point(world, "after a write");
-            }
-        });
+            });
     }
 
 private:
@@ -60,7 +63,7 @@ private:
             writes.push_back({number, no_deadline});
             store.put(key, value).value();
         } else {
-            writes.push_back({number, to_us(world.clock().wall_time()) + in});
+            writes.push_back({number, detail::to_us(world.clock().wall_time()) + in});
             store.put(key, value, {.expires_in = std::chrono::microseconds(in)}).value();
         }
     }
@@ -74,11 +77,11 @@ private:
         return far - static_cast<Deadline>(store.ttl("clock").value()->count() - shift);
     }
 
-    std::string check(const sim::CrashState& crash) const {
+    std::string check(const sim::detail::CrashState& crash) const {
         const auto world = crash.world();
         if (loses_time_) static_cast<void>(world->files().remove("store/CLOCK"));
         if (crash.draw % 2 == 0)
-            world->clock().set_wall_time(world->clock().wall_time() - from_us(crash.draw / 2 % 60 * seconds));
+            world->clock().set_wall_time(world->clock().wall_time() - detail::from_us(crash.draw / 2 % 60 * seconds));
         auto store = S::open("store", options_, world->environment());
         if (!store) return store.error().message();
         const Deadline now = time_of(*store);

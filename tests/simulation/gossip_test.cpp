@@ -1,14 +1,15 @@
 // Simulates the gossip protocol under faults, with and without planted bugs. KVILT_SEED replays one seed, and
 // KVILT_CAMPAIGN sets the number of seeds.
+#include <kvilt/testing/detail/sim/swim_nodes.hpp>
 #include <kvilt/testing/sim/nemesis.hpp>
-#include <kvilt/testing/sim/swim_nodes.hpp>
 
 #include <doctest/doctest.h>
 
 #include "../from_environment.hpp"
 
 using namespace kvilt;
-using namespace kvilt::cluster;
+using namespace kvilt::testing;
+using namespace kvilt::detail::ring;
 
 namespace {
 
@@ -62,7 +63,7 @@ struct Simulation {
         const sim::Faults faults =
             sim::Nemesis({.seed = seed,
                           .nodes = count,
-                          .duration = from_us(faults_us),
+                          .duration = detail::from_us(faults_us),
                           .faults = 10,
                           .fault_duration_min = 100ms,
                           .fault_duration_max = 60s,
@@ -71,7 +72,7 @@ struct Simulation {
                                     sim::Fault::Kind::pause, sim::Fault::Kind::crash, sim::Fault::Kind::slow}})
                 .schedule();
         for (const sim::FaultStep& step : sim::steps_of(faults))
-            queue.at(20 * second + step.time_us, [this, step] { sim::apply(step, network); });
+            queue.at(20 * second + step.time_us, [this, step] { sim::detail::apply(step, network); });
         queue.run_until(20 * second + faults_us);
         network.crash(NodeId{static_cast<std::uint32_t>(random.below(count))}); // for good
         settle();
@@ -160,13 +161,13 @@ struct Simulation {
 
     std::uint64_t seed;
     Bug bug;
-    sim::DeterministicRandom random;
-    sim::EventQueue queue{};
-    sim::NetworkModel model;
-    sim::Network network;
+    sim::detail::DeterministicRandom random;
+    sim::detail::EventQueue queue{};
+    sim::detail::NetworkModel model;
+    sim::detail::Network network;
     std::string deaths{};
     std::uint64_t settled_us = 0;
-    sim::SwimNodes nodes;
+    sim::detail::SwimNodes nodes;
 };
 
 } // namespace

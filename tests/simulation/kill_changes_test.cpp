@@ -1,6 +1,6 @@
 // Runs a store and a change feed replica on separate machines. Both machines crash repeatedly, sometimes in the middle
 // of a call, and the stores must agree at the end. KVILT_CAMPAIGN=50 gives a thousand crashes per test.
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/kvilt.hpp>
 
 #include "../stores.hpp"
@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace kvilt::test_stores;
 
 namespace {
@@ -71,8 +72,9 @@ public:
     FollowedStore(const typename S::Options& options, std::uint64_t seed, std::uint64_t lag)
         : seed_(seed), lag_(lag), map_(options.partition), source_(options, mix(seed, 1)), copy_(options, mix(seed, 2)),
           history_(map_.nodes().size(), shard_of()),
-          workload_({.seed = seed, .value_bytes_max = 1500, .erases_ranges = sim::StoreHarness<S>::erases_ranges},
-                    shard_of()) {}
+          workload_(
+              {.seed = seed, .value_bytes_max = 1500, .erases_ranges = sim::detail::StoreHarness<S>::erases_ranges},
+              shard_of()) {}
 
     // Returns what is wrong, or an empty string.
     std::string run(unsigned crashes) {
@@ -93,18 +95,18 @@ public:
     std::uint64_t followed() const noexcept { return followed_; }
 
 private:
-    sim::CommitHistory::ShardOf shard_of() const {
+    sim::detail::CommitHistory::ShardOf shard_of() const {
         return [this](Bytes key) { return std::size_t{map_.owner(map_.shard_of(key)).number}; };
     }
 
     void write() {
-        using Kind = sim::Action::Kind;
-        const sim::Action action = workload_.next();
+        using Kind = sim::detail::Action::Kind;
+        const sim::detail::Action action = workload_.next();
         S& store = source_.store();
         switch (action.kind) {
         case Kind::write:
             history_.begin(action.batch);
-            sim::StoreHarness<S>::commit(store, action.batch, action.synced).value();
+            sim::detail::StoreHarness<S>::commit(store, action.batch, action.synced).value();
             if (source_.failed()) return; // nobody has seen the answer
             history_.acknowledge();
             if (action.synced) history_.mark_durable();
@@ -114,7 +116,7 @@ private:
             if (!source_.failed()) history_.mark_durable();
             break;
         case Kind::flush:
-            if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::tables>) store.flush().value();
+            if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::sstables>) store.flush().value();
             break;
         case Kind::compact:
             store.compact().value();
@@ -129,14 +131,14 @@ private:
         if (!feed_) {
             const auto position = copy_.store().get(position_key).value();
             auto feed = position ? kvilt::subscribe(source_.store(), *position) : copy_anew();
-            if (!feed && feed.error() == Errc::gap) feed = copy_anew();
+            if (!feed && feed.error() == Errc::history_unavailable) feed = copy_anew();
             if (source_.failed() || copy_.failed()) return;
             feed_.emplace(std::move(feed.value()));
         }
         for (; commits > 0; --commits) {
             auto commit = feed_->next();
             if (source_.failed()) return; // the answer has not arrived
-            if (!commit.has_value() && commit.error() == Errc::gap) return feed_.reset();
+            if (!commit.has_value() && commit.error() == Errc::history_unavailable) return feed_.reset();
             if (!commit.value()) return;
             check_new(**commit);
             kvilt::apply(copy_.store(), **commit, position_key).value();
@@ -164,8 +166,8 @@ private:
         });
     }
 
-    sim::Content read(const S& store, bool all_keys = false) const {
-        sim::Content content;
+    sim::detail::Content read(const S& store, bool all_keys = false) const {
+        sim::detail::Content content;
         for (const std::string& key : workload_.keys())
             if (auto value = store.get(key).value()) content.emplace(key, std::move(*value));
         if (all_keys) content.emplace(position_key, "");
@@ -178,7 +180,7 @@ private:
         if (!source && !copy) return {};
         crashes_ += unsigned{source} + unsigned{copy};
         feed_.reset();
-        sim::CommitCounts commits;
+        sim::detail::CommitCounts commits;
         if (source) {
             source_.restart();
             const auto& least = source_.lost_power() ? history_.durable() : history_.acknowledged();
@@ -189,7 +191,7 @@ private:
         if (copy) copy_.restart();
         // Whatever the copy has, the store had it at some time and has not lost it since.
         if (!copy_.store().get(position_key).value()) return {}; // it is being copied
-        const sim::CommitCounts none(history_.begun().size(), 0);
+        const sim::detail::CommitCounts none(history_.begun().size(), 0);
         const std::string broken = history_.check(read(copy_.store()), none, history_.begun(), commits);
         if (!broken.empty()) return "the copy: " + broken;
         return crashes_ % 3 == 0 ? check_equal() : "";
@@ -202,7 +204,7 @@ private:
             if (feed_ && followed_ == before) break;
         }
         if (source_.failed() || copy_.failed()) return {}; // next time
-        const std::string other = sim::difference(read(source_.store()), read(copy_.store()));
+        const std::string other = sim::detail::difference(read(source_.store()), read(copy_.store()));
         return other.empty() ? "" : "the copy differs: " + other;
     }
 
@@ -213,8 +215,8 @@ private:
     typename S::Composition::Partition::Map map_;
     Machine<S> source_;
     Machine<S> copy_;
-    sim::CommitHistory history_;
-    sim::Workload workload_;
+    sim::detail::CommitHistory history_;
+    sim::detail::Workload workload_;
     std::optional<Feed> feed_{};
     std::string violation_{};
     unsigned crashes_ = 0;

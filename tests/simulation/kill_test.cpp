@@ -1,6 +1,6 @@
 // Kills a real child process that writes to a store and reports each acknowledgement through a pipe.
 #include <kvilt/kvilt.hpp>
-#include <kvilt/testing/sim/workload.hpp>
+#include <kvilt/testing/detail/sim/workload.hpp>
 
 #include "../compositions/matrix.hpp"
 #include "campaign.hpp"
@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace kvilt::test_stores;
 
 namespace {
@@ -20,23 +21,23 @@ struct Directory {
     ~Directory() { std::filesystem::remove_all(path); }
 };
 
-sim::Workload workload(std::uint64_t seed, std::uint64_t round, std::size_t value_bytes_max) {
-    return sim::Workload(
+sim::detail::Workload workload(std::uint64_t seed, std::uint64_t round, std::size_t value_bytes_max) {
+    return sim::detail::Workload(
         {.seed = mix(seed, round), .value_bytes_max = value_bytes_max, .values_before = round * 1'000'000},
         [](Bytes) { return std::size_t{0}; });
 }
 
 template <class Store>
-Result<void> perform(Store& store, const sim::Action& action) {
+Result<void> perform(Store& store, const sim::detail::Action& action) {
     switch (action.kind) {
-    case sim::Action::Kind::write:
+    case sim::detail::Action::Kind::write:
         return store.apply(action.batch, {.sync = action.synced});
-    case sim::Action::Kind::sync:
+    case sim::detail::Action::Kind::sync:
         return store.sync();
-    case sim::Action::Kind::flush:
-        if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::tables>) return store.flush();
+    case sim::detail::Action::Kind::flush:
+        if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::sstables>) return store.flush();
         return {};
-    case sim::Action::Kind::compact:
+    case sim::detail::Action::Kind::compact:
         return store.compact();
     default:
         return {};
@@ -46,7 +47,7 @@ Result<void> perform(Store& store, const sim::Action& action) {
 // Never returns. Sends one byte for each finished action.
 template <class Store>
 [[noreturn]] void write_until_killed(const std::string& path, const typename Store::Options& options,
-                                     sim::Workload work, int to) {
+                                     sim::detail::Workload work, int to) {
     auto store = Store::open(path, options);
     for (const char done = 1; store;) {
         if (!perform(*store, work.next())) break;
@@ -84,13 +85,13 @@ void kill_repeatedly(const typename Store::Options& options, std::size_t value_b
     const std::uint64_t rounds = 50 * from_environment("KVILT_CAMPAIGN", 1);
     const Directory directory;
     const std::string path = directory.path + "/store";
-    sim::CommitHistory history;
+    sim::detail::CommitHistory history;
     std::uint64_t acknowledged = 0;
     for (std::uint64_t round = 1; round <= rounds; ++round) {
         INFO("round ", round, "; replay: KVILT_SEED=", seed);
         int ends[2];
         REQUIRE(::pipe(ends) == 0);
-        sim::Workload work = workload(seed, round, value_bytes_max);
+        sim::detail::Workload work = workload(seed, round, value_bytes_max);
         const pid_t child = ::fork();
         REQUIRE(child != -1);
         if (child == 0) write_until_killed<Store>(path, options, work, ends[1]);
@@ -98,8 +99,8 @@ void kill_repeatedly(const typename Store::Options& options, std::size_t value_b
         const std::uint64_t done = kill(child, ends[0], mix(seed, mix(round)));
         ::close(ends[0]);
         for (std::uint64_t n = 0; n <= done; ++n) {
-            const sim::Action action = work.next();
-            if (action.kind != sim::Action::Kind::write) continue;
+            const sim::detail::Action action = work.next();
+            if (action.kind != sim::detail::Action::Kind::write) continue;
             history.begin(action.batch);
             if (n == done) break;
             history.acknowledge();
@@ -108,10 +109,10 @@ void kill_repeatedly(const typename Store::Options& options, std::size_t value_b
 
         auto store = Store::open(path, options);
         REQUIRE_MESSAGE(store, store.error().message());
-        sim::Content found;
+        sim::detail::Content found;
         for (const std::string& key : work.keys())
             if (auto value = store->get(key).value()) found.emplace(key, *value);
-        sim::CommitCounts commits;
+        sim::detail::CommitCounts commits;
         const std::string broken = history.check(found, history.acknowledged(), history.begun(), commits);
         REQUIRE(broken == "");
         history.truncate_to(commits);

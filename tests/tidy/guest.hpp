@@ -1,5 +1,5 @@
 // The rules that let kvilt share a process and a translation unit with any other code.
-// docs/decisions/0082-a-guest-in-the-process.md
+// docs/decisions/0082-assume-nothing-about-the-process-that-hosts-a-store.md
 #pragma once
 
 #include "tidy.hpp"
@@ -33,7 +33,7 @@ inline constexpr std::pair<Text, Text> duplicable_variables[] = {
     {"detail/env/os/thread_exit.hpp", "key is_locked_ entries_ count_ next_sweep_"},
     {"detail/engine/write/backoff_mutex.hpp", "previous_commit_"},
     {"detail/memtable/hash_index.hpp", "filtered_lookups_left"},
-    {"testing/memory_world/memory_image.hpp", "spare"},
+    {"testing/detail/memory_world/memory_image.hpp", "spare"},
     // Each index keeps a copy of its seed.
     {"detail/memtable/hash_seed.hpp", "seed"},
     // Limits the recursion within one codec.
@@ -41,7 +41,7 @@ inline constexpr std::pair<Text, Text> duplicable_variables[] = {
     // Read only by leak checkers.
     {"detail/env/fork_guard.hpp", "all"},
     // Used only behind the virtual functions of one simulated file system.
-    {"testing/memory_world/memory_tree.hpp", "last_inode"},
+    {"testing/detail/memory_world/memory_tree.hpp", "last_inode"},
 };
 
 inline bool has_word(Text words, Text word) { return row_of(std::span(&words, 1), word) == 0; }

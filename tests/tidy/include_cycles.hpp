@@ -1,6 +1,7 @@
 // Finds headers that include each other. Such headers compile or fail depending on which one comes first.
 #pragma once
 
+#include "tidy.hpp"
 #include <algorithm>
 #include <map>
 #include <set>
@@ -38,8 +39,8 @@ public:
 
 private:
     static std::string header_of(std::string path) {
-        if (path.ends_with(".ipp")) path[path.size() - 3] = 'h';
-        return path;
+        if (!path.ends_with(".ipp")) return path;
+        return path.starts_with("kvilt/") ? "kvilt/" + tidy::header_of(path.substr(6)) : tidy::header_of(path);
     }
 
     // Depth-first search. On success, `path` ends with a header that it already contains.

@@ -1,5 +1,5 @@
 // The rules that keep everything that depends on the operating system or the compiler in one place.
-// docs/decisions/0100-one-platform-layer.md
+// docs/decisions/0100-keep-the-operating-system-and-the-compiler-in-one-layer.md
 #pragma once
 
 #include "guest.hpp"
@@ -75,7 +75,7 @@ inline bool is_system_header(Text name) {
 // system spell out the separator that the contract prescribes.
 inline bool may_have_slashes(Text header) {
     return one_of(area_of(header), {"env", "codec", "partition", "remote"}) ||
-           header.starts_with("testing/memory_world") || header.starts_with("testing/laws/") ||
+           (header.starts_with("testing/") && (header.contains("/memory_world") || header.contains("/laws/"))) ||
            one_of(header, {"replication/multi_leader.hpp", "detail/collections/schema/edit_checks.ipp"});
 }
 

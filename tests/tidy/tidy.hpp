@@ -58,13 +58,13 @@ inline constexpr Text layers[] = {
     "memtable log table partition replication conflict",
     "compose engine",
     "shards",
-    "txn feed",
+    "txn",
     "front",
     "database",
     "collections",
     "salvage",
     "ring remote transfer secondary",
-    "backup",
+    "admin",
 };
 
 // The row of `table` that lists `folder`, or the number of rows if none does.
@@ -75,20 +75,26 @@ inline std::size_t row_of(std::span<const Text> table, Text folder) {
     return row;
 }
 
-inline bool is_private(Text header) { return header.starts_with("detail/"); }
+inline bool is_private(Text header) { return header.starts_with("detail/") || header.starts_with("testing/detail/"); }
 
 // Returns "log" for log/mapped.hpp and detail/log/segment_log.hpp, and nothing for a top-level header.
 inline Text area_of(Text header) {
-    if (is_private(header)) header.remove_prefix(Text("detail/").size());
+    if (header.starts_with("detail/")) header.remove_prefix(Text("detail/").size());
     const std::size_t slash = header.find('/');
     return slash == Text::npos ? Text{} : header.substr(0, slash);
 }
 
 inline bool is_slot(Text area) { return row_of(layers, area) == row_of(layers, "memtable"); }
 
+// Returns the header that includes an .ipp file. It is next to the file, unless it is a top-level header.
+inline std::string header_of(Text ipp) {
+    if (ipp.starts_with("detail/admin/")) ipp.remove_prefix(Text("detail/admin/").size());
+    return std::string(ipp.substr(0, ipp.rfind('.'))).append(".hpp");
+}
+
 // Top-level headers, the sources of kvilt::compiled and the test kit sit above all layers.
 inline bool is_above_layers(Text header) {
-    return one_of(area_of(header), {"", "src", "testing"}) && !is_private(header);
+    return one_of(area_of(header), {"", "src", "testing"}) && !header.starts_with("detail/");
 }
 
 // Generic code sees a slot only through its concept. These headers compose stores or read files, so they name policies.
@@ -100,9 +106,10 @@ inline bool may_include(Text header, Text other) {
     const Text from = area_of(header);
     const Text to = area_of(other);
     constexpr Text lowest = "detail/env/os/";
-    if (other.starts_with(lowest)) return true;
+    if (other.starts_with(lowest) || other == "version.hpp") return true;
+    if (header.ends_with(".ipp") && other == header_of(header)) return true;
     if (header.starts_with(lowest)) return false;
-    if (is_above_layers(header) || from == to || other == "version.hpp") return true;
+    if (is_above_layers(header) || from == to) return true;
     if (is_above_layers(other)) return !is_private(header) && other == std::string(from).append(".hpp");
     if (is_slot(to) && !other.ends_with("/concept.hpp") && !may_name_policies(header)) return false;
     return row_of(layers, to) < row_of(layers, from);
@@ -195,26 +202,42 @@ inline Violations check_engine_state(Text header, Text text) {
     return violations;
 }
 
-// Finds types that a private header defines directly in namespace kvilt. Forward declarations and specializations refer
-// to public types and are allowed. Relies on the layout that clang-format produces.
-inline Violations check_private_types(Text path, Text text) {
+// Checks that all code is in the versioned namespace, and that a private header defines types only in a namespace named
+// detail. Forward declarations and specializations refer to public types and are allowed. Relies on the layout that
+// clang-format produces.
+inline Violations check_namespaces(Text header, Text text) {
     Violations violations;
     std::vector<Text> namespaces;
     const std::vector<Text> lines = lines_of(text);
     for (std::size_t i = 0; i < lines.size(); ++i) {
-        const Text line = lines[i];
-        if (line.starts_with("namespace ") && line.ends_with('{')) namespaces.push_back(line);
-        if (line.starts_with("} // namespace") && !namespaces.empty()) namespaces.pop_back();
-        if (namespaces.size() != 1 || namespaces[0] != "namespace kvilt {") continue;
+        const Text line = without_comment(lines[i]);
+        if (line.starts_with("namespace kvilt") && !line.starts_with("namespace kvilt::inline KVILT_ABI"))
+            violations.push_back(at(header, i + 1, "open the namespace as kvilt::inline KVILT_ABI"));
+        if (line.starts_with("namespace ") && !line.contains('}')) namespaces.push_back(line);
+        if (lines[i].starts_with("} // namespace") && !namespaces.empty()) namespaces.pop_back();
+        if (!is_private(header) || namespaces.empty()) continue;
+        if (std::ranges::any_of(namespaces, [](Text name) { return name.contains("detail"); })) continue;
         if (!one_of(line.substr(0, line.find(' ')), {"class", "struct", "enum", "using", "concept"})) continue;
         const std::size_t after_name = line.find_first_of("<;:={");
         if (after_name == Text::npos || (line[after_name] != '<' && line[after_name] != ';'))
-            violations.push_back(at(path, i + 1, "a private type in namespace kvilt: use kvilt::detail"));
+            violations.push_back(at(header, i + 1, "a private type outside a namespace named detail"));
     }
     return violations;
 }
 
 // ---- Sizes.
+
+// Finds the folders that hold one file and nothing else.
+inline Violations check_single_file_folders(const std::vector<std::string>& paths) {
+    std::map<std::string, std::size_t> files_below;
+    for (const std::string& path : paths)
+        for (std::size_t slash = path.find('/'); slash != Text::npos; slash = path.find('/', slash + 1))
+            ++files_below[path.substr(0, slash + 1)];
+    Violations violations;
+    for (const auto& [folder, count] : files_below)
+        if (count == 1) violations.push_back(folder + ": holds a single file: move it to a neighbouring folder");
+    return violations;
+}
 
 // Counts headers and source files. Subfolders count separately, and an .ipp file counts as part of its header.
 inline Violations check_folder_sizes(const std::vector<std::string>& paths) {

@@ -159,7 +159,7 @@ TEST_SUITE("the checks find what they look for") {
 
     TEST_CASE("top-level headers and the test kit are above all layers") {
         CHECK(including("database.hpp", "detail/ring/cluster.hpp") == 0);
-        CHECK(including("testing/sim/workload.hpp", "store.hpp") == 0);
+        CHECK(including("testing/detail/sim/workload.hpp", "store.hpp") == 0);
         CHECK(including("detail/engine/engine.hpp", "store.hpp") == 1);
         CHECK(including("detail/engine/engine.hpp", "testing/memory_world.hpp") == 1);
         CHECK(including("ring/session.hpp", "ring.hpp") == 0);
@@ -167,13 +167,24 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(including("detail/ring/cluster.hpp", "ring.hpp") == 1);
     }
 
-    TEST_CASE("a private type in the public namespace is flagged") {
+    TEST_CASE("a private type in a public namespace is flagged") {
         const auto found = [](const std::string& code) {
-            return tidy::check_private_types("x", "namespace kvilt {\n" + code + "\n} // namespace kvilt\n").size();
+            return tidy::check_namespaces("detail/a/b.hpp", "namespace kvilt::inline KVILT_ABI {\n" + code).size();
         };
         CHECK(found("class A : B<int> {\n};\nusing C = int;") == 2);
+        CHECK(found("namespace table {\nstruct A {};") == 1);
         CHECK(found("class Store;\nstruct ValueCodec<A> {\n};") == 0);
         CHECK(found("namespace detail {\nstruct A {};\n} // namespace detail\nstruct B {};") == 1);
+    }
+
+    TEST_CASE("code outside the versioned namespace is flagged") {
+        CHECK(tidy::check_namespaces("a.hpp", "namespace kvilt::log {").size() == 1);
+        CHECK(tidy::check_namespaces("a.hpp", "namespace kvilt::inline KVILT_ABI::log {").empty());
+    }
+
+    TEST_CASE("a folder with a single file is flagged") {
+        CHECK(tidy::check_single_file_folders({"a/b/0.hpp", "a/0.hpp"}).size() == 1);
+        CHECK(tidy::check_single_file_folders({"a/b/0.hpp", "a/b/0.ipp"}).empty());
     }
 
     TEST_CASE("a folder that belongs to no layer is flagged") {
@@ -329,12 +340,20 @@ TEST_SUITE("the repository follows the rules") {
         });
     }
 
-    TEST_CASE("private headers define no type directly in namespace kvilt") {
+    TEST_CASE("all code is in the versioned namespace, and private types are in detail") {
         expect_none([](const File& file, std::size_t& checked) {
-            if (!file.path.starts_with("include/kvilt/detail/")) return tidy::Violations{};
+            if (!file.is_header()) return tidy::Violations{};
             ++checked;
-            return tidy::check_private_types(file.path, file.text);
+            return tidy::check_namespaces(file.below_kvilt(), file.text);
         });
+    }
+
+    TEST_CASE("the library has no folder with a single file, and only headers at its top level") {
+        std::vector<std::string> paths;
+        for (const File& file : files())
+            if (file.is_header()) paths.push_back(file.below_kvilt());
+        for (const std::string& violation : tidy::check_single_file_folders(paths)) FAIL_CHECK(violation);
+        for (const std::string& path : paths) CHECK_MESSAGE((path.contains('/') || path.ends_with(".hpp")), path);
     }
 
     TEST_CASE("every header starts with a comment that states its purpose") {
@@ -353,7 +372,7 @@ TEST_SUITE("the repository follows the rules") {
         expect_none([&sources](const File& file, std::size_t& checked) {
             if (!file.path.ends_with(".ipp")) return tidy::Violations{};
             ++checked;
-            const std::string header = read_file((root / file.path).replace_extension(".hpp"));
+            const std::string header = read_file(root / "include/kvilt" / tidy::header_of(file.below_kvilt()));
             return tidy::check_ipp(file.below_kvilt(), file.text, header, sources);
         });
     }
@@ -506,6 +525,9 @@ TEST_SUITE("the repository follows the rules") {
 
         const std::string wanted = "find_package(kvilt ";
         const std::string minor(version, 1, version.rfind('.') - 1);
+        std::string abi = "#define KVILT_ABI v" + minor + "\n";
+        std::ranges::replace(abi, '.', '_');
+        CHECK(read_file(root / "include/kvilt/version.hpp").contains(abi));
         for (const char* const page : {"README.md", "docs/guides/install.md"}) {
             const std::string text = read_file(root / page);
             for (std::size_t at = 0; (at = text.find(wanted, at)) != std::string::npos; at += wanted.size())

@@ -1,6 +1,6 @@
 // For features.py: writes a Database with a change feed and the best available compression, whose name it prints.
 // Given a directory, prints the keys that have changed there since then.
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/database.hpp>
 
 #include <iostream>

@@ -91,7 +91,7 @@ public:
     std::unique_ptr<Session> session() override { return std::make_unique<KviltSession<Store>>(store_); }
 
     void wait_until_idle() override {
-        if constexpr (Store::template has<kvilt::Capability::tables>) {
+        if constexpr (Store::template has<kvilt::Capability::sstables>) {
             must(store_.flush());
             if constexpr (Store::template has<kvilt::Capability::threads_many>) {
                 wait_until_quiet();
@@ -127,7 +127,8 @@ private:
 template <class Store, class Opened = KviltEngine<Store>>
 std::unique_ptr<Engine> open_kvilt(const EngineOptions& options) {
     typename Store::Options tuned;
-    if constexpr (Store::template has<kvilt::Capability::tables>) // without tables the budget would include all records
+    if constexpr (Store::template has<kvilt::Capability::sstables>) // without tables the budget would include all
+                                                                    // records
         tuned.memory_bytes_max = options.memory_bytes_max;
     if constexpr (Store::template has<kvilt::Capability::block_cache>)
         tuned.table.cache_bytes_max = cache_bytes(options);

@@ -5,6 +5,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/backend/conditions.hpp>
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/consistency_level.hpp>
 #include <kvilt/core/policy.hpp>
@@ -14,8 +15,8 @@
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/backend/cursor.hpp>
-#include <kvilt/detail/core/fence.hpp>
 #include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/core/schema_check.hpp>
 
 #include <concepts>
 #include <memory>
@@ -24,36 +25,7 @@
 #include <span>
 #include <string>
 
-namespace kvilt {
-
-// ---- conditions
-
-/// The condition of an unconditional write or commit.
-struct Always {};
-
-/// The condition of a compare-and-set on one key.
-///
-/// Unless the write's options set a TTL, the new value inherits the TTL of the old one.
-struct Equals {
-    /// The value that the key must have, or an empty optional if the key must be absent.
-    std::optional<Bytes> value{};
-};
-
-/// One of the comparisons in an AllEqual condition.
-struct ExpectedValue {
-    /// The key to check.
-    Bytes key{};
-    /// The value that the key must have, or an empty optional if the key must be absent.
-    std::optional<Bytes> value{};
-};
-
-/// The condition of a multi-key read-modify-write: every key must have its expected value.
-struct AllEqual {
-    /// The keys and their expected values. Must not be empty.
-    std::span<const ExpectedValue> values{};
-    /// The expiry time that the first key must have. Checked only with Capability::deadlines.
-    Deadline first_deadline = no_deadline;
-};
+namespace kvilt::inline KVILT_ABI::ext {
 
 // ---- reads
 
@@ -87,7 +59,9 @@ concept Provides = B::provides.has(Capabilities{wanted...});
 template <class Options>
 concept TtlOptions = requires(const Options& options) { options.has_deadline(); };
 
-namespace detail {
+} // namespace kvilt::inline KVILT_ABI::ext
+
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Each concept below checks the members that certain capabilities require. It holds trivially if `B` does not declare
 // those capabilities.
@@ -99,16 +73,17 @@ using UseRecord = void (*)(const Record&);
 using UseNthRecord = void (*)(std::size_t, const Record&);
 
 template <class B, class Options>
-concept WritesWith = requires(B& b, Bytes key, std::optional<Bytes> value, const Options& options, const Fence& fence) {
-    { b.write(key, value, Always(), options) } -> std::same_as<typename B::WriteResult>;
-    requires !Provides<B, Capability::conditional_writes> || requires {
-        { b.write(key, value, Equals(), options) } -> ResultOf<bool>;
+concept WritesWith =
+    requires(B& b, Bytes key, std::optional<Bytes> value, const Options& options, const SchemaCheck& schema_check) {
+        { b.write(key, value, Always(), options) } -> std::same_as<typename B::WriteResult>;
+        requires !Provides<B, Capability::conditional_writes> || requires {
+            { b.write(key, value, Equals(), options) } -> ResultOf<bool>;
+        };
+        requires !Provides<B, Capability::schema_checks> || requires {
+            { b.write(key, value, Always(), options, schema_check) } -> std::same_as<typename B::WriteResult>;
+            { b.write(key, value, Equals(), options, schema_check) } -> ResultOf<bool>;
+        };
     };
-    requires !Provides<B, Capability::fences> || requires {
-        { b.write(key, value, Always(), options, fence) } -> std::same_as<typename B::WriteResult>;
-        { b.write(key, value, Equals(), options, fence) } -> ResultOf<bool>;
-    };
-};
 
 template <class B>
 concept KeepsBatchPromises = requires(B& b, const Batch& batch, const WriteOptions& options) {
@@ -162,7 +137,7 @@ concept KeepsMaintenancePromises = requires(B& b, const B& reader) {
     requires !Provides<B, Capability::syncs> || requires {
         { b.sync() } -> ResultOf<void>;
     };
-    requires !Provides<B, Capability::tables> || requires {
+    requires !Provides<B, Capability::sstables> || requires {
         { b.flush() } -> ResultOf<void>;
     };
     requires !Provides<B, Capability::embedded> || requires {
@@ -203,7 +178,9 @@ concept KeepsSpecialPromises = requires(B& b, Bytes key, const Batch& batch, con
     };
 };
 
-} // namespace detail
+} // namespace kvilt::inline KVILT_ABI::detail
+
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// A store of byte-string keys and values, on which the typed front end, maps, tables and transactions are built.
 ///
@@ -228,10 +205,17 @@ concept Backend = requires(B& backend, const B& reader, Bytes key, ReadAtOf<B> a
 
 // The `Transaction` type of engines, routers and drivers. Each of those stores includes the definition in its own
 // header.
-namespace detail {
+
+} // namespace kvilt::inline KVILT_ABI::ext
+
+namespace kvilt::inline KVILT_ABI::detail {
+
 template <class Store>
 class TransactionBackend;
-} // namespace detail
+
+} // namespace kvilt::inline KVILT_ABI::detail
+
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// The backend for one attempt of a transaction on `Store`. It buffers writes until `try_commit()`.
 template <class T, class Store>
@@ -242,6 +226,6 @@ concept TransactionOf = Backend<T> && Provides<T, Capability::in_transaction> &&
                             { transaction.try_commit(WriteOptions()) } -> detail::ResultOf<bool>;
                         };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::ext
 
 #include <kvilt/detail/core/restore_macros.def>

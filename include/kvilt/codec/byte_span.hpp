@@ -10,7 +10,7 @@
 #include <cstddef>
 #include <span>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Views binary data as Bytes, without copying it. Use the result wherever kvilt accepts a string.
 ///
@@ -29,6 +29,7 @@ namespace kvilt {
 }
 
 /// @cond
+
 namespace detail {
 
 template <class T>
@@ -54,6 +55,8 @@ struct ValueCodec<std::span<Byte, extent>> {
     using Refusal = detail::SpanOwnsNothing<std::span<Byte, extent>>;
 };
 
+namespace detail {
+
 template <detail::ByteOfSpan Byte, std::size_t extent>
 class ValueBytes<std::span<Byte, extent>> : public ValueBytes<Bytes> {
 public:
@@ -61,6 +64,8 @@ public:
 };
 /// @endcond
 
-} // namespace kvilt
+} // namespace detail
+
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

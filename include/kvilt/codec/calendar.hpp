@@ -14,7 +14,7 @@
 #include <tuple>
 
 /// @cond
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 // Each calendar type is stored as a struct with one field, and no two of them use the same field name. A collection
 // therefore cannot be opened with the wrong calendar type. Invalid dates, such as 30 February, are stored as they are.
@@ -139,7 +139,7 @@ struct KeyPart<T> {
 template <CalendarType T>
 struct KeySchema<T> : KeySchema<typename Calendar<T>::Stored> {};
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec
 /// @endcond
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -12,7 +12,7 @@
 #include <string_view>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A string that matches and sorts without regard to case, like a column with `COLLATE NOCASE` in SQLite.
 ///
@@ -65,17 +65,19 @@ struct KeyCodec<CaseInsensitive> {
     }
     static Result<CaseInsensitive> decode(Bytes bytes) {
         for (const char c : bytes)
-            if (static_cast<char>(CaseInsensitive::fold(c)) != c) return typed::malformed_key(bytes.size());
+            if (static_cast<char>(CaseInsensitive::fold(c)) != c) return detail::codec::malformed_key(bytes.size());
         return CaseInsensitive(bytes);
     }
 };
 
 template <>
-struct typed::ValuePart<CaseInsensitive> : typed::StoredAsPart<CaseInsensitive, typed::Unwrap<CaseInsensitive>> {};
+struct detail::codec::ValuePart<CaseInsensitive>
+    : detail::codec::StoredAsPart<CaseInsensitive, detail::codec::Unwrap<CaseInsensitive>> {};
 template <>
-struct ValueCodec<CaseInsensitive> : typed::StoredAsCodec<CaseInsensitive, typed::Unwrap<CaseInsensitive>> {};
+struct ValueCodec<CaseInsensitive>
+    : detail::codec::StoredAsCodec<CaseInsensitive, detail::codec::Unwrap<CaseInsensitive>> {};
 /// @endcond
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

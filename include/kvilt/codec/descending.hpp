@@ -15,7 +15,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A `T` that sorts in reverse, like a column with `DESC` in an SQL index.
 ///
@@ -29,8 +29,9 @@ namespace kvilt {
 /// @tparam T Any type that can be part of a key, except an optional. Use `std::optional<Descending<T>>` instead.
 template <class T>
 struct Descending {
-    static_assert(!typed::is_optional<T>, "kvilt: write std::optional<Descending<T>> instead of "
-                                          "Descending<std::optional<T>>, so that indexes can recognize empty fields.");
+    static_assert(!detail::codec::is_optional<T>,
+                  "kvilt: write std::optional<Descending<T>> instead of "
+                  "Descending<std::optional<T>>, so that indexes can recognize empty fields.");
 
     /// The wrapped value.
     T value;
@@ -43,7 +44,7 @@ struct Descending {
     constexpr Descending(T wrapped) : value(std::move(wrapped)) {} // NOLINT: intentionally implicit
     /// Wraps anything that converts to the class `T`, such as a string literal.
     template <class From>
-        requires(std::is_class_v<T> && !typed::WrapsKey<From> && std::convertible_to<const From&, T>)
+        requires(std::is_class_v<T> && !detail::codec::WrapsKey<From> && std::convertible_to<const From&, T>)
     constexpr Descending(const From& from) : value(from) {} // NOLINT: intentionally implicit
     /// Converts the contents of another Descending to the class `T`.
     template <class From>
@@ -57,7 +58,8 @@ struct Descending {
 };
 
 /// @cond
-namespace typed {
+
+namespace detail::codec {
 
 // Inverting the bytes reverses their order, provided that no encoding is a prefix of another. That holds for key parts,
 // because they are self-delimiting.
@@ -69,12 +71,12 @@ template <PartOfKey T>
 struct KeyWrapper<Descending<T>> {
     using Inner = T;
 
-    static void append_schema(std::string& to) { append_key_shape<T>(to.append("kvilt descending ")); }
+    static void append_schema(std::string& to) { append_key_schema<T>(to.append("kvilt descending ")); }
 
     template <class Argument>
     static Fit fit(std::string& to, const Argument& argument) {
         const std::size_t first = to.size();
-        const Fit ascending = typed::fit_part<T>(to, argument);
+        const Fit ascending = codec::fit_part<T>(to, argument);
         invert_from(to, first);
         if (ascending == Fit::exact) return Fit::exact;
         return ascending == Fit::below_all ? Fit::above_all : Fit::below_all;
@@ -93,41 +95,43 @@ struct BracedKeyOf<Descending<T>> {
 template <PartOfValue T>
 struct ValuePart<Descending<T>> : StoredAsPart<Descending<T>, Unwrap<Descending<T>>> {};
 
-} // namespace typed
+} // namespace detail::codec
 
-template <typed::PartOfKey T>
+template <detail::codec::PartOfKey T>
 struct KeyCodec<Descending<T>> {
     using OnlyAppends = Descending<T>;
-    static constexpr bool is_terminated() { return typed::is_terminated<T>(); }
-    static void append(std::string& to, const Descending<T>& key) { typed::KeyWrapper<Descending<T>>::fit(to, key); }
+    static constexpr bool is_terminated() { return detail::codec::is_terminated<T>(); }
+    static void append(std::string& to, const Descending<T>& key) {
+        detail::codec::KeyWrapper<Descending<T>>::fit(to, key);
+    }
 
     static void append_prefix(std::string& to, std::string_view text)
-        requires typed::HasPrefixes<T>
+        requires detail::codec::HasPrefixes<T>
     {
         const std::size_t first = to.size();
         std::string bytes;
-        typed::append_key_prefix<T>(bytes, text);
-        typed::append_unterminated(to, bytes);
-        typed::invert_from(to, first);
+        detail::codec::append_key_prefix<T>(bytes, text);
+        detail::codec::append_unterminated(to, bytes);
+        detail::codec::invert_from(to, first);
     }
 
     static Result<Descending<T>> decode(Bytes bytes)
-        requires typed::ReadableKeyPart<T>
+        requires detail::codec::ReadableKeyPart<T>
     {
         std::string ascending(bytes);
-        typed::invert_from(ascending, 0);
-        coding::Reader from(ascending);
+        detail::codec::invert_from(ascending, 0);
+        detail::coding::Reader from(ascending);
         Descending<T> key;
-        if (typed::read_key_part(from, key.value) && from.done()) return key;
-        return typed::malformed_key(bytes.size());
+        if (detail::codec::read_key_part(from, key.value) && from.done()) return key;
+        return detail::codec::malformed_key(bytes.size());
     }
 };
 
-template <typed::PartOfValue T>
-    requires(!typed::has_schema<T>)
-struct ValueCodec<Descending<T>> : typed::StoredAsCodec<Descending<T>, typed::Unwrap<Descending<T>>> {};
+template <detail::codec::PartOfValue T>
+    requires(!detail::codec::has_schema<T>)
+struct ValueCodec<Descending<T>> : detail::codec::StoredAsCodec<Descending<T>, detail::codec::Unwrap<Descending<T>>> {};
 /// @endcond
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

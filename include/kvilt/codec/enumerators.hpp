@@ -6,7 +6,7 @@
 
 #include <string_view>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Lists the enumerators of `Enum` that have a new name but the same meaning.
 ///
@@ -26,6 +26,6 @@ inline constexpr std::string_view renamed_enumerators{};
 template <class Enum>
 inline constexpr std::string_view unstored_enumerators{};
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -7,7 +7,7 @@
 #include <kvilt/detail/codec/decode_failure.hpp>
 #include <kvilt/detail/codec/key_parts.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Stores a string key as its raw bytes, so `prefix("ab")` matches the keys that start with "ab".
 ///
@@ -27,40 +27,41 @@ struct KeyCodec<std::string> {
 ///
 /// For floating-point keys, -0 and 0 are the same key, and all NaNs are one key that sorts after infinity, even with
 /// `-ffast-math`. A `char` sorts as an unsigned byte.
-template <typed::BuiltInKey T>
-    requires(!BytesLike<T>)
+template <detail::codec::BuiltInKey T>
+    requires(!detail::BytesLike<T>)
 struct KeyCodec<T> {
     /// Marks this codec as built in rather than user-defined.
     using BuiltIn = void;
     /// Returns true if kvilt::key() returns a TerminatedKey.
-    static constexpr bool is_terminated() { return typed::is_terminated<T>(); }
+    static constexpr bool is_terminated() { return detail::codec::is_terminated<T>(); }
 
     /// Appends the encoding of `key` to `to`.
-    static void append(std::string& to, const T& key) { typed::KeyPart<T>::append(to, key); }
+    static void append(std::string& to, const T& key) { detail::codec::KeyPart<T>::append(to, key); }
 
     /// Decodes a key.
     ///
     /// @retval Errc::incompatible `bytes` is not a valid encoding of a `T`.
     static Result<T> decode(Bytes bytes)
-        requires typed::ReadableKeyPart<T>
+        requires detail::codec::ReadableKeyPart<T>
     {
-        coding::Reader from(bytes);
+        detail::coding::Reader from(bytes);
         T key{};
-        if (typed::KeyPart<T>::read(from, key) && from.done()) return key;
-        return typed::malformed_key(bytes.size());
+        if (detail::codec::KeyPart<T>::read(from, key) && from.done()) return key;
+        return detail::codec::malformed_key(bytes.size());
     }
 };
 
 /// @cond
 // Produces a diagnostic for a struct with a field that cannot be part of a key.
-template <typed::StructWithMembers T>
-    requires(!typed::BuiltInKey<T> && !BytesLike<T>)
+template <detail::codec::StructWithMembers T>
+    requires(!detail::codec::BuiltInKey<T> && !detail::BytesLike<T>)
 struct KeyCodec<T> {
-    using Refusal = typename decltype(typed::with_members<T>(
-        [](auto... members) { return typed::refuse_member<T>(typed::is_part_of_key, members...); }))::type;
+    using Refusal = typename decltype(detail::codec::with_members<T>([](auto... members) {
+        return detail::codec::refuse_member<T>(detail::codec::is_part_of_key, members...);
+    }))::type;
 };
 
-template <typed::AmbiguousKey T>
+template <detail::codec::AmbiguousKey T>
 struct KeyCodec<T> {
     struct Refusal {
         static_assert(
@@ -71,6 +72,6 @@ struct KeyCodec<T> {
 };
 /// @endcond
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

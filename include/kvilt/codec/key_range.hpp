@@ -7,10 +7,11 @@
 #include <kvilt/core/range.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// @cond
-namespace typed {
+
+namespace detail::codec {
 
 template <class Key>
 concept VectorKey =
@@ -21,19 +22,19 @@ template <class Key, std::size_t n, bool whole, class Argument>
 bool append_leading_field(std::string& to, const Argument& argument) {
     if constexpr (VectorKey<Key>) {
         to.push_back('\1'); // see KeyPart<std::vector<T>>
-        return typed::append_leading_field<std::tuple<typename Key::value_type>, 0, whole>(to, argument);
+        return codec::append_leading_field<std::tuple<typename Key::value_type>, 0, whole>(to, argument);
     } else {
         using Members = typename MembersOf<Key>::type;
         static_assert(n < std::tuple_size_v<Members>, "kvilt: there are more arguments than the key has fields.");
         using Field = std::tuple_element_t<n, Members>;
         if constexpr (whole) {
-            return typed::append_part_as<Field>(to, argument);
+            return codec::append_part_as<Field>(to, argument);
         } else {
             static_assert(HasPrefixes<Field>,
                           "kvilt: the last argument of prefix<Key>() must belong to a string field. "
                           "To match whole fields, use keys_with<Key>().");
             std::string beginning;
-            typed::append_key_prefix<Field>(beginning, argument);
+            codec::append_key_prefix<Field>(beginning, argument);
             append_unterminated(to, beginning);
             return true;
         }
@@ -46,11 +47,12 @@ Range leading_fields_range(std::index_sequence<n...>, const Fields&... fields) {
     static_assert(CompositeKey<Key> || VectorKey<Key>,
                   "kvilt: only a tuple, pair, struct or vector has leading fields. Use range() or between().");
     std::string head;
-    if ((typed::append_leading_field<Key, n, (n < whole)>(head, fields) && ...)) return prefix(head);
+    if ((codec::append_leading_field<Key, n, (n < whole)>(head, fields) && ...)) return prefix(head);
     return {{}, std::string()};
 }
 
-} // namespace typed
+} // namespace detail::codec
+
 /// @endcond
 
 /// Returns the range of the keys of type `Key` whose leading fields equal `fields`: `keys_with<Key>(7, "ann")`.
@@ -60,7 +62,7 @@ Range leading_fields_range(std::index_sequence<n...>, const Fields&... fields) {
 template <class Key, class... Fields>
     requires(sizeof...(Fields) != 0)
 [[nodiscard]] Range keys_with(const Fields&... fields) {
-    return typed::leading_fields_range<Key, sizeof...(Fields)>(std::index_sequence_for<Fields...>(), fields...);
+    return detail::codec::leading_fields_range<Key, sizeof...(Fields)>(std::index_sequence_for<Fields...>(), fields...);
 }
 
 /// Like keys_with(), but the last argument is the beginning of a string field: `prefix<Key>(7, "an")` matches the keys
@@ -70,15 +72,16 @@ template <class Key, class... Fields>
 template <class Key, class... Fields>
     requires(sizeof...(Fields) != 0)
 [[nodiscard]] Range prefix(const Fields&... fields) {
-    if constexpr (typed::HasPrefixes<Key>) {
+    if constexpr (detail::codec::HasPrefixes<Key>) {
         std::string head;
-        typed::append_key_prefix<Key>(head, fields...);
+        detail::codec::append_key_prefix<Key>(head, fields...);
         return prefix(head);
     } else {
-        return typed::leading_fields_range<Key, sizeof...(Fields) - 1>(std::index_sequence_for<Fields...>(), fields...);
+        return detail::codec::leading_fields_range<Key, sizeof...(Fields) - 1>(std::index_sequence_for<Fields...>(),
+                                                                               fields...);
     }
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -15,10 +15,11 @@
 #include <string_view>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// @cond
-namespace typed {
+
+namespace detail::codec {
 
 // Stores a path in the same way on every system: in UTF-8, and with `/` as the separator.
 struct PathAsString {
@@ -43,7 +44,8 @@ struct PathAsString {
     }
 };
 
-} // namespace typed
+} // namespace detail::codec
+
 /// @endcond
 
 /// Encodes a path one component at a time, so that keys compare as paths do.
@@ -60,7 +62,7 @@ struct KeyCodec<std::filesystem::path> {
 
     /// Appends the encoding of `key` to `to`.
     static void append(std::string& to, const std::filesystem::path& key) {
-        append_text(to, typed::PathAsString::to_stored(key));
+        append_text(to, detail::codec::PathAsString::to_stored(key));
     }
 
     /// Lets Query::prefix() select the path `text` and everything below it. Only whole components match, so `src`
@@ -77,49 +79,52 @@ struct KeyCodec<std::filesystem::path> {
     ///
     /// @retval Errc::incompatible `bytes` is not the encoding of a path, or this system cannot represent that path.
     static Result<std::filesystem::path> decode(Bytes bytes) {
-        coding::Reader from(bytes);
+        detail::coding::Reader from(bytes);
         const auto absolute = from.fixed<std::uint8_t>();
-        if (!from.ok() || absolute > (typed::PathAsString::is_wide ? 2 : 1)) return typed::malformed_key(bytes.size());
+        if (!from.ok() || absolute > (detail::codec::PathAsString::is_wide ? 2 : 1))
+            return detail::codec::malformed_key(bytes.size());
         std::string text(absolute, '/');
         for (std::string component; !from.done();) {
             const bool is_first = text.size() == absolute;
             // Only a trailing slash produces an empty component.
-            if (!typed::read_escaped(from, component) || component.contains('/') ||
+            if (!detail::codec::read_escaped(from, component) || component.contains('/') ||
                 (component.empty() && (is_first || !from.done())))
-                return typed::malformed_key(bytes.size());
+                return detail::codec::malformed_key(bytes.size());
             text.append(component).append(from.done() ? "" : "/");
         }
-        if ((absolute == 2 && text.size() == 2) || !typed::PathAsString::is_valid(text))
-            return typed::malformed_key(bytes.size());
-        return typed::PathAsString::from_stored(std::move(text));
+        if ((absolute == 2 && text.size() == 2) || !detail::codec::PathAsString::is_valid(text))
+            return detail::codec::malformed_key(bytes.size());
+        return detail::codec::PathAsString::from_stored(std::move(text));
     }
 
 private:
     // The first byte counts the leading separators. Only on Windows do two differ from one: they start a network path.
     static void append_text(std::string& to, std::string_view text) {
         std::size_t at = text.find_first_not_of('/');
-        to.push_back(typed::PathAsString::is_wide && at == 2 ? '\2' : text.starts_with('/') ? '\1' : '\0');
+        to.push_back(detail::codec::PathAsString::is_wide && at == 2 ? '\2' : text.starts_with('/') ? '\1' : '\0');
         while (at != text.npos) {
             const std::size_t end = text.find('/', at);
-            typed::append_escaped(to, text.substr(at, end - at));
+            detail::codec::append_escaped(to, text.substr(at, end - at));
             at = text.find_first_not_of('/', end);
-            if (end != text.npos && at == text.npos) typed::append_escaped(to, {});
+            if (end != text.npos && at == text.npos) detail::codec::append_escaped(to, {});
         }
     }
 };
 
 /// @cond
-namespace typed {
+
+namespace detail::codec {
 
 template <>
 struct ValuePart<std::filesystem::path> : StoredAsPart<std::filesystem::path, PathAsString> {};
 
-} // namespace typed
+} // namespace detail::codec
 
 template <>
-struct ValueCodec<std::filesystem::path> : typed::StoredAsCodec<std::filesystem::path, typed::PathAsString> {};
+struct ValueCodec<std::filesystem::path>
+    : detail::codec::StoredAsCodec<std::filesystem::path, detail::codec::PathAsString> {};
 /// @endcond
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

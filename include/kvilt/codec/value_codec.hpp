@@ -8,7 +8,7 @@
 #include <kvilt/detail/codec/decode_failure.hpp>
 #include <kvilt/detail/codec/value_parts.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Stores a string value as its raw bytes, with no schema hash, so that programs without kvilt's codecs can read it.
 template <>
@@ -22,19 +22,20 @@ struct ValueCodec<std::string> {
 };
 
 /// @cond
-namespace typed {
+
+namespace detail::codec {
 
 template <BuiltInValue T>
 consteval std::uint32_t schema_of() noexcept {
-    return hash_shape<T>().value();
+    return hash_schema<T>().value();
 }
 template <BuiltInValue T>
 consteval std::uint32_t unnamed_schema_of() noexcept {
-    return hash_shape<T>().unnamed_value();
+    return hash_schema<T>().unnamed_value();
 }
 
 template <BuiltInValue T>
-inline constexpr unsigned library_ticks_in = hash_shape<T>().own_ticks;
+inline constexpr unsigned library_ticks_in = hash_schema<T>().own_ticks;
 
 // Returns the ticks that differ if `hash` is the schema hash of T with another standard library, and otherwise 0.
 template <BuiltInValue T>
@@ -42,7 +43,7 @@ template <BuiltInValue T>
     for (unsigned subset = library_ticks_in<T>; subset != 0; subset = (subset - 1) & library_ticks_in<T>) {
         SchemaHash foreign;
         foreign.foreign_ticks = subset;
-        ValuePart<T>::shape(foreign);
+        ValuePart<T>::write_schema(foreign);
         if (foreign.value() == hash) return subset;
     }
     return 0;
@@ -50,35 +51,36 @@ template <BuiltInValue T>
 
 // Returns the schema of T as text, such as "{owner:string,cents:i64,}".
 template <BuiltInValue T>
-std::string shape_of() {
+std::string schema_text_of() {
     SchemaText shape;
-    ValuePart<T>::shape(shape);
+    ValuePart<T>::write_schema(shape);
     return std::move(shape.text);
 }
 
-} // namespace typed
+} // namespace detail::codec
+
 /// @endcond
 
 /// The codec for numbers, enums, times, containers and structs. It stores a 32-bit schema hash followed by the value.
-template <typed::BuiltInValue T>
+template <detail::codec::BuiltInValue T>
     requires std::default_initializable<T>
 struct ValueCodec<T> {
     /// Marks this codec as built in rather than user-defined.
     using BuiltIn = void;
     /// The hash of the schema of `T`. It changes when a field is added, renamed or given a different type.
-    static constexpr std::uint32_t schema = typed::schema_of<T>();
+    static constexpr std::uint32_t schema = detail::codec::schema_of<T>();
     /// The schema hash that kvilt 0.6 used for `T`. It differs from `schema` only if `T` contains a variant with named
     /// alternatives.
-    static constexpr std::uint32_t unnamed_schema = typed::unnamed_schema_of<T>();
+    static constexpr std::uint32_t unnamed_schema = detail::codec::unnamed_schema_of<T>();
     /// Whether `T` contains a time that another standard library counts differently. decode() accepts both forms.
-    static constexpr bool has_library_ticks = typed::library_ticks_in<T> != 0;
+    static constexpr bool has_library_ticks = detail::codec::library_ticks_in<T> != 0;
 
     /// Appends the schema hash and the encoding of `value` to `to`.
     static void append(std::string& to, const T& value) {
-        constexpr std::size_t least = sizeof schema + typed::ValuePart<T>::bytes_min;
+        constexpr std::size_t least = sizeof schema + detail::codec::ValuePart<T>::bytes_min;
         if (least > 15 && to.empty()) to.reserve(3 * least); // so that most values need only one allocation
-        coding::append(to, schema);
-        typed::ValuePart<T>::append(to, value);
+        detail::coding::append(to, schema);
+        detail::codec::ValuePart<T>::append(to, value);
     }
 
     /// Decodes a value.
@@ -100,35 +102,36 @@ struct ValueCodec<T> {
     ///
     /// `status` must not hold an error yet. If decoding fails, it receives the error, and `value` is unspecified.
     static void decode_into(Bytes bytes, T& value, Result<void>& status) {
-        typed::ValueReader from(bytes, status);
+        detail::codec::ValueReader from(bytes, status);
         const auto stored = from.fixed<std::uint32_t>();
         if (!from.ok() || (stored != schema && stored != unnamed_schema)) {
-            if constexpr (has_library_ticks) from.foreign_ticks = typed::foreign_ticks_of<T>(stored);
+            if constexpr (has_library_ticks) from.foreign_ticks = detail::codec::foreign_ticks_of<T>(stored);
             if (from.foreign_ticks == 0) return report_mismatch(status);
         }
-        if (!typed::ValuePart<T>::read(from, value) || !from.done()) report_malformed(bytes.size(), status);
+        if (!detail::codec::ValuePart<T>::read(from, value) || !from.done()) report_malformed(bytes.size(), status);
     }
 
 private:
     [[KVILT_COLD, KVILT_NOINLINE]] static void report_mismatch(Result<void>& status) {
-        status = typed::schema_mismatch(typed::shape_of<T>());
+        status = detail::codec::schema_mismatch(detail::codec::schema_text_of<T>());
     }
     // Keeps the error of a user-defined codec, if there is one.
     [[KVILT_COLD, KVILT_NOINLINE]] static void report_malformed(std::size_t bytes, Result<void>& status) {
-        if (status) status = typed::malformed_value(bytes, typed::shape_of<T>());
+        if (status) status = detail::codec::malformed_value(bytes, detail::codec::schema_text_of<T>());
     }
 };
 
 /// @cond
 // Produces a diagnostic for a struct with a field that cannot be stored.
-template <typed::StructWithMembers T>
-    requires(!typed::BuiltInValue<T>)
+template <detail::codec::StructWithMembers T>
+    requires(!detail::codec::BuiltInValue<T>)
 struct ValueCodec<T> {
-    using Refusal = typename decltype(typed::with_members<T>(
-        [](auto... members) { return typed::refuse_member<T>(typed::is_part_of_value, members...); }))::type;
+    using Refusal = typename decltype(detail::codec::with_members<T>([](auto... members) {
+        return detail::codec::refuse_member<T>(detail::codec::is_part_of_value, members...);
+    }))::type;
 };
 /// @endcond
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -6,7 +6,7 @@
 
 #include <string>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Tells a visitor of `visit_changes()` that the map or table was dropped. Discard everything derived from its rows.
 ///
@@ -25,6 +25,6 @@ struct RenamedCollection {
     std::string to{};   ///< The new name.
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

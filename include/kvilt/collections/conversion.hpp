@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A numbered schema migration for a map or table. Create one with migration().
 template <std::uint32_t number, class Function>
@@ -71,7 +71,8 @@ Migration<number, std::nullptr_t> migration() {
 }
 
 /// @cond
-namespace collections {
+
+namespace detail::collections {
 
 // The type of a function's first parameter, without const or reference qualifiers, and of its second one, if any.
 template <class Function>
@@ -152,7 +153,7 @@ Conversion conversion_by(Function function) {
         using Old = typename ArgumentOf<Function>::type;
         using Returned = typename ArgumentOf<Function>::Output;
         using New = std::conditional_t<number == 0, Value, typename ValueOf<Returned>::type>;
-        static_assert(typed::has_schema<Old> && typed::has_schema<New> && typed::has_schema<Value>,
+        static_assert(codec::has_schema<Old> && codec::has_schema<New> && codec::has_schema<Value>,
                       "kvilt: conversion functions work only with built-in types and structs. Strings and types with a "
                       "custom ValueCodec are stored without a schema, so old rows could not be told from new ones.");
         static_assert(number != 0 || ValueCodec<Old>::schema != ValueCodec<New>::schema,
@@ -166,8 +167,8 @@ Conversion conversion_by(Function function) {
             return {};
         };
         return {number,
-                typed::describe_value_type<Old>(),
-                typed::describe_value_type<New>(),
+                codec::describe_value_type<Old>(),
+                codec::describe_value_type<New>(),
                 std::move(convert),
                 !std::is_void_v<Second>,
                 ValueCodec<Old>::schema,
@@ -184,7 +185,7 @@ void add_function(Declaration& program, const Function& function) {
         program.assign_stages = assign_stages;
     } else if constexpr (std::is_same_v<decltype(function.function), std::vector<SchemaEdit>>) {
         static_assert(
-            typed::has_schema<Value>,
+            codec::has_schema<Value>,
             "kvilt: strings and types with a custom ValueCodec have no fields or enumerators for a migration to edit.");
         program.conversions.push_back({.number = number, .edits = function.function});
     } else if constexpr (!std::is_null_pointer_v<decltype(function.function)>) {
@@ -221,7 +222,7 @@ void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, co
     program.maintains_indexes = CommitsRows<BackendOf<S>>;
     constexpr bool is_partitioned = Provides<BackendOf<S>, Capability::partition_commits>;
     program.has_local_indexes = is_partitioned;
-    constexpr Capabilities shared{Capability::remote, Capability::fences};
+    constexpr Capabilities shared{Capability::remote, Capability::schema_checks};
     program.is_shared = detail::actual_capabilities(backend).has(shared);
     (collections::add_function<Value, S>(program, functions), ...);
     if constexpr (sizeof...(Functions) != 0) complete_migrations(program);
@@ -262,9 +263,10 @@ Result<std::shared_ptr<const Collection>> open_collection(S& store, Declaration&
     return std::move(opening.opened);
 }
 
-} // namespace collections
+} // namespace detail::collections
+
 /// @endcond
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

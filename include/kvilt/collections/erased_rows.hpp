@@ -12,7 +12,7 @@
 #include <string>
 #include <tuple>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A range of rows that one commit erased from a map or table, for example with `clear()`.
 ///
@@ -22,18 +22,18 @@ template <class Key>
 class ErasedRows {
 public:
     /// Wraps a range tombstone. Applications receive these objects from `visit_changes()` instead of creating them.
-    ErasedRows(const LogRecord& range, Bytes prefix, std::size_t placed_bytes)
+    ErasedRows(const ext::LogRecord& range, Bytes prefix, std::size_t placed_bytes)
         : from_(range.key()), to_(range.value()), prefix_(prefix), placed_bytes_(placed_bytes) {}
 
     /// Returns true if `key` lies in the erased range, whether or not a row with that key existed.
     bool contains(const Key& key) const {
         std::string row(prefix_);
-        typed::append_key_as<Key>(row, key);
+        detail::codec::append_key_as<Key>(row, key);
         if constexpr (requires { std::get<0>(key); })
             if (placed_bytes_ != 0) {
                 std::string placed(prefix_);
-                typed::append_key_part(placed, std::get<0>(key));
-                append_placed_bytes(row, placed.size());
+                detail::codec::append_key_part(placed, std::get<0>(key));
+                detail::append_placed_bytes(row, placed.size());
             }
         return from_ <= row && (to_.empty() || row < to_);
     }
@@ -45,6 +45,6 @@ private:
     std::size_t placed_bytes_; // see append_placed_bytes()
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -23,7 +23,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A named collection of typed key-value pairs within a store.
 ///
@@ -63,11 +63,11 @@ namespace kvilt {
 /// @tparam S The store type, which open() deduces. The default is the type-erased Database; naming a concrete store
 ///     type avoids the virtual calls.
 template <class Key, class Value, class S = Database>
-class Map : NeedsKeyCodec<Key>, NeedsValueCodec<Value>, public collections::Rows<Value, S> {
-    using Rows = collections::Rows<Value, S>;
-    using Definition = collections::Definition;
-    using RowKey = collections::RowKey;
-    using BracedKey = typed::BracedKey<Key>;
+class Map : detail::NeedsKeyCodec<Key>, detail::NeedsValueCodec<Value>, public detail::collections::Rows<Value, S> {
+    using Rows = detail::collections::Rows<Value, S>;
+    using Definition = detail::collections::Definition;
+    using RowKey = detail::collections::RowKey;
+    using BracedKey = detail::codec::BracedKey<Key>;
     using Rows::at_, Rows::backend_, Rows::collection_;
 
 public:
@@ -77,11 +77,11 @@ public:
     using ValueArgument = std::conditional_t<std::same_as<Value, std::string>, Bytes, const Value&>;
     /// The store's options for puts: `sync`, plus `expires_in` and `expires_at` with TTLs, and `level` and `context` on
     /// a ring.
-    using PutOptions = typename collections::StoreTraits<S>::PutOptions;
+    using PutOptions = typename detail::collections::StoreTraits<S>::PutOptions;
     /// The store's options for erases. Unlike PutOptions, they never include a TTL.
-    using EraseOptions = typename collections::StoreTraits<S>::EraseOptions;
+    using EraseOptions = typename detail::collections::StoreTraits<S>::EraseOptions;
     /// The result of put() and erase(): `Result<WriteSummary>` on a ring, otherwise `Result<void>`.
-    using WriteResult = typename collections::StoreTraits<S>::WriteResult;
+    using WriteResult = typename detail::collections::StoreTraits<S>::WriteResult;
 
     // ---- opening
 
@@ -96,7 +96,7 @@ public:
     /// If a migration fails, open() returns its error and leaves the map unchanged. To change several collections in
     /// one step, call upgrade() instead. See docs/guides/schema_migrations.md for the full rules, including those for
     /// the unnumbered conversion functions of kvilt 0.6.0. In a remote store, a migration that is interrupted by a
-    /// crash, Errc::unavailable or Errc::unknown keeps its progress, and the next call continues it.
+    /// crash, Errc::unavailable or Errc::outcome_unknown keeps its progress, and the next call continues it.
     ///
     /// @retval Errc::incompatible The name belongs to a table or to a map with a different key type, some rows cannot
     ///     be read as `Value`, or a newer program has migrated the map. Nothing is changed.
@@ -105,7 +105,7 @@ public:
     /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
     /// @retval Errc::closed The store is closed.
     /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
-    ///     Errc::corruption, Errc::unavailable, Errc::unknown.
+    ///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
     template <class Store, class... Functions>
     [[nodiscard]] static Result<Map<Key, Value, Store>> open(Store& store, std::string_view name,
                                                              const Functions&... functions) {
@@ -120,7 +120,7 @@ public:
     /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
     /// @retval Errc::closed The store is closed.
     /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
-    ///     Errc::corruption, Errc::unavailable, Errc::unknown.
+    ///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
     template <class Store, class... Functions>
     [[nodiscard]] static Result<Map<Key, Value, Store>> open_existing(Store& store, std::string_view name,
                                                                       const Functions&... functions) {
@@ -155,9 +155,9 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     template <class K = BracedKey>
-        requires(!collections::is_transaction<S>)
+        requires(!detail::collections::is_transaction<S>)
     [[nodiscard]] WriteResult put(const K& key, ValueArgument value, const PutOptions& options = {}) {
         return put_row(key, value, options);
     }
@@ -171,7 +171,7 @@ public:
     ///     Errc::incompatible, Errc::locked, Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption,
     ///     Errc::unavailable.
     template <class K = BracedKey>
-        requires collections::is_transaction<S>
+        requires detail::collections::is_transaction<S>
     WriteResult put(const K& key, ValueArgument value, const PutOptions& options = {}) {
         return put_row(key, value, options);
     }
@@ -183,16 +183,16 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     template <class K = BracedKey>
     [[nodiscard]] Answer<bool> put_if_absent(const K& key, ValueArgument value, const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
-        collections::NeedsOneStore<S>();
+        detail::collections::NeedsOneStore<S>();
         const std::optional<RowKey> row = row_of(key);
         if (!row) return this->abort_on_error(Result<bool>(key_out_of_range()));
         return this->write([&](const Definition& current) {
-            return collections::swap_value(*backend_, current, *row, std::nullopt, Bytes(current.encode(value)),
-                                           options);
+            return detail::collections::swap_value(*backend_, current, *row, std::nullopt, Bytes(current.encode(value)),
+                                                   options);
         });
     }
 
@@ -212,7 +212,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     template <class K = BracedKey, class Change>
     [[nodiscard]] Answer<bool> update(const K& key, Change&& change, const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
@@ -234,7 +234,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     template <class K = BracedKey, class Merge, class Change>
         requires(!std::convertible_to<Change, PutOptions>)
     [[nodiscard]] Answer<bool> update(const K& key, Merge&& merge, Change&& change, const PutOptions& options = {}) {
@@ -252,7 +252,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     template <class K = BracedKey, class Change>
     [[nodiscard]] Answer<std::optional<Value>> update_and_get(const K& key, Change&& change,
                                                               const PutOptions& options = {}) {
@@ -269,9 +269,9 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     template <class K = BracedKey>
-        requires(!collections::is_transaction<S>)
+        requires(!detail::collections::is_transaction<S>)
     [[nodiscard]] WriteResult erase(const K& key, const EraseOptions& options = {}) {
         return erase_row(key, options);
     }
@@ -282,7 +282,7 @@ public:
     ///     Errc::incompatible, Errc::locked, Errc::not_found, Errc::read_only, Errc::io, Errc::corruption,
     ///     Errc::unavailable.
     template <class K = BracedKey>
-        requires collections::is_transaction<S>
+        requires detail::collections::is_transaction<S>
     WriteResult erase(const K& key, const EraseOptions& options = {}) {
         return erase_row(key, options);
     }
@@ -299,14 +299,15 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     template <class Source, class Entry, class Keys, std::size_t named>
     [[nodiscard]] Result<void> erase(const Query<Source, Entry, Keys, named>& entries,
                                      const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
-        collections::NeedsOneStore<S>();
-        KVILT_TRY_ASSIGN(plain, collections::without_level(options));
-        KVILT_TRY(this->abort_on_error(collections::QueryEraser<S>(*backend_, *collection_).erase(entries, plain)));
+        detail::collections::NeedsOneStore<S>();
+        KVILT_TRY_ASSIGN(plain, detail::collections::without_level(options));
+        KVILT_TRY(
+            this->abort_on_error(detail::collections::QueryEraser<S>(*backend_, *collection_).erase(entries, plain)));
         return this->honor_sync(options);
     }
 
@@ -320,16 +321,16 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Result<void> clear(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         if constexpr (S::template has<Capability::replicated> &&
-                      !Provides<collections::BackendOf<S>, Capability::range_erase>) {
+                      !ext::Provides<detail::collections::BackendOf<S>, Capability::range_erase>) {
             return this->clear_ring(options);
         } else {
-            KVILT_TRY_ASSIGN(plain, collections::without_level(options));
+            KVILT_TRY_ASSIGN(plain, detail::collections::without_level(options));
             return this->write([&](const Definition& current) {
-                return collections::erase_rows<S>(*backend_, all_rows(), current.fence, plain);
+                return detail::collections::erase_rows<S>(*backend_, all_rows(), current.schema_check, plain);
             });
         }
     }
@@ -342,7 +343,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     template <class K = BracedKey>
     [[nodiscard]] Answer<std::optional<Value>> take(const K& key, const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
@@ -358,7 +359,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Answer<std::optional<std::pair<Key, Value>>> pop_first(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         KVILT_TRY_ASSIGN(first, this->abort_on_error(take_first(options)));
@@ -377,7 +378,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Answer<std::uint64_t> migrate() { return this->migrate_rows(); }
 
     // ---- reading
@@ -387,7 +388,7 @@ public:
     /// @retval Errc::siblings On a ring with vector clocks, the key has several concurrent values. Use fetch().
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
+    ///     Errc::unavailable, Errc::history_unavailable.
     template <class K = BracedKey>
     [[nodiscard]] Answer<std::optional<Value>> get(const K& key) const {
         if (collection_ == nullptr) [[unlikely]] // otherwise read_value() checks, once the key's codec has run
@@ -404,7 +405,7 @@ public:
     /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use fetch().
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
+    ///     Errc::unavailable, Errc::history_unavailable.
     template <class Keys = std::initializer_list<BracedKey>>
     [[nodiscard]] Answer<std::vector<std::optional<Value>>> get_many(const Keys& keys) const {
         KVILT_TRY(this->check());
@@ -419,7 +420,7 @@ public:
     /// @return A Result that holds a `Fetched<Value>`.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
+    ///     Errc::unavailable, Errc::history_unavailable.
     template <class K = BracedKey>
     [[nodiscard]] auto fetch(const K& key) const {
         return this->fetch_values([&] { return row_of(key); });
@@ -428,7 +429,8 @@ public:
     /// Returns true if `key` exists. Costs one point lookup and does not decode the value.
     ///
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
+    /// Errc::history_unavailable.
     template <class K = BracedKey>
     [[nodiscard]] Answer<bool> contains(const K& key) const {
         KVILT_TRY(this->check());
@@ -439,9 +441,10 @@ public:
     ///
     /// @return The time until the entry expires, `forever` if it has no TTL, or an empty optional if the key is absent.
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
+    /// Errc::history_unavailable.
     template <class K = BracedKey>
-    [[nodiscard]] Answer<RemainingTtl> ttl(const K& key) const {
+    [[nodiscard]] Answer<ext::RemainingTtl> ttl(const K& key) const {
         KVILT_TRY(this->check());
         return this->ttl_of(row_of(key));
     }
@@ -463,15 +466,15 @@ public:
     template <class... Named>
     [[nodiscard]] auto query(const Named&... named) const {
         static_cast<void>(sizeof(this->check()));
-        return collections::make_query<std::pair<Key, Value>, Key>(
-            collections::MapSource<S>{backend_, at_, collection_}, this->row_prefix(), named...);
+        return detail::collections::make_query<std::pair<Key, Value>, Key>(
+            detail::collections::MapSource<S>{backend_, at_, collection_}, this->row_prefix(), named...);
     }
 
     /// Returns the number of entries, like `query().count()`. This reads every entry, so it takes linear time.
     ///
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
+    ///     Errc::unavailable, Errc::history_unavailable.
     [[nodiscard]] Answer<std::uint64_t> count() const { return query().count(); }
 
     /// Estimates how many bytes the map takes, without scanning. See Maintenance::approximate_size().
@@ -493,11 +496,11 @@ public:
     /// Available only on a ring. Writes through the returned handle fail with Errc::invalid_argument, because a write
     /// takes its consistency level from its options.
     template <ConsistencyLevel L>
-    [[nodiscard]] Map at(LevelTag<L>) const {
+    [[nodiscard]] Map at(level::Tag<L>) const {
         return rebind(this->template at_level<L>());
     }
 
-    /// Decodes the changes that one commit from a change feed made to this map. See `<kvilt/changes.hpp>`.
+    /// Decodes the changes that one commit from a change feed made to this map. See `<kvilt/change_feed.hpp>`.
     ///
     /// Calls `visit(const Key&, std::optional<Value>)` for each change; an empty optional means that the entry was
     /// erased. If `visit` accepts a third argument, it also receives the entry's expiry time, like Change::expires_at.
@@ -507,18 +510,19 @@ public:
     /// `visit` can return `void`, or any Result or Answer, whose error ends the call and is returned.
     ///
     /// @retval Errc::invalid_argument The commit erased a range, but `visit` does not accept an ErasedRows.
-    /// @retval Errc::gap The commit dropped or renamed the map and `visit` does not accept that event, the rename
+    /// @retval Errc::history_unavailable The commit dropped or renamed the map and `visit` does not accept that event,
+    /// the rename
     ///     happened before this handle was opened, or a row has an old schema that this program can no longer convert.
     ///     Reopen the map and copy the store again.
     /// @retval Errc::not_found Another collection has replaced the dropped map, or the map was dropped or renamed
     ///     between its open() and the start of the subscription. Reopen the map, and visit the commit again.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
+    ///     Errc::unavailable, Errc::history_unavailable.
     template <class Commit, class Visitor>
     [[nodiscard]] Result<void> visit_changes(const Commit& commit, Visitor visit) const {
         KVILT_TRY(this->check());
-        return collections::visit_rows<Key, Value>(commit, {collection_->rows(), 0, collection_.get()}, visit);
+        return detail::collections::visit_rows<Key, Value>(commit, {collection_->rows(), 0, collection_.get()}, visit);
     }
 
 private:
@@ -530,26 +534,26 @@ private:
     friend class Declared;
 
     using Stored = Value;
-    using Entries = collections::NoIndexes;
+    using Entries = detail::collections::NoIndexes;
 
     Map(std::in_place_t, Rows&& rows) : Rows(std::move(rows)) {}
 
     template <class Scope>
-    static Map<Key, Value, Scope> rebind(collections::Rows<Value, Scope>&& rows) {
+    static Map<Key, Value, Scope> rebind(detail::collections::Rows<Value, Scope>&& rows) {
         return {std::in_place, std::move(rows)};
     }
 
     // The return type is deduced, so that the assertions are the first errors that the compiler reports.
     template <class Store>
     static auto check_store_type() {
-        static_cast<void>(collections::CanHoldCollections<Store>());
+        static_cast<void>(detail::collections::CanHoldCollections<Store>());
     }
 
-    static Result<collections::Declaration> describe(std::string_view name) {
-        collections::Declaration program(name, "map");
-        typed::append_key_shape<Key>(program.key);
-        typed::add_key_enums<Key>(program.add_key({}));
-        typed::Part<Value>::shape(program.type);
+    static Result<detail::collections::Declaration> describe(std::string_view name) {
+        detail::collections::Declaration program(name, "map");
+        detail::codec::append_key_schema<Key>(program.key);
+        detail::codec::add_key_enums<Key>(program.add_key({}));
+        detail::codec::Part<Value>::write_schema(program.type);
         return program;
     }
 
@@ -558,24 +562,24 @@ private:
                                                          const Functions&... functions) {
         check_store_type<Store>();
         KVILT_TRY_ASSIGN(program, describe(name));
-        KVILT_TRY_ASSIGN(opened, collections::open_collection<Value, collections::NoIndexes>(store, std::move(program),
-                                                                                             creates, functions...));
+        KVILT_TRY_ASSIGN(opened, detail::collections::open_collection<Value, detail::collections::NoIndexes>(
+                                     store, std::move(program), creates, functions...));
         return rebind<Store>({detail::BackendAccess::ref(store), std::move(opened)});
     }
 
     // Returns the row's key in the store, or nothing if `key` cannot be represented as a Key.
     template <class K>
     std::optional<RowKey> row_of(const K& key) const {
-        if constexpr (std::same_as<Key, std::string> && BytesLike<K>) {
+        if constexpr (std::same_as<Key, std::string> && detail::BytesLike<K>) {
             return std::optional<RowKey>(std::in_place, collection_->rows(), Bytes(key));
         } else {
             std::string encoded;
-            if (!typed::append_key_as<Key>(encoded, key)) return std::nullopt;
+            if (!detail::codec::append_key_as<Key>(encoded, key)) return std::nullopt;
             return std::optional<RowKey>(std::in_place, collection_->rows(), encoded);
         }
     }
     [[KVILT_COLD]] static std::unexpected<Error> key_out_of_range() {
-        return collections::key_out_of_range(typed::key_shape_of<Key>());
+        return detail::collections::key_out_of_range(detail::codec::key_schema_text_of<Key>());
     }
 
     template <class K>
@@ -584,7 +588,7 @@ private:
         const std::optional<RowKey> row = row_of(key);
         if (!row) return this->abort_on_error(WriteResult(key_out_of_range()));
         return this->write([&](const Definition& current) {
-            return collections::put_value<S>(*backend_, *collection_, current, *row, value, options);
+            return detail::collections::put_value<S>(*backend_, *collection_, current, *row, value, options);
         });
     }
 
@@ -596,17 +600,18 @@ private:
             KVILT_TRY(this->honor_sync(options));
             return {};
         }
-        return this->write(
-            [&](const Definition& current) { return collections::erase_value(*backend_, current, *row, options); });
+        return this->write([&](const Definition& current) {
+            return detail::collections::erase_value(*backend_, current, *row, options);
+        });
     }
 
     // `change` is type-erased, so that all calls of update() share one copy of the retry loop.
     template <class Options>
     Result<bool> change_row(const std::optional<RowKey>& row, const Options& options,
                             detail::FunctionRef<Result<bool>(std::optional<Value>&)> change) {
-        collections::NeedsOneStore<S>();
+        detail::collections::NeedsOneStore<S>();
         const auto attempt = [&](const Definition& current) {
-            return collections::change_value<Value>(*backend_, *collection_, current, *row, options, change);
+            return detail::collections::change_value<Value>(*backend_, *collection_, current, *row, options, change);
         };
         return this->honor_sync(options, row ? this->write(attempt) : Result<bool>(false));
     }
@@ -640,7 +645,8 @@ private:
 
     Range all_rows() const { return collection_->all_rows(); }
     auto cursor() const {
-        return collections::scan_map<S>(backend_.checked(collections::read_access<S>), at_, collection_, all_rows());
+        return detail::collections::scan_map<S>(backend_.checked(detail::collections::read_access<S>), at_, collection_,
+                                                all_rows());
     }
 };
 
@@ -664,14 +670,15 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map) that can occur before the batch is applied: Errc::incompatible,
     ///     Errc::locked, Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::unavailable.
-    template <class K = typed::BracedKey<Key>>
+    template <class K = detail::codec::BracedKey<Key>>
     Result<void> put(const K& key, typename Target::ValueArgument value,
                      const typename Target::PutOptions& options = {}) {
-        return map_.add_to_batch(batch_, Kind::put, [&](const collections::Definition& current) -> Result<void> {
-            const auto row = map_.row_of(key);
-            if (!row) return Target::key_out_of_range();
-            return map_.put_in_batch(batch_, *row, current.encode(value), options);
-        });
+        return map_.add_to_batch(batch_, RecordKind::put,
+                                 [&](const detail::collections::Definition& current) -> Result<void> {
+                                     const auto row = map_.row_of(key);
+                                     if (!row) return Target::key_out_of_range();
+                                     return map_.put_in_batch(batch_, *row, current.encode(value), options);
+                                 });
     }
 
     /// Adds an erase to the batch.
@@ -679,7 +686,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map) that can occur before the batch is applied: Errc::incompatible,
     ///     Errc::locked, Errc::not_found, Errc::read_only, Errc::io, Errc::corruption, Errc::unavailable.
-    template <class K = typed::BracedKey<Key>>
+    template <class K = detail::codec::BracedKey<Key>>
     Result<void> erase(const K& key) {
         return map_.erase_in_batch(batch_, [&] { return map_.row_of(key); });
     }
@@ -689,6 +696,6 @@ private:
     const Target& map_;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

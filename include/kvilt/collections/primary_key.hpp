@@ -9,7 +9,7 @@
 #include <string>
 #include <tuple>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Declares the primary key of a Table: `PrimaryKey<&Order::user, &Order::id>`.
 ///
@@ -24,25 +24,25 @@ struct PrimaryKey {
     template <class Row>
     struct Of {
         static_assert(
-            collections::members_of<Row, partition, sort...>,
+            detail::collections::members_of<Row, partition, sort...>,
             "kvilt: a primary key must consist of fields of the row, as in PrimaryKey<&Order::user, &Order::id>.");
-        static_assert((typed::ReadableKeyPart<collections::TypeOf<partition>> && ... &&
-                       typed::ReadableKeyPart<collections::TypeOf<sort>>),
+        static_assert((detail::codec::ReadableKeyPart<detail::collections::TypeOf<partition>> && ... &&
+                       detail::codec::ReadableKeyPart<detail::collections::TypeOf<sort>>),
                       "kvilt: a field of this primary key has an unsupported type. Use integers, floats, strings, "
                       "enums or times, or optionals, vectors, arrays, pairs, tuples or plain structs of those.");
     };
 
     // Appends the names and types of the key fields. Returns false if one of them is not a stored field.
     template <class Row>
-    static bool append_shape(std::string& to) {
-        return collections::append_members_shape<Row, partition, sort...>(to);
+    static bool append_schema_text(std::string& to) {
+        return detail::collections::append_members_schema<Row, partition, sort...>(to);
     }
 
     // Returns the row's key in the store. `rows` is the table's prefix.
     template <class Row>
     static std::string key_of(std::string rows, const Row& row) {
-        collections::append_row_key<collections::TypeOf<partition>, collections::TypeOf<sort>...>(rows, row.*partition,
-                                                                                                  row.*sort...);
+        detail::collections::append_row_key<detail::collections::TypeOf<partition>,
+                                            detail::collections::TypeOf<sort>...>(rows, row.*partition, row.*sort...);
         return rows;
     }
     /// @endcond
@@ -57,6 +57,6 @@ struct PrimaryKey {
 /// programs that omit it maintain the sequence too, and their batches and bulk loads fail with `Errc::incompatible`.
 struct AutoIncrement {};
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -19,10 +19,11 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// @cond
-namespace collections {
+
+namespace detail::collections {
 
 template <class S>
 class QueryEraser;
@@ -55,26 +56,26 @@ private:
 // is self-delimiting, so a key starts with the encoding of some leading fields if and only if it has those values.
 template <class Keys, bool is_map>
 struct KeyLayout {
-    using Members = typename typed::MembersOf<Keys>::type;
+    using Members = typename codec::MembersOf<Keys>::type;
 
     template <std::size_t position, class Argument>
-    static typed::Fit append(std::string& to, const Argument& argument) {
-        return typed::fit_part<std::tuple_element_t<position, Members>>(to, argument);
+    static codec::Fit append(std::string& to, const Argument& argument) {
+        return codec::fit_part<std::tuple_element_t<position, Members>>(to, argument);
     }
-    static void append_beginning(std::string& to, std::string_view text) { typed::append_unterminated(to, text); }
+    static void append_beginning(std::string& to, std::string_view text) { codec::append_unterminated(to, text); }
     static Range keys_with(const std::string& members) { return prefix(members); }
 };
 
 // A non-composite map key counts as a single field. A string key is stored without a terminator, so it can be a prefix
 // of other keys.
 template <class Key>
-    requires(!typed::CompositeKey<Key>)
+    requires(!codec::CompositeKey<Key>)
 struct KeyLayout<Key, true> {
     using Members = std::tuple<Key>;
 
     template <std::size_t, class Argument>
-    static typed::Fit append(std::string& to, const Argument& argument) {
-        return typed::fit_key<Key>(to, argument);
+    static codec::Fit append(std::string& to, const Argument& argument) {
+        return codec::fit_key<Key>(to, argument);
     }
     static void append_beginning(std::string& to, std::string_view text) { to.append(text); }
     static Range keys_with(const std::string& key) { return {key, key + '\0'}; }
@@ -118,11 +119,11 @@ template <class Members, std::size_t named, class = std::make_index_sequence<std
 struct BracedBound;
 template <class Members, std::size_t named, std::size_t... n>
 struct BracedBound<Members, named, std::index_sequence<n...>> {
-    using type = std::tuple<typed::BracedKey<std::tuple_element_t<named + n, Members>>...>;
+    using type = std::tuple<codec::BracedKey<std::tuple_element_t<named + n, Members>>...>;
 };
 template <class Members, std::size_t named>
 struct BracedBound<Members, named, std::index_sequence<0>> {
-    using type = typed::BracedKey<std::tuple_element_t<named, Members>>;
+    using type = codec::BracedKey<std::tuple_element_t<named, Members>>;
 };
 
 // The range that a query reads: pairs for a map, rows for a table.
@@ -135,7 +136,8 @@ struct QueryRange<Cursor, std::pair<Key, Value>, true> {
     using type = ScanRange<Cursor, Key, Value>;
 };
 
-} // namespace collections
+} // namespace detail::collections
+
 /// @endcond
 
 /// A range query over a map or table. Obtain one from Map::query(), Table::query() or Table::by().
@@ -163,18 +165,18 @@ struct QueryRange<Cursor, std::pair<Key, Value>, true> {
 /// @tparam Entry The element type: a `std::pair` of key and value for a map, or the row type for a table.
 template <class Source, class Entry, class Keys, std::size_t named>
 class Query {
-    using Layout = collections::KeyLayout<Keys, Source::is_map>;
+    using Layout = detail::collections::KeyLayout<Keys, Source::is_map>;
     using Members = typename Layout::Members;
-    using Bound = typename collections::BracedBound<Members, named>::type;
+    using Bound = typename detail::collections::BracedBound<Members, named>::type;
     // These aliases are templates so that they are instantiated only when a query is run. A store that cannot scan a
     // map can then still use a Query to erase a range of it.
     template <class From = Source>
-    using Limited = collections::LimitedCursor<decltype(std::declval<const From&>().scan(
-        std::declval<const collections::QueryScope&>(), {}))>;
+    using Limited = detail::collections::LimitedCursor<decltype(std::declval<const From&>().scan(
+        std::declval<const detail::collections::QueryScope&>(), {}))>;
     template <class From = Source>
     using Cursor = detail::LeasedCursor<Limited<From>>;
     template <class From = Source>
-    using Entries = typename collections::QueryRange<Cursor<From>, Entry, Source::is_map>::type;
+    using Entries = typename detail::collections::QueryRange<Cursor<From>, Entry, Source::is_map>::type;
 
 public:
     /// One page of results, with a token for requesting the next page.
@@ -224,13 +226,13 @@ public:
     ///
     /// The field must be a string, or a type whose KeyCodec has `append_prefix()`, such as CaseInsensitive, a
     /// Descending string or a path.
-    Query& prefix(collections::PrefixText text) & {
-        using Next = typename collections::NextMember<Members, named>::type;
-        static_assert(typed::HasPrefixes<Next>,
+    Query& prefix(detail::collections::PrefixText text) & {
+        using Next = typename detail::collections::NextMember<Members, named>::type;
+        static_assert(detail::codec::HasPrefixes<Next>,
                       "kvilt: prefix() requires the next key field to be a string. To select keys by their leading "
                       "fields, pass those fields to query().");
         std::string beginning;
-        if constexpr (typed::HasPrefixes<Next>) typed::append_key_prefix<Next>(beginning, text.bytes);
+        if constexpr (detail::codec::HasPrefixes<Next>) detail::codec::append_key_prefix<Next>(beginning, text.bytes);
         std::string key = first_;
         Layout::append_beginning(key, beginning);
         return narrow(kvilt::prefix(key));
@@ -283,7 +285,7 @@ public:
         return std::move(between(first, last));
     }
     /// Applies prefix() to a temporary query and returns the query by value.
-    Query prefix(collections::PrefixText text) && { return std::move(prefix(text)); }
+    Query prefix(detail::collections::PrefixText text) && { return std::move(prefix(text)); }
     /// Applies reverse() to a temporary query and returns the query by value.
     Query reverse() && { return std::move(reverse()); }
     /// Applies limit() to a temporary query and returns the query by value.
@@ -318,7 +320,7 @@ public:
     /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use fetch().
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
+    ///     Errc::unavailable, Errc::history_unavailable.
     template <class Visitor>
     [[nodiscard]] Result<void> for_each(Visitor&& visit) const {
         KVILT_TRY_ASSIGN(rows, cursor(rows_max_));
@@ -331,7 +333,7 @@ public:
     /// @retval Errc::siblings On a ring with vector clocks, the key has several concurrent values. Use fetch().
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
+    ///     Errc::unavailable, Errc::history_unavailable.
     [[nodiscard]] Answer<std::optional<Entry>> first() const {
         if constexpr (Source::is_unique_key) {
             KVILT_TRY_ASSIGN(selection, selected());
@@ -354,7 +356,7 @@ public:
     /// @retval Errc::invalid_argument The token passed to after() came from a different query.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
+    ///     Errc::unavailable, Errc::history_unavailable.
     [[nodiscard]] Answer<std::uint64_t> count() const {
         std::uint64_t count = 0;
         if constexpr (Source::Store::template has<Capability::siblings>) {
@@ -386,7 +388,7 @@ public:
     /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use fetch().
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
+    ///     Errc::unavailable, Errc::history_unavailable.
     [[nodiscard]] Answer<Page> page() const {
         KVILT_TRY_ASSIGN(rows, cursor(rows_max_ == no_limit ? no_limit : rows_max_ + 1));
         return read_page<Entry>(
@@ -401,9 +403,9 @@ public:
     /// @retval Errc::invalid_argument The limit is 0, or the token passed to after() came from a different query.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
+    ///     Errc::unavailable, Errc::history_unavailable.
     [[nodiscard]] auto fetch() const {
-        static_cast<void>(collections::HasSiblings<typename Source::Store>());
+        static_cast<void>(detail::collections::HasSiblings<typename Source::Store>());
         if constexpr (Source::Store::template has<Capability::replicated>) {
             using Element = typename decltype(fetch_entry(source_.stored_cursor({}, {})))::value_type;
             return [&]() -> Answer<PageOf<Element>> {
@@ -420,7 +422,7 @@ public:
 
 private:
     template <class>
-    friend class collections::QueryEraser;
+    friend class detail::collections::QueryEraser;
     static constexpr std::size_t no_limit = ~std::size_t{0};
 
     detail::Direction direction() const noexcept {
@@ -439,18 +441,18 @@ private:
 
     template <class RingCursor>
     auto fetch_entry(const RingCursor& rows) const {
-        const collections::Collection& collection = *source_.collection;
+        const detail::collections::Collection& collection = *source_.collection;
         const auto read = [&](auto use) { return rows.read_siblings(use); };
         if constexpr (Source::is_map) {
             using Key = typename Entry::first_type;
             using Value = typename Entry::second_type;
             return [&]() -> Result<std::pair<Key, Fetched<Value>>> {
                 KVILT_TRY_ASSIGN(key, decode_key<Key>(rows.key().substr(collection.rows().size())));
-                KVILT_TRY_ASSIGN(fetched, collections::fetch_row<Value>(collection, read));
+                KVILT_TRY_ASSIGN(fetched, detail::collections::fetch_row<Value>(collection, read));
                 return std::pair(std::move(key), std::move(fetched));
             }();
         } else {
-            return collections::fetch_row<Entry>(collection, read);
+            return detail::collections::fetch_row<Entry>(collection, read);
         }
     }
 
@@ -461,7 +463,7 @@ private:
         PageOf<Element> page;
         for (std::string last; detail::step(rows, direction());) {
             if (page.rows.size() == rows_max_) { // this extra entry proves that there is another page
-                page.next = collections::make_page_token(stored_key(last), identity());
+                page.next = detail::collections::make_page_token(stored_key(last), identity());
                 return page;
             }
             last = rows.key();
@@ -487,19 +489,21 @@ private:
     // Appends the encoding of `bound` to `key`. A tuple normally supplies values for several consecutive fields.
     // However, if the next field is itself composite, the tuple is the value of that one field.
     template <class Argument>
-    typed::Fit append_bound(std::string& key, const Argument& bound) const {
-        using Next = typename collections::NextMember<Members, named>::type;
+    detail::codec::Fit append_bound(std::string& key, const Argument& bound) const {
+        using Next = typename detail::collections::NextMember<Members, named>::type;
         constexpr std::size_t left = std::tuple_size_v<Members> - named;
-        constexpr bool is_simple = !typed::takes_tuple<Next>;
-        if constexpr (named == 0 && typed::CompositeKey<Keys> && std::same_as<Argument, Keys>) {
-            return typed::fit_part<Keys>(key, bound);
-        } else if constexpr (typed::is_tuple<Argument> && (is_simple || (left > 1 && std::same_as<Argument, Bound>))) {
+        constexpr bool is_simple = !detail::codec::takes_tuple<Next>;
+        if constexpr (named == 0 && detail::codec::CompositeKey<Keys> && std::same_as<Argument, Keys>) {
+            return detail::codec::fit_part<Keys>(key, bound);
+        } else if constexpr (detail::codec::is_tuple<Argument> &&
+                             (is_simple || (left > 1 && std::same_as<Argument, Bound>))) {
             static_assert(std::tuple_size_v<Argument> <= left,
                           "kvilt: this bound has more fields than the key has left.");
-            typed::Fit fit = typed::Fit::exact;
+            detail::codec::Fit fit = detail::codec::Fit::exact;
             [&]<std::size_t... n>(std::index_sequence<n...>) {
-                static_cast<void>((
-                    ((fit = Layout::template append<named + n>(key, std::get<n>(bound))) == typed::Fit::exact) && ...));
+                static_cast<void>((((fit = Layout::template append<named + n>(key, std::get<n>(bound))) ==
+                                    detail::codec::Fit::exact) &&
+                                   ...));
             }(std::make_index_sequence<std::tuple_size_v<Argument>>());
             return fit;
         } else {
@@ -512,14 +516,14 @@ private:
     template <class Argument>
     Range keys_with(const Argument& bound) const {
         std::string key = first_;
-        const typed::Fit fit = append_bound(key, bound);
-        if (fit == typed::Fit::exact) return Layout::keys_with(key);
-        if (fit == typed::Fit::above_all) key = kvilt::prefix(key).to.value_or(*rows_.to);
+        const detail::codec::Fit fit = append_bound(key, bound);
+        if (fit == detail::codec::Fit::exact) return Layout::keys_with(key);
+        if (fit == detail::codec::Fit::above_all) key = kvilt::prefix(key).to.value_or(*rows_.to);
         return {key, key};
     }
 
     // A hash of the query's range and direction, which ties a page token to its query.
-    std::uint64_t identity() const { return collections::hash_query(rows_.from, *rows_.to, reverse_); }
+    std::uint64_t identity() const { return detail::collections::hash_query(rows_.from, *rows_.to, reverse_); }
 
     // The key range that the query selects, ignoring its limit.
     Result<Range> selected() const {
@@ -531,7 +535,7 @@ private:
                                "or query an index without it");
         Range rows = rows_;
         if (!token_.empty()) {
-            const auto last = collections::read_page_token(token_, identity());
+            const auto last = detail::collections::read_page_token(token_, identity());
             if (!last)
                 return failure(Errc::invalid_argument, "query",
                                "the page token came from a different query: use the same key, conditions and order as "
@@ -544,7 +548,7 @@ private:
         return rows;
     }
 
-    collections::QueryScope scope(std::size_t rows_max) const { return {first_, placed_, rows_, rows_max}; }
+    detail::collections::QueryScope scope(std::size_t rows_max) const { return {first_, placed_, rows_, rows_max}; }
     std::string placed_key() const { return scope(rows_max_).placed_key(); }
 
     template <class From = Source>
@@ -571,7 +575,8 @@ private:
 };
 
 /// @cond
-namespace collections {
+
+namespace detail::collections {
 
 // Builds a query over the keys that start with `prefix` followed by the fields in `named`.
 template <class Entry, class Keys, class Source, class... Named>
@@ -581,9 +586,9 @@ auto make_query(Source source, Bytes prefix, const Named&... named) {
     static_assert(fits, "kvilt: this query specifies more fields than the key has.");
     std::optional<std::string> key(prefix);
     std::size_t placed = 0;
-    const auto appended = [&](typed::Fit fit) {
+    const auto appended = [&](codec::Fit fit) {
         if (placed == 0) placed = key->size();
-        return fit == typed::Fit::exact;
+        return fit == codec::Fit::exact;
     };
     const bool possible = [&]<std::size_t... n>(std::index_sequence<n...>) {
         if constexpr (fits)
@@ -595,9 +600,10 @@ auto make_query(Source source, Bytes prefix, const Named&... named) {
     return Query<Source, Entry, Keys, fits ? sizeof...(Named) : 0>(std::move(source), key, placed);
 }
 
-} // namespace collections
+} // namespace detail::collections
+
 /// @endcond
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// An argument of migration(). Create one with renamed(), dropped() or renumbered().
 ///
@@ -51,6 +51,6 @@ inline DroppedIndex dropped_index(std::initializer_list<std::string_view> fields
     return index;
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -7,7 +7,7 @@
 #include <kvilt/collections/primary_key.hpp>
 #include <kvilt/detail/collections/schema/index_on.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Declares a secondary index on one or more fields of a Table: `Index<&Order::status, &Order::day>`.
 ///
@@ -20,7 +20,7 @@ namespace kvilt {
 /// index can have only one such field. Strings, `std::array` and vectors of `char`, `unsigned char` or `std::byte`
 /// count as single values.
 template <auto... members>
-struct Index : collections::IndexOn<false, members...> {};
+struct Index : detail::collections::IndexOn<false, members...> {};
 
 /// Declares a secondary index in which no two rows may have the same values for the indexed fields.
 ///
@@ -28,7 +28,7 @@ struct Index : collections::IndexOn<false, members...> {};
 /// rows in which an indexed field is an empty optional. If the index is multi-valued (see Index), no two rows may share
 /// an element, but one row may repeat it.
 template <auto... members>
-struct UniqueIndex : collections::IndexOn<true, members...> {};
+struct UniqueIndex : detail::collections::IndexOn<true, members...> {};
 
 /// An index key that a function computes from the row. Use it in place of a field in Index, UniqueIndex or Table::by().
 ///
@@ -46,9 +46,9 @@ struct UniqueIndex : collections::IndexOn<true, members...> {};
 /// @tparam function A function or captureless lambda that takes a `const Row&`, or a const member function of the row.
 ///     It must be thread-safe, must depend only on the row's stored fields, and must not use the store. If it throws,
 ///     the exception propagates and nothing is written.
-template <collections::KeyName name, std::uint32_t version, auto function>
-inline constexpr collections::ComputedKey<name, version, function> computed{};
+template <detail::collections::KeyName name, std::uint32_t version, auto function>
+inline constexpr detail::collections::ComputedKey<name, version, function> computed{};
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -23,7 +23,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The primary template, which reports a compile-time error if the second template argument is not a PrimaryKey.
 template <class Row, class Key, class... Rest>
@@ -55,23 +55,23 @@ class Table {
 template <class Row, auto partition, auto... sort, class... Rest>
 class Table<Row, PrimaryKey<partition, sort...>, Rest...>
     : PrimaryKey<partition, sort...>::template Of<Row>,
-      NeedsValueCodec<Row>,
-      public collections::Rows<Row, typename collections::TableArguments<Rest...>::Store> {
+      detail::NeedsValueCodec<Row>,
+      public detail::collections::Rows<Row, typename detail::collections::TableArguments<Rest...>::Store> {
     using Key = PrimaryKey<partition, sort...>;
-    using S = typename collections::TableArguments<Rest...>::Store;
-    using Indexes = typename collections::TableArguments<Rest...>::Indexes;
+    using S = typename detail::collections::TableArguments<Rest...>::Store;
+    using Indexes = typename detail::collections::TableArguments<Rest...>::Indexes;
     using IndexSet = typename Indexes::template SetOf<Row>;
-    using Rows = collections::Rows<Row, S>;
-    using Backend = collections::BackendOf<S>;
-    using Definition = collections::Definition;
-    using Members = std::tuple<collections::TypeOf<partition>, collections::TypeOf<sort>...>;
+    using Rows = detail::collections::Rows<Row, S>;
+    using Backend = detail::collections::BackendOf<S>;
+    using Definition = detail::collections::Definition;
+    using Members = std::tuple<detail::collections::TypeOf<partition>, detail::collections::TypeOf<sort>...>;
     template <auto member>
-    using Argument = collections::KeyArgument<collections::TypeOf<member>>;
+    using Argument = detail::collections::KeyArgument<detail::collections::TypeOf<member>>;
     template <class Store>
     using TableOf = typename Indexes::template TableOf<Row, Key, Store>;
     static constexpr bool indexed = Indexes::size != 0;
     static constexpr bool has_sequence = Indexes::has_sequence;
-    using Id = collections::TypeOf<partition>;
+    using Id = detail::collections::TypeOf<partition>;
     static_assert(!has_sequence || (sizeof...(sort) == 0 && std::integral<Id> && !std::same_as<Id, bool>),
                   "kvilt: AutoIncrement needs a primary key that is a single integer field, as in "
                   "PrimaryKey<&Issue::id>.");
@@ -82,11 +82,11 @@ public:
     using RowType = Row;
     /// The store's options for puts: `sync`, plus `expires_in` and `expires_at` with TTLs, and `level` and `context` on
     /// a ring.
-    using PutOptions = typename collections::StoreTraits<S>::PutOptions;
+    using PutOptions = typename detail::collections::StoreTraits<S>::PutOptions;
     /// The store's options for erases. Unlike PutOptions, they never include a TTL.
-    using EraseOptions = typename collections::StoreTraits<S>::EraseOptions;
+    using EraseOptions = typename detail::collections::StoreTraits<S>::EraseOptions;
     /// The result of put() and erase(): `Result<WriteSummary>` on a ring, otherwise `Result<void>`.
-    using WriteResult = typename collections::StoreTraits<S>::WriteResult;
+    using WriteResult = typename detail::collections::StoreTraits<S>::WriteResult;
 
     // ---- opening
 
@@ -100,8 +100,8 @@ public:
     /// 0.13 or earlier built on a vector as a whole.
     ///
     /// If a migration fails, or the call returns one of the first five codes below, the table is left unchanged. In a
-    /// remote store, an upgrade that is interrupted by a crash, Errc::unavailable or Errc::unknown keeps its progress,
-    /// and the next call continues it.
+    /// remote store, an upgrade that is interrupted by a crash, Errc::unavailable or Errc::outcome_unknown keeps its
+    /// progress, and the next call continues it.
     ///
     /// @retval Errc::incompatible The name belongs to a map or to a table with a different primary key, some rows
     ///     cannot be read as `Row`, a newer program has migrated the table, or an undeclared unique index would block
@@ -116,7 +116,7 @@ public:
     /// @retval Errc::read_only An index must be built, but the store is read-only or is a replica.
     /// @retval Errc::closed The store is closed.
     /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
-    ///     Errc::corruption, Errc::unavailable, Errc::unknown.
+    ///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
     template <class Store, class... Functions>
     [[nodiscard]] static Result<TableOf<Store>> open(Store& store, std::string_view name,
                                                      const Functions&... functions) {
@@ -127,7 +127,8 @@ public:
     ///
     /// @retval Errc::not_found The store has no table with this name.
     /// @retval other The errors of open(): Errc::incompatible, Errc::exists, Errc::locked, Errc::invalid_argument,
-    ///     Errc::read_only, Errc::closed, Errc::full, Errc::io, Errc::corruption, Errc::unavailable, Errc::unknown.
+    ///     Errc::read_only, Errc::closed, Errc::full, Errc::io, Errc::corruption, Errc::unavailable,
+    ///     Errc::outcome_unknown.
     template <class Store, class... Functions>
     [[nodiscard]] static Result<TableOf<Store>> open_existing(Store& store, std::string_view name,
                                                               const Functions&... functions) {
@@ -149,7 +150,7 @@ public:
     Table(const Table<Row, Key, Other...>& other) // NOLINT: the two types are equivalent
         : Table(std::in_place, Rows::from_same_store(other)) {
         static_assert(
-            std::same_as<Indexes, typename collections::TableArguments<Other...>::Indexes>,
+            std::same_as<Indexes, typename detail::collections::TableArguments<Other...>::Indexes>,
             "kvilt: these two table types have different indexes. Call open() on the type that you want to use.");
     }
 
@@ -180,7 +181,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Result<Id> insert(Row row, const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
         static_assert(has_sequence, "kvilt: insert() assigns an id, so the table needs kvilt::AutoIncrement after its "
@@ -204,9 +205,9 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] WriteResult put(const Row& row, const PutOptions& options = {})
-        requires(!collections::is_transaction<S>)
+        requires(!detail::collections::is_transaction<S>)
     {
         return put_row(row, options);
     }
@@ -221,7 +222,7 @@ public:
     ///     Errc::incompatible, Errc::locked, Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption,
     ///     Errc::unavailable.
     WriteResult put(const Row& row, const PutOptions& options = {})
-        requires collections::is_transaction<S>
+        requires detail::collections::is_transaction<S>
     {
         return put_row(row, options);
     }
@@ -233,10 +234,10 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Answer<bool> put_if_absent(const Row& row, const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
-        collections::NeedsOneStore<S>();
+        detail::collections::NeedsOneStore<S>();
         if constexpr (has_sequence) KVILT_TRY(check_has_id(row));
         const std::string key = key_of(row);
         const auto create = [&](std::optional<Row>& old) {
@@ -245,12 +246,13 @@ public:
             return true;
         };
         const auto attempt = [&](const Definition& current) -> Result<bool> {
-            if constexpr (collections::CommitsRows<Backend>)
+            if constexpr (detail::collections::CommitsRows<Backend>)
                 if (IndexSet::has_entries(current)) {
                     KVILT_TRY(indexes().prefetch(*backend_, row, key));
                     return indexes().change_row(*backend_, current, key, options, false, create);
                 }
-            return collections::swap_value(*backend_, current, key, std::nullopt, Bytes(current.encode(row)), options);
+            return detail::collections::swap_value(*backend_, current, key, std::nullopt, Bytes(current.encode(row)),
+                                                   options);
         };
         return this->honor_sync(options, this->write_conditionally(attempt));
     }
@@ -267,7 +269,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     template <class Change>
     [[nodiscard]] Answer<bool> update(Argument<partition> first, Argument<sort>... rest, Change&& change,
                                       const PutOptions& options = {}) {
@@ -284,7 +286,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     template <class Merge, class Change>
         requires(!std::convertible_to<Change, PutOptions>)
     [[nodiscard]] Answer<bool> update(Argument<partition> first, Argument<sort>... rest, Merge&& merge, Change&& change,
@@ -303,7 +305,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     template <class Change>
     [[nodiscard]] Answer<std::optional<Row>> update_and_get(Argument<partition> first, Argument<sort>... rest,
                                                             Change&& change, const PutOptions& options = {}) {
@@ -320,9 +322,9 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] WriteResult erase(Argument<partition> first, Argument<sort>... rest, const EraseOptions& options = {})
-        requires(!collections::is_transaction<S>)
+        requires(!detail::collections::is_transaction<S>)
     {
         KVILT_TRY(this->check_write());
         return erase_row(find_key(first, rest...), options);
@@ -334,7 +336,7 @@ public:
     ///     Errc::incompatible, Errc::locked, Errc::not_found, Errc::read_only, Errc::io, Errc::corruption,
     ///     Errc::unavailable.
     WriteResult erase(Argument<partition> first, Argument<sort>... rest, const EraseOptions& options = {})
-        requires collections::is_transaction<S>
+        requires detail::collections::is_transaction<S>
     {
         KVILT_TRY(this->check_write());
         return erase_row(find_key(first, rest...), options);
@@ -351,17 +353,16 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     template <class Source, class Entry, class Keys, std::size_t named>
     [[nodiscard]] Result<void> erase(const Query<Source, Entry, Keys, named>& rows, const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
-        collections::NeedsOneStore<S>();
-        KVILT_TRY_ASSIGN(plain, collections::without_level(options));
+        detail::collections::NeedsOneStore<S>();
+        KVILT_TRY_ASSIGN(plain, detail::collections::without_level(options));
         KVILT_TRY(catch_up_sequence());
-        KVILT_TRY(this->abort_on_error(
-            collections::QueryEraser<S>(*backend_, *collection_).erase(rows, plain, indexes(), [this](const Row& row) {
-                return key_of(row);
-            })));
+        KVILT_TRY(
+            this->abort_on_error(detail::collections::QueryEraser<S>(*backend_, *collection_)
+                                     .erase(rows, plain, indexes(), [this](const Row& row) { return key_of(row); })));
         return this->honor_sync(options);
     }
 
@@ -373,17 +374,17 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Result<void> clear(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
-        if constexpr (S::template has<Capability::replicated> && !collections::CommitsRows<Backend>) {
+        if constexpr (S::template has<Capability::replicated> && !detail::collections::CommitsRows<Backend>) {
             return this->clear_ring(options);
         } else {
             if constexpr (S::template has<Capability::replicated> && !S::template has<Capability::range_erase>) {
                 KVILT_TRY_ASSIGN(current, collection_->writable());
                 if (!IndexSet::has_entries(*current)) return this->clear_ring(options);
             }
-            KVILT_TRY_ASSIGN(plain, collections::without_level(options));
+            KVILT_TRY_ASSIGN(plain, detail::collections::without_level(options));
             KVILT_TRY(catch_up_sequence());
             KVILT_TRY(this->write(
                 [&](const Definition& current) { return indexes().template clear<S>(*backend_, current, plain); }));
@@ -399,7 +400,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Answer<std::optional<Row>> take(Argument<partition> first, Argument<sort>... rest,
                                                   const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
@@ -416,7 +417,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Answer<std::uint64_t> migrate() { return this->migrate_rows(); }
 
     /// Drops an index that this program no longer declares, and erases its entries: `orders.drop_index({"status"})`.
@@ -433,16 +434,16 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
-    ///     Errc::unavailable, Errc::unknown.
+    ///     Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Answer<bool> drop_index(std::initializer_list<std::string_view> fields) {
         KVILT_TRY(this->check_write());
         static_assert(
-            collections::CommitsRows<Backend> && !collections::is_transaction<S> &&
+            detail::collections::CommitsRows<Backend> && !detail::collections::is_transaction<S> &&
                 S::template has<Capability::ordered_keys>,
             "kvilt: drop_index() needs a store that supports indexes, and cannot be called in a transaction.");
-        auto&& erased = collections::erase_type(*backend_);
-        return collections::drop_index(*collection_, fields,
-                                       {.backend = &erased, .erase = collections::erase_number<>});
+        auto&& erased = detail::collections::erase_type(*backend_);
+        return detail::collections::drop_index(*collection_, fields,
+                                               {.backend = &erased, .erase = detail::collections::erase_number<>});
     }
 
     // ---- reading
@@ -452,7 +453,7 @@ public:
     /// @retval Errc::siblings On a ring with vector clocks, the key has several concurrent rows. Use fetch().
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
+    ///     Errc::unavailable, Errc::history_unavailable.
     [[nodiscard]] Answer<std::optional<Row>> get(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(this->check());
         return this->read_value(find_key(first, rest...));
@@ -466,8 +467,8 @@ public:
     /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent rows. Use fetch().
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
-    template <class Keys = std::initializer_list<typename collections::BracedBound<Members, 0>::type>>
+    ///     Errc::unavailable, Errc::history_unavailable.
+    template <class Keys = std::initializer_list<typename detail::collections::BracedBound<Members, 0>::type>>
     [[nodiscard]] Answer<std::vector<std::optional<Row>>> get_many(const Keys& keys) const {
         KVILT_TRY(this->check());
         return this->read_values(keys, [this](const auto& key) {
@@ -483,7 +484,7 @@ public:
     /// @return A Result that holds a `Fetched<Row>`.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
+    ///     Errc::unavailable, Errc::history_unavailable.
     [[nodiscard]] auto fetch(Argument<partition> first, Argument<sort>... rest) const {
         return this->fetch_values([&] { return find_key(first, rest...); });
     }
@@ -491,7 +492,8 @@ public:
     /// Returns true if a row with the given primary key exists. Costs one point lookup and does not decode the row.
     ///
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
+    /// Errc::history_unavailable.
     [[nodiscard]] Answer<bool> contains(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(this->check());
         return this->has_row(find_key(first, rest...));
@@ -501,8 +503,9 @@ public:
     ///
     /// @return The time until the row expires, `forever` if it has no TTL, or an empty optional if it is absent.
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
-    [[nodiscard]] Answer<RemainingTtl> ttl(Argument<partition> first, Argument<sort>... rest) const {
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
+    /// Errc::history_unavailable.
+    [[nodiscard]] Answer<ext::RemainingTtl> ttl(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(this->check());
         return this->ttl_of(find_key(first, rest...));
     }
@@ -513,14 +516,15 @@ public:
     /// separately. Errors are reported when the range is read; see ScanRange::for_each().
     [[nodiscard]] auto scan() const {
         static_cast<void>(sizeof(this->check()));
-        static_assert(collections::ordered<S>,
+        static_assert(detail::collections::ordered<S>,
                       "kvilt: this store's partitions are unordered, so its tables support queries but not full scans. "
                       "Use an ordered memtable, and wrap a hashing partition policy, as in "
                       "partition::ScatterGather<partition::Ring<>>.");
         return detail::make_scan_range<void, Row>(backend_.lifetime(), [this] {
-            auto& backend = backend_.checked(collections::read_access<S>);
-            return collections::UpgradingCursor(collections::scan_all(backend, prefix(indexes().rows()), at_.at()),
-                                                collection_, backend, at_.at());
+            auto& backend = backend_.checked(detail::collections::read_access<S>);
+            return detail::collections::UpgradingCursor(
+                detail::collections::scan_all(backend, prefix(indexes().rows()), at_.at()), collection_, backend,
+                at_.at());
         });
     }
 
@@ -534,16 +538,16 @@ public:
         static_assert(
             S::template has<Capability::ordered_keys>,
             "kvilt: table queries need ordered keys, and this store is unordered. Use memtable::Art or remote::Etcd.");
-        constexpr bool all = collections::needs_order<S, sizeof...(Named) == 0>();
-        return collections::make_query<Row, Members>(collections::TableSource<S, all>{backend_, at_, collection_},
-                                                     this->row_prefix(), named...);
+        constexpr bool all = detail::collections::needs_order<S, sizeof...(Named) == 0>();
+        return detail::collections::make_query<Row, Members>(
+            detail::collections::TableSource<S, all>{backend_, at_, collection_}, this->row_prefix(), named...);
     }
 
     /// Returns the number of rows, like `query().count()`. This reads every row, so it takes linear time.
     ///
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
+    ///     Errc::unavailable, Errc::history_unavailable.
     [[nodiscard]] Answer<std::uint64_t> count() const { return query().count(); }
 
     /// Returns a Query that uses a secondary index: `orders.by<&Order::status>("open")`.
@@ -575,7 +579,7 @@ public:
     /// If the table has an index on exactly these fields, the query accepts conditions even if other indexes start with
     /// the same fields.
     template <class Index, class... Named>
-        requires collections::is_index<Index>
+        requires detail::collections::is_index<Index>
     [[nodiscard]] auto by(Index, const Named&... named) const {
         return query_index<Index, true>(named...);
     }
@@ -602,27 +606,28 @@ public:
 
     /// Returns a handle to this table that reads at the given consistency level on a ring. See Map::at().
     template <ConsistencyLevel L>
-    [[nodiscard]] Table at(LevelTag<L>) const {
+    [[nodiscard]] Table at(level::Tag<L>) const {
         return rebind(this->template at_level<L>());
     }
 
-    /// Decodes the changes that one commit from a change feed made to this table. See `<kvilt/changes.hpp>`.
+    /// Decodes the changes that one commit from a change feed made to this table. See `<kvilt/change_feed.hpp>`.
     ///
     /// Calls `visit(key, std::optional<Row>)` for each change, where `key` is a `std::tuple` of the primary key fields
     /// and an empty optional means that the row was erased. Expiry times, erased ranges, drops and renames are
     /// reported as in Map::visit_changes(), and `visit` can likewise return a `Result<void>`.
     ///
     /// @retval Errc::invalid_argument The commit erased a range, but `visit` does not accept an ErasedRows.
-    /// @retval Errc::gap The table was dropped or renamed (see Map::visit_changes()), or a row has an old schema that
+    /// @retval Errc::history_unavailable The table was dropped or renamed (see Map::visit_changes()), or a row has an
+    /// old schema that
     ///     this program can no longer convert. Reopen the table and copy the store again.
     /// @retval Errc::not_found The table's name now refers to another collection, or to none. Reopen the table.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
+    ///     Errc::unavailable, Errc::history_unavailable.
     template <class Commit, class Visitor>
     [[nodiscard]] Result<void> visit_changes(const Commit& commit, Visitor visit) const {
         KVILT_TRY(this->check());
-        return collections::visit_rows<Members, Row>(commit, {indexes().rows(), 2, collection_.get()}, visit);
+        return detail::collections::visit_rows<Members, Row>(commit, {indexes().rows(), 2, collection_.get()}, visit);
     }
 
     /// Reads the whole table and checks that the rows and indexes are consistent. A ring needs leaders for this.
@@ -635,20 +640,20 @@ public:
     /// @retval Errc::incompatible An index has been dropped, or is newer than the snapshot being read.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
-    ///     Errc::unavailable, Errc::gap.
+    ///     Errc::unavailable, Errc::history_unavailable.
     [[nodiscard]] Answer<std::uint64_t> verify() const {
         KVILT_TRY(this->check());
-        collections::NeedsOneStore<S>();
+        detail::collections::NeedsOneStore<S>();
         static_assert(S::template has<Capability::ordered_keys>,
                       "kvilt: verify() needs ordered keys to find a table's rows, and this store is unordered. Use "
                       "memtable::Art or remote::Etcd.");
         for (std::size_t position = 0; position != Indexes::size; ++position)
-            KVILT_TRY(collections::check_index_at<S>(*backend_, at_, *collection_, position));
+            KVILT_TRY(detail::collections::check_index_at<S>(*backend_, at_, *collection_, position));
         Result<std::uint64_t> rows =
             indexes().verify(*backend_, at_.pin(*backend_), [this](const Row& row) { return key_of(row); });
         KVILT_TRY(this->check());
         KVILT_TRY(this->check_exists());
-        if constexpr (!collections::is_snapshot<S>) // another process may have dropped or replaced an index
+        if constexpr (!detail::collections::is_snapshot<S>) // another process may have dropped or replaced an index
             for (std::size_t position = 0; position != Indexes::size; ++position)
                 KVILT_TRY(collection_->check_index(position));
         return rows;
@@ -663,14 +668,14 @@ private:
     friend class Declared;
 
     using Stored = Row;
-    using Entries = std::conditional_t<indexed, IndexSet, collections::NoIndexes>;
+    using Entries = std::conditional_t<indexed, IndexSet, detail::collections::NoIndexes>;
 
     Table(std::in_place_t, Rows&& rows) : Rows(std::move(rows)) {}
 
     IndexSet indexes() const noexcept { return IndexSet(*collection_); }
 
     template <class Scope>
-    static TableOf<Scope> rebind(collections::Rows<Row, Scope>&& rows) {
+    static TableOf<Scope> rebind(detail::collections::Rows<Row, Scope>&& rows) {
         return {std::in_place, std::move(rows)};
     }
 
@@ -680,7 +685,7 @@ private:
         static_assert(!indexed || Store::template has<Capability::ordered_keys>,
                       "kvilt: secondary indexes need ordered keys, and this store is unordered. Use memtable::Art or "
                       "remote::Etcd.");
-        static_assert(!indexed || !collections::is_per_key_ring<Store>,
+        static_assert(!indexed || !detail::collections::is_per_key_ring<Store>,
                       "kvilt: tables on this ring cannot have indexes, because it cannot write several keys "
                       "atomically. Use presets::Mirrored, or presets::DynamoDb for indexes within a partition key.");
         if constexpr (Store::template has<Capability::partition_commits>) {
@@ -694,25 +699,25 @@ private:
                           "kvilt: a partitioned ring with Ack::async cannot have indexes, because a failover could "
                           "lose the entries of an index build. Use Ack::majority, as presets::DynamoDb does.");
             if constexpr (Store::template has<Capability::embedded>)
-                static_assert(!indexed || !collections::BackendOf<Store>::Ring::Partition::Map::ordered,
+                static_assert(!indexed || !detail::collections::BackendOf<Store>::Ring::Partition::Map::ordered,
                               "kvilt: a ring with partition::Range cannot keep index entries with their rows. Use "
                               "partition::Slots or partition::Ring, as presets::DynamoDb does.");
         }
-        static_cast<void>(collections::CanHoldCollections<Store>());
+        static_cast<void>(detail::collections::CanHoldCollections<Store>());
         static_assert(!indexed || Store::template has<Capability::replicated> ||
-                          collections::CommitsRows<collections::BackendOf<Store>>,
+                          detail::collections::CommitsRows<detail::collections::BackendOf<Store>>,
                       "kvilt: this store cannot write a row and its index entries atomically. Open the table without "
                       "indexes, or use a different store.");
         static_assert(
-            !has_sequence || (collections::CommitsRows<collections::BackendOf<Store>> &&
+            !has_sequence || (detail::collections::CommitsRows<detail::collections::BackendOf<Store>> &&
                               Store::template has<Capability::ordered_keys>),
             "kvilt: AutoIncrement needs ordered keys and multi-key commits, and this store lacks one of them. "
             "Use random ids instead, or a store that supports indexes.");
     }
 
-    static Result<collections::Declaration> describe(std::string_view name) {
+    static Result<detail::collections::Declaration> describe(std::string_view name) {
         KVILT_TRY_ASSIGN(program, Indexes::template declare<Row, Key>(name));
-        typed::Part<Row>::shape(program.type);
+        detail::codec::Part<Row>::write_schema(program.type);
         program.has_sequence = has_sequence;
         return program;
     }
@@ -722,8 +727,8 @@ private:
                                                  const Functions&... functions) {
         check_store_type<Store>();
         KVILT_TRY_ASSIGN(program, describe(name));
-        KVILT_TRY_ASSIGN(opened,
-                         collections::open_collection<Row, Entries>(store, std::move(program), creates, functions...));
+        KVILT_TRY_ASSIGN(opened, detail::collections::open_collection<Row, Entries>(store, std::move(program), creates,
+                                                                                    functions...));
         return rebind<Store>({detail::BackendAccess::ref(store), std::move(opened)});
     }
 
@@ -732,7 +737,7 @@ private:
     auto query_index(const Named&... named) const {
         static_cast<void>(sizeof(this->check()));
         constexpr std::size_t values = sizeof...(Named);
-        constexpr collections::IndexChoice choice = Indexes::template choose<Wanted>(values);
+        constexpr detail::collections::IndexChoice choice = Indexes::template choose<Wanted>(values);
         constexpr bool ambiguous = choice.candidates > 1 && !(names_index && choice.exact);
         static_assert(choice.matching != 0, "kvilt: this table has no index that starts with these fields. Declare "
                                             "one, such as kvilt::Index<&Order::status>.");
@@ -745,15 +750,16 @@ private:
                       "kvilt: several indexes start with these fields. Name a field for each value in by<...>().");
         if constexpr (choice.found) {
             using Chosen = typename Indexes::template At<choice.position>;
-            constexpr bool all = collections::needs_order<S, values == 0>();
+            constexpr bool all = detail::collections::needs_order<S, values == 0>();
             constexpr bool repeats_rows = Chosen::multi_valued && values == Chosen::list_position();
             constexpr bool one_entry = Chosen::template names_one_entry<Named...>();
-            using Plain = std::conditional_t<repeats_rows, collections::TableSource<S, all, Chosen, false, Row, Key>,
-                                             collections::TableSource<S, all, Chosen, one_entry>>;
+            using Plain =
+                std::conditional_t<repeats_rows, detail::collections::TableSource<S, all, Chosen, false, Row, Key>,
+                                   detail::collections::TableSource<S, all, Chosen, one_entry>>;
             using Source = std::conditional_t<
-                ambiguous && values == Wanted::size, collections::WithoutConditions<Plain>,
-                std::conditional_t<repeats_rows && values != 0, collections::WithCondition<Plain>, Plain>>;
-            return collections::make_query<Row, typename Chosen::template Members<partition, sort...>>(
+                ambiguous && values == Wanted::size, detail::collections::WithoutConditions<Plain>,
+                std::conditional_t<repeats_rows && values != 0, detail::collections::WithCondition<Plain>, Plain>>;
+            return detail::collections::make_query<Row, typename Chosen::template Members<partition, sort...>>(
                 Source{Plain{backend_, at_, collection_, choice.position}},
                 collection_ ? Bytes(indexes().prefix(choice.position)) : this->row_prefix(), named...);
         }
@@ -764,7 +770,7 @@ private:
         std::optional<std::string> key(std::in_place);
         key->reserve(63); // most keys then allocate once
         key->append(collection_->rows());
-        if (!collections::append_row_key(*key, first, rest...)) key.reset();
+        if (!detail::collections::append_row_key(*key, first, rest...)) key.reset();
         return key;
     }
     std::string key_of(const Row& row) const { return *find_key(row.*partition, row.*sort...); }
@@ -777,7 +783,7 @@ private:
         if constexpr (has_sequence) KVILT_TRY(check_has_id(row));
         const std::string key = key_of(row);
         return this->write([&](const Definition& current) -> WriteResult {
-            if constexpr (collections::CommitsRows<Backend>)
+            if constexpr (detail::collections::CommitsRows<Backend>)
                 if (IndexSet::has_entries(current)) {
                     const auto replace = [&](std::optional<Row>& old) {
                         old = row;
@@ -785,12 +791,12 @@ private:
                     };
                     KVILT_TRY(indexes().prefetch(*backend_, row, key));
                     KVILT_TRY(indexes().change_row(*backend_, current, key, options, false, replace));
-                    return collections::committed(*backend_, options);
+                    return detail::collections::committed(*backend_, options);
                 }
             if constexpr (indexed)
                 std::unreachable();
             else
-                return collections::put_value<S>(*backend_, *collection_, current, key, row, options);
+                return detail::collections::put_value<S>(*backend_, *collection_, current, key, row, options);
         });
     }
 
@@ -825,11 +831,12 @@ private:
 
     // Must precede a range erase or a bulk load: see IdSequence.
     Result<void> catch_up_sequence(Bytes row_key = {}) {
-        if constexpr (has_sequence || (sizeof...(sort) == 0 && std::integral<Id> && collections::CommitsRows<Backend> &&
-                                       Provides<Backend, Capability::ordered_keys>))
+        if constexpr (has_sequence ||
+                      (sizeof...(sort) == 0 && std::integral<Id> && detail::collections::CommitsRows<Backend> &&
+                       ext::Provides<Backend, Capability::ordered_keys>))
             return this->write([&](const Definition& current) -> Result<void> {
                 if (!has_sequence && !current.has_unknown_sequence) return {};
-                return collections::IdSequence<Backend>(*backend_, *collection_, current).catch_up(row_key);
+                return detail::collections::IdSequence<Backend>(*backend_, *collection_, current).catch_up(row_key);
             });
         else
             return {};
@@ -841,16 +848,16 @@ private:
             return {};
         }
         return this->write([&](const Definition& current) -> WriteResult {
-            if constexpr (collections::CommitsRows<Backend>)
+            if constexpr (detail::collections::CommitsRows<Backend>)
                 if (IndexSet::has_entries(current)) {
                     const auto remove = [](std::optional<Row>& row) {
                         return std::exchange(row, std::nullopt).has_value();
                     };
                     KVILT_TRY(this->honor_sync(options,
                                                indexes().change_row(*backend_, current, *key, options, true, remove)));
-                    return collections::committed(*backend_, options);
+                    return detail::collections::committed(*backend_, options);
                 }
-            return collections::erase_value(*backend_, current, *key, options);
+            return detail::collections::erase_value(*backend_, current, *key, options);
         });
     }
 
@@ -862,7 +869,7 @@ private:
 
     template <class Options, class Change>
     Result<bool> update_row(const std::optional<std::string>& key, const Options& options, Change& change) {
-        collections::NeedsOneStore<S>();
+        detail::collections::NeedsOneStore<S>();
         if (!key) return this->honor_sync(options, false);
         const auto checked = [&](std::optional<Row>& row) -> Result<bool> {
             const bool present = row.has_value();
@@ -873,27 +880,27 @@ private:
             return true;
         };
         const auto attempt = [&](const Definition& current) -> Result<bool> {
-            if constexpr (collections::CommitsRows<Backend>)
+            if constexpr (detail::collections::CommitsRows<Backend>)
                 if (IndexSet::has_entries(current))
                     return indexes().change_row(*backend_, current, *key, options, true, checked);
             if constexpr (indexed)
                 std::unreachable();
             else
-                return collections::change_value<Row>(*backend_, *collection_, current, *key, options, checked);
+                return detail::collections::change_value<Row>(*backend_, *collection_, current, *key, options, checked);
         };
         return this->honor_sync(options, this->write_conditionally(attempt));
     }
 
     // Adds a row and its index entries to `batch`. If the table has indexes, no row with the same key may exist yet.
     Result<void> add_row(Batch& batch, const Row& row, const PutOptions& options) const {
-        return this->add_to_batch(batch, Kind::put, [&](const Definition& current) -> Result<void> {
+        return this->add_to_batch(batch, RecordKind::put, [&](const Definition& current) -> Result<void> {
             if constexpr (has_sequence) // see check_has_id()
                 if (row.*partition == 0)
                     return failure(Errc::invalid_argument, "bulk load",
                                    "the row's id is 0, and a load assigns no ids: number the rows, or call insert()");
             const std::string key = key_of(row);
             KVILT_TRY(this->put_in_batch(batch, key, current.encode(row), options));
-            for (const collections::IndexEntry& entry : indexes().entries_of_row(row, key))
+            for (const detail::collections::IndexEntry& entry : indexes().entries_of_row(row, key))
                 KVILT_TRY(this->put_in_batch(batch, entry.key, entry.value, options));
             return {};
         });
@@ -908,7 +915,7 @@ template <class Row, auto partition, auto... sort, class... Rest>
 class BatchWriter<Table<Row, PrimaryKey<partition, sort...>, Rest...>> {
     using Target = Table<Row, PrimaryKey<partition, sort...>, Rest...>;
     template <auto member>
-    using Argument = collections::KeyArgument<collections::TypeOf<member>>;
+    using Argument = detail::collections::KeyArgument<detail::collections::TypeOf<member>>;
     static_assert(!Target::indexed, "kvilt: a batch cannot change a table with indexes, because it cannot read a row's "
                                     "old index entries. Use kvilt::transact().");
     static_assert(!Target::has_sequence, "kvilt: a batch cannot change a table with AutoIncrement, because it cannot "
@@ -942,6 +949,6 @@ private:
     const Target& table_;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -13,7 +13,7 @@
 #include <tuple>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The type, name and migrations of a map or table that is not open yet. Create one with Map::declare() or
 /// Table::declare(), and pass it to upgrade().
@@ -29,12 +29,12 @@ public:
     explicit Declared(std::string_view name, const Functions&... functions) : name_(name), functions_(functions...) {}
 
     template <class S>
-    Result<collections::Opening> opening(S& store, detail::AnyBackend& erased) const {
+    Result<detail::collections::Opening> opening(S& store, detail::AnyBackend& erased) const {
         Collection::template check_store_type<S>();
         KVILT_TRY_ASSIGN(program, Collection::describe(name_));
-        collections::Opening opening{std::move(program)};
+        detail::collections::Opening opening{std::move(program)};
         const auto add = [&](const auto&... functions) {
-            collections::complete_opening<typename Collection::Stored, typename Collection::Entries, true>(
+            detail::collections::complete_opening<typename Collection::Stored, typename Collection::Entries, true>(
                 opening, store, &erased, functions...);
         };
         std::apply(add, functions_);
@@ -42,7 +42,7 @@ public:
     }
 
     template <class S>
-    static auto handle(S& store, collections::Opening& opening) {
+    static auto handle(S& store, detail::collections::Opening& opening) {
         return Collection::template rebind<S>({detail::BackendAccess::ref(store), std::move(opening.opened)});
     }
     /// @endcond
@@ -52,8 +52,9 @@ private:
 
     template <class Transaction>
     auto in_transaction(Transaction& transaction, const void*, std::optional<Error>& first_error) const {
-        auto* const drafts = static_cast<collections::Drafts*>(detail::CollectionAccess::upgrade_of(transaction));
-        Result<std::shared_ptr<const collections::Collection>> draft =
+        auto* const drafts =
+            static_cast<detail::collections::Drafts*>(detail::CollectionAccess::upgrade_of(transaction));
+        Result<std::shared_ptr<const detail::collections::Collection>> draft =
             drafts != nullptr ? drafts->find(name_, Collection::describe)
                               : failure(Errc::invalid_argument, "use collection",
                                         "only a migration can use the declaration of " + name_ +
@@ -100,23 +101,24 @@ private:
 ///     Errc::full, Errc::io, Errc::corruption.
 template <class S, class... Declarations>
 [[nodiscard]] auto upgrade(S& store, const Declarations&... declarations)
-    -> Result<std::tuple<decltype(Declarations::handle(store, std::declval<collections::Opening&>()))...>> {
-    static_assert(collections::upgrades_atomically<S>,
+    -> Result<std::tuple<decltype(Declarations::handle(store, std::declval<detail::collections::Opening&>()))...>> {
+    static_assert(detail::collections::upgrades_atomically<S>,
                   "kvilt: upgrade() needs a local store with transactions and ordered keys. In this store, open each "
                   "map or table with its own open().");
-    if constexpr (collections::upgrades_atomically<S>) {
-        KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
-        auto&& erased = collections::erase_type(detail::BackendAccess::backend(store));
+    if constexpr (detail::collections::upgrades_atomically<S>) {
+        KVILT_TRY_ASSIGN(catalogue, detail::collections::catalogue_of(store));
+        auto&& erased = detail::collections::erase_type(detail::BackendAccess::backend(store));
         if (erased.actual.has(Capability::remote))
             return failure(Errc::incompatible, "upgrade",
                            "a remote store cannot upgrade collections together: open each with its own open()");
-        std::vector<collections::Opening> openings;
-        for (Result<collections::Opening>& one : std::array<Result<collections::Opening>, sizeof...(Declarations)>{
+        std::vector<detail::collections::Opening> openings;
+        for (Result<detail::collections::Opening>& one :
+             std::array<Result<detail::collections::Opening>, sizeof...(Declarations)>{
                  declarations.opening(store, erased)...}) {
             if (!one) return std::unexpected(std::move(one).error());
             openings.push_back(std::move(*one));
         }
-        KVILT_TRY(collections::open_declared(catalogue, openings));
+        KVILT_TRY(detail::collections::open_declared(catalogue, openings));
         return [&]<std::size_t... n>(std::index_sequence<n...>) {
             return std::make_tuple(Declarations::handle(store, openings[n])...);
         }(std::index_sequence_for<Declarations...>());
@@ -125,6 +127,6 @@ template <class S, class... Declarations>
     }
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

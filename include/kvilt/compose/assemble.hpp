@@ -7,12 +7,10 @@
 
 #include <type_traits>
 
-namespace kvilt::compose {
-
-namespace detail {
+namespace kvilt::inline KVILT_ABI::compose::detail {
 
 // Finds the policy for `slot` by plain recursion, which compiles faster than hana::find_if. See
-// docs/decisions/0058-hana-lists-the-slots.md.
+// docs/decisions/0058-iterate-over-slots-with-boost-hana.md.
 template <Slot slot, class Default, class... Ps>
 struct Pick {
     using type = Default;
@@ -23,8 +21,6 @@ struct Pick<slot, Default, P, Ps...>
 
 template <Slot slot, Policy... Ps>
 inline constexpr int policies_in_slot = (0 + ... + (Ps::slot == slot ? 1 : 0));
-
-} // namespace detail
 
 /// The first policy in `Ps` that belongs to `slot`, or `Default` if there is none.
 template <Slot slot, class Default, Policy... Ps>
@@ -74,16 +70,16 @@ struct Slots<Defaults<Ds...>, Ps...> {
 template <class... Ps>
 struct Assembled;
 
-} // namespace kvilt::compose
+} // namespace kvilt::inline KVILT_ABI::compose::detail
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The Store composed of `Policies`, which can be listed in any order. Omitted slots get Store's defaults.
 ///
 /// A remote store, such as remote::Etcd, has no policies. Given one, this names that same type.
 template <class... Policies>
-using assemble = typename compose::Assembled<Policies...>::type;
+using assemble = typename compose::detail::Assembled<Policies...>::type;
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

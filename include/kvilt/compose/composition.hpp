@@ -17,7 +17,7 @@
 #include <boost/hana/basic_tuple.hpp>
 #include <boost/hana/unpack.hpp>
 
-namespace kvilt::compose {
+namespace kvilt::inline KVILT_ABI::compose {
 
 /// An element of Composition::policies. It pairs the policy `P` with the field that holds its options.
 template <class P, auto member>
@@ -31,8 +31,9 @@ struct ChosenPolicy {
 /// A set of six policies, one for each slot. A Store exposes its own as `Store::Composition`.
 ///
 /// Each policy must satisfy the concept of its slot. Whether the policies are compatible with each other is checked
-/// separately, by `compose::Rules`.
-template <MemTablePolicy M, LogPolicy L, TablePolicy T, PartitionPolicy P, ReplicationPolicy R, ConflictPolicy C>
+/// separately, by `detail::Rules`.
+template <ext::MemTablePolicy M, ext::LogPolicy L, ext::TablePolicy T, PartitionPolicy P, ReplicationPolicy R,
+          ConflictPolicy C>
 struct Composition {
     /// The memtable policy.
     using MemTable = M;
@@ -50,8 +51,8 @@ struct Composition {
     using Threads = typename M::Threads;
 
     /// The combined properties of the six policies, which are the input of the composition rules.
-    static constexpr Facts facts =
-        facts_of<M>() | facts_of<L>() | facts_of<T>() | facts_of<P>() | facts_of<R>() | facts_of<C>();
+    static constexpr detail::Facts facts = detail::facts_of<M>() | detail::facts_of<L>() | detail::facts_of<T>() |
+                                           detail::facts_of<P>() | detail::facts_of<R>() | detail::facts_of<C>();
     /// Every capability that at least one of the policies provides. A ring also merges its shards for scans.
     static constexpr Capabilities provides =
         facts.provides | Capabilities{Capability::ordered_placement}.when(facts.has(Capability::replicated));
@@ -98,10 +99,10 @@ struct Composition {
         /// left at their defaults into half of FileSystem::memory_limit_bytes(), and other stores have no budget.
         std::size_t memory_bytes_max = 0;
         /// The function to call for each Event. Setting it is a compile-time error unless the store is Monitored.
-        [[KVILT_NO_UNIQUE_ADDRESS]] typename kvilt::detail::EventHookOf<M>::type on_event{};
+        [[KVILT_NO_UNIQUE_ADDRESS]] typename detail::EventHookOf<M>::type on_event{};
         /// If true, a DefaultStore collects Metrics; `on_event` implies this. Other stores do not have this option.
-        [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<kvilt::detail::OptionallyMonitored<M>, bool,
-                                                       kvilt::detail::NoSwitch> metrics{};
+        [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<detail::OptionallyMonitored<M>, bool, detail::NoSwitch>
+            metrics{};
         /// If true, opens the store for reading only. This fails with Errc::locked while a writer has the store open,
         /// and keeps writers from opening it. To read concurrently with a writer, use open_secondary().
         bool read_only = false;
@@ -133,8 +134,8 @@ struct Composition {
             static_cast<void>(((valid = Chosen::type::validate(options.*Chosen::options)) && ...));
             return valid;
         }));
-        KVILT_TRY(check_nodes<P>(options.partition, R::replication_factor));
-        if constexpr (sites_of<R> > 1)
+        KVILT_TRY(detail::check_nodes<P>(options.partition, R::replication_factor));
+        if constexpr (detail::sites_of<R> > 1)
             KVILT_TRY(
                 R::check_sites(options.replication, typename P::Map(options.partition, R::replication_factor).nodes()));
         if constexpr (must_sync) {
@@ -147,7 +148,7 @@ struct Composition {
             return failure(Errc::invalid_option, "open",
                            "a store with replicas cannot be opened read_only: open the directory of one node instead");
         constexpr bool has_environment =
-            has<Capability::durable> || has<Capability::tables> || has<Capability::replicated>;
+            has<Capability::durable> || has<Capability::sstables> || has<Capability::replicated>;
         if constexpr (has_environment && requires { options.conflict.clock != nullptr; }) {
             if (options.conflict.clock != nullptr)
                 return failure(Errc::invalid_option, "open",
@@ -164,6 +165,6 @@ struct Composition {
     }
 };
 
-} // namespace kvilt::compose
+} // namespace kvilt::inline KVILT_ABI::compose
 
 #include <kvilt/detail/core/restore_macros.def>

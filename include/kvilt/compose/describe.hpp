@@ -11,7 +11,7 @@
 
 #include <string>
 
-namespace kvilt::compose {
+namespace kvilt::inline KVILT_ABI::compose {
 
 /// Returns the names of the capabilities in `set`, such as "ordered_keys, snapshots", or "-" if the set is empty.
 inline std::string to_string(Capabilities set) {
@@ -68,7 +68,7 @@ std::string describe(const typename S::Options& options) {
     boost::hana::for_each(S::policies, [&](auto chosen) {
         using P = typename decltype(chosen)::type;
         const std::string slot(name_of(P::slot));
-        if constexpr (typed::StructWithMembers<typename P::Options>)
+        if constexpr (detail::codec::StructWithMembers<typename P::Options>)
             detail::for_each_field(options.*chosen.options, [&](std::string_view name, const auto& value) {
                 line(slot + "." + std::string(name), value);
             });
@@ -84,12 +84,12 @@ std::string describe(const typename S::Options& options) {
     return text;
 }
 
-} // namespace kvilt::compose
+} // namespace kvilt::inline KVILT_ABI::compose
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 using compose::describe;
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

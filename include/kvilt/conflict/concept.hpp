@@ -11,7 +11,7 @@
 
 #include <string>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Identifies a write's origin and time. A node passes it to the conflict policy, which builds the cell's stamp from
 /// it.
@@ -32,16 +32,16 @@ struct WriteStamp {
     std::uint64_t fence_epoch = 0;
 
     /// The time at which the written value expires. It is always `no_deadline` unless the policy satisfies
-    /// kvilt::has_deadlines.
+    /// kvilt::ext::has_deadlines.
     Deadline deadline = no_deadline;
 };
 
 /// A policy for the conflict slot, which decides the outcome of concurrent writes to a key. It performs no I/O.
 ///
 /// A replica stores one Cell per key, consisting of a value and a *stamp* of policy-defined metadata. Replicas converge
-/// by *joining* their cells. Cells exchanged between nodes always have `Kind::put`, and the stamp says whether the cell
-/// holds no value, one value or several. A cell with no value is a ring-level tombstone, which must survive local
-/// compactions.
+/// by *joining* their cells. Cells exchanged between nodes always have `RecordKind::put`, and the stamp says whether
+/// the cell holds no value, one value or several. A cell with no value is a ring-level tombstone, which must survive
+/// local compactions.
 ///
 /// All members are static. In addition to the members of Policy, every conflict policy defines:
 ///
@@ -64,7 +64,7 @@ struct WriteStamp {
 /// - `bool well_formed(const Cell&)` validates a cell that was read from disk or received from another node.
 /// - `std::uint64_t time(const Cell&)` returns the timestamp that the node's clock should observe, or 0 if there is
 ///   none.
-/// - `Result<Cell> write(const Cell* present, Bytes context, const WriteStamp&, Kind, Bytes value, std::string&
+/// - `Result<Cell> write(const Cell* present, Bytes context, const WriteStamp&, RecordKind, Bytes value, std::string&
 ///   scratch)` returns the cell that a write produces, or `Errc::conflict` to reject the write. `present` is the
 ///   current cell, or null if there is none. The result may point into `present`, `value` or `scratch`.
 /// - `constexpr bool needs_current_value` is true if `write()` needs the current cell. In that case, it runs on a
@@ -72,7 +72,7 @@ struct WriteStamp {
 ///
 /// If a join can discard an acknowledged write, the policy also defines
 /// `bool drops_incoming(const Cell& present, const Cell& incoming)`, so that nodes can count such losses. If its stamps
-/// grow over time, it must satisfy kvilt::prunes.
+/// grow over time, it must satisfy kvilt::ext::prunes.
 ///
 /// **Policies with TTLs** (`Capability::expires`)
 ///
@@ -80,7 +80,7 @@ struct WriteStamp {
 ///
 /// If `stamp_bytes` is 0, the stamp is the deadline itself, and the policy also defines `Options::clock` and
 /// `system_clock()`, which supply the time for in-memory stores. Otherwise the policy must satisfy
-/// kvilt::expires_without_leader.
+/// kvilt::ext::expires_without_leader.
 ///
 /// To test a policy, use the checks in `<kvilt/testing/laws/conflict.hpp>`. conflict::LastWriteWins is the simplest
 /// example of a policy with stamps.
@@ -96,9 +96,13 @@ concept ConflictPolicy = Policy<C> && C::slot == Slot::conflict && requires {
                              { C::context(cell) } -> std::same_as<std::string>;
                              { C::well_formed(cell) } -> std::same_as<bool>;
                              { C::needs_current_value } -> std::convertible_to<bool>;
-                             { C::write(&cell, bytes, stamp, Kind::put, bytes, scratch) } -> std::same_as<Result<Cell>>;
+                             {
+                                 C::write(&cell, bytes, stamp, RecordKind::put, bytes, scratch)
+                             } -> std::same_as<Result<Cell>>;
                              { C::time(cell) } -> std::same_as<std::uint64_t>;
                          });
+
+namespace ext {
 
 /// A conflict policy whose stamps grow as they record replaced writes, and must be pruned from time to time.
 ///
@@ -136,6 +140,8 @@ concept expires_without_leader = has_deadlines<C> && requires(const Cell& cell, 
     { C::expired(cell, now, scratch) } -> std::same_as<Cell>;
 };
 
-} // namespace kvilt
+} // namespace ext
+
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -13,7 +13,7 @@
 #include <type_traits>
 #include <vector>
 
-namespace kvilt::conflict {
+namespace kvilt::inline KVILT_ABI::conflict {
 
 /// Stores counters and sets as conflict-free replicated data types (CRDTs), so that concurrent updates are neither lost
 /// nor applied twice. Access them through kvilt::Counters and kvilt::Sets.
@@ -54,7 +54,7 @@ struct Crdt : VectorClock<> {
     /// Encodes an operation that adds `amount` to a counter.
     static std::string add(std::int64_t amount) {
         std::string operation(1, '+');
-        coding::append(operation, amount);
+        detail::coding::append(operation, amount);
         return operation;
     }
 
@@ -67,9 +67,9 @@ struct Crdt : VectorClock<> {
     /// write fails with `Errc::conflict` and the set must be read again.
     static std::string remove(Bytes item, const Cell& seen, std::uint64_t fence_epoch) {
         std::string operation(1, 'r');
-        coding::append_varint(operation, fence_epoch);
-        coding::append_length_prefixed(operation, item);
-        coding::append_length_prefixed(operation, seen.stamp);
+        detail::coding::append_varint(operation, fence_epoch);
+        detail::coding::append_length_prefixed(operation, item);
+        detail::coding::append_length_prefixed(operation, seen.stamp);
         return operation.append(seen.value);
     }
 
@@ -114,12 +114,12 @@ struct Crdt : VectorClock<> {
         if (values(cell) == 0) return;
         std::string value;
         if (const std::vector<Bytes> all = items(cell); !all.empty()) {
-            coding::append(value, strings_schema);
-            coding::append_varint(value, all.size());
-            for (const Bytes item : all) coding::append_length_prefixed(value, item);
+            detail::coding::append(value, strings_schema);
+            detail::coding::append_varint(value, all.size());
+            for (const Bytes item : all) detail::coding::append_length_prefixed(value, item);
         } else {
-            coding::append(value, integer_schema);
-            coding::append(value, count(cell));
+            detail::coding::append(value, integer_schema);
+            detail::coding::append(value, count(cell));
         }
         visit(Bytes(value));
     }
@@ -131,13 +131,13 @@ struct Crdt : VectorClock<> {
     /// @retval Errc::conflict A removal is based on a read from before the last purge, or an erase has no valid
     ///   context.
     /// @retval Errc::full The set has too many items, or the counter has too many parts.
-    static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
+    static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, RecordKind kind, Bytes value,
                               std::string& scratch) {
-        if (kind == Kind::tombstone) return Siblings::write(present, context, by, kind, value, scratch);
+        if (kind == RecordKind::tombstone) return Siblings::write(present, context, by, kind, value, scratch);
         const Cell there = present != nullptr ? *present : Cell{};
         const Bytes argument = value.substr(std::min<std::size_t>(value.size(), 1));
         if (value.starts_with('+') && argument.size() == sizeof(std::int64_t))
-            return add(there, coding::load<std::uint64_t>(argument.data()), by, scratch);
+            return add(there, detail::coding::load<std::uint64_t>(argument.data()), by, scratch);
         if (value.starts_with('i')) return insert(there, argument, by, scratch);
         if (value.starts_with('r')) return remove(there, argument, by, scratch);
         return failure(Errc::invalid_argument, "write",
@@ -228,11 +228,11 @@ private:
     // Removes an item. The operation carries the cell that the client read. That cell is joined with the stored cell
     // first, because this replica may have missed some of the writes that the client saw.
     static Result<Cell> remove(const Cell& there, Bytes operation, const WriteStamp& by, std::string& scratch) {
-        coding::Reader reader(operation);
+        detail::coding::Reader reader(operation);
         const std::uint64_t fence_epoch = reader.varint();
         const Bytes item = reader.length_prefixed();
         const Bytes stamp = reader.length_prefixed();
-        const Cell seen{Kind::put, stamp, reader.rest()};
+        const Cell seen{RecordKind::put, stamp, reader.rest()};
         if (!reader.ok() || !well_formed(seen))
             return failure(Errc::invalid_argument, "write", "an operation on a set is malformed");
         if (fence_epoch < by.fence_epoch)
@@ -273,6 +273,6 @@ private:
     }
 };
 
-} // namespace kvilt::conflict
+} // namespace kvilt::inline KVILT_ABI::conflict
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -14,7 +14,7 @@
 #include <condition_variable> // declares the std::chrono clocks, and compiles faster than <chrono>
 #include <optional>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 namespace conflict {
 
@@ -45,8 +45,6 @@ struct Expiring {
 
     /// Writes are totally ordered, and values can have a TTL.
     static constexpr Capabilities provides{Capability::total_order, Capability::expires};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
     /// Writes are totally ordered: the later write always wins.
     static constexpr bool total_order = true;
     /// Records need no stamp unless they have a deadline.
@@ -56,16 +54,18 @@ struct Expiring {
 
     /// Returns the clock that an in-memory store uses if ExpiringOptions::clock is null.
     static const Clock& system_clock() {
-        static const kvilt::detail::SystemClock clock;
+        static const detail::SystemClock clock;
         return clock;
     }
 
     /// Returns the time from `now` until `deadline`: zero if it has passed, or `forever` for `no_deadline`.
-    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept { return ttl_until(deadline, now); }
+    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept {
+        return detail::ttl_until(deadline, now);
+    }
 };
 
 } // namespace conflict
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -12,7 +12,7 @@
 
 #include <compare>
 
-namespace kvilt::conflict {
+namespace kvilt::inline KVILT_ABI::conflict {
 
 /// Resolves conflicts by keeping the write with the highest timestamp (last write wins, LWW).
 ///
@@ -29,7 +29,7 @@ namespace kvilt::conflict {
 /// Source: R. H. Thomas, "A Majority Consensus Approach to Concurrency Control for Multiple Copy Databases", 1979.
 ///
 /// @tparam Clock_ The source of timestamps, a hybrid logical clock by default.
-template <ClockPolicy Clock_ = clocks::Hybrid>
+template <ext::ClockPolicy Clock_ = clocks::Hybrid>
 struct LastWriteWins {
     /// The source of timestamps.
     using Clock = Clock_;
@@ -80,17 +80,23 @@ struct LastWriteWins {
     /// Returns an empty string, because this policy does not use contexts.
     static std::string context(const Cell&) { return {}; }
     /// Returns the timestamp of the write.
-    static std::uint64_t time(const Cell& cell) noexcept { return coding::load<std::uint64_t>(cell.stamp.data()); }
+    static std::uint64_t time(const Cell& cell) noexcept {
+        return detail::coding::load<std::uint64_t>(cell.stamp.data());
+    }
     /// Returns the node that stamped the write.
-    static NodeId node(const Cell& cell) noexcept { return {coding::load<std::uint32_t>(cell.stamp.data() + 8)}; }
+    static NodeId node(const Cell& cell) noexcept {
+        return {detail::coding::load<std::uint32_t>(cell.stamp.data() + 8)};
+    }
 
     /// Returns the time from `now` until `deadline`: zero if it has passed, or `forever` for `no_deadline`.
-    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept { return ttl_until(deadline, now); }
+    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept {
+        return detail::ttl_until(deadline, now);
+    }
 
     /// Returns the deadline of `cell`, or `no_deadline` if it never expires.
     static Deadline deadline(const Cell& cell) noexcept {
         return cell.stamp.size() == stamp_bytes ? no_deadline
-                                                : coding::load<Deadline>(cell.stamp.data() + deadline_offset);
+                                                : detail::coding::load<Deadline>(cell.stamp.data() + deadline_offset);
     }
 
     /// Returns the tombstone that replaces `cell` after its deadline. The result points into `scratch`.
@@ -98,12 +104,12 @@ struct LastWriteWins {
         KVILT_ASSERT(cell.stamp.size() >= stamp_bytes);
         scratch.assign(cell.stamp.substr(0, deadline_offset));
         scratch.push_back('\1');
-        return {Kind::put, scratch, {}};
+        return {RecordKind::put, scratch, {}};
     }
 
     /// Returns whether `cell` has a valid stamp and value. Only cells with a value may carry a deadline.
     static bool well_formed(const Cell& cell) noexcept {
-        if (cell.kind != Kind::put) return false;
+        if (cell.kind != RecordKind::put) return false;
         if (cell.stamp.size() != stamp_bytes &&
             (cell.stamp.size() != stamp_bytes + sizeof(Deadline) || erased(cell) || deadline(cell) == no_deadline))
             return false;
@@ -113,20 +119,21 @@ struct LastWriteWins {
 
     /// Stamps a write with the time, node and deadline in `by`. The result points into `scratch` and `value`.
     /// @retval Errc::invalid_argument `context` is not empty.
-    static Result<Cell> write(const Cell*, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
+    static Result<Cell> write(const Cell*, Bytes context, const WriteStamp& by, RecordKind kind, Bytes value,
                               std::string& scratch) {
         if (!context.empty())
             return failure(Errc::invalid_argument, "write",
                            "a context was given, but conflict::LastWriteWins does not use contexts: leave it empty");
-        const bool erases = kind == Kind::tombstone;
+        const bool erases = kind == RecordKind::tombstone;
         scratch.resize_and_overwrite(stamp_bytes, [&](char* stamp, std::size_t bytes) {
-            coding::store(stamp, by.time);
-            coding::store(stamp + 8, by.node.number);
+            detail::coding::store(stamp, by.time);
+            detail::coding::store(stamp + 8, by.node.number);
             stamp[12] = erases ? '\1' : '\0';
             return bytes;
         });
-        if (by.deadline != no_deadline && !erases) scratch.insert(deadline_offset, DeadlineStamp(by.deadline).bytes());
-        return Cell{Kind::put, scratch, erases ? Bytes() : value};
+        if (by.deadline != no_deadline && !erases)
+            scratch.insert(deadline_offset, ext::DeadlineStamp(by.deadline).bytes());
+        return Cell{RecordKind::put, scratch, erases ? Bytes() : value};
     }
 
 private:
@@ -144,6 +151,6 @@ private:
     }
 };
 
-} // namespace kvilt::conflict
+} // namespace kvilt::inline KVILT_ABI::conflict
 
 #include <kvilt/detail/core/restore_macros.def>

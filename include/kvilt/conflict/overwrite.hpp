@@ -5,7 +5,7 @@
 
 #include <kvilt/conflict/concept.hpp>
 
-namespace kvilt::conflict {
+namespace kvilt::inline KVILT_ABI::conflict {
 
 /// Lets each write replace the previous value. This is the default conflict policy.
 ///
@@ -23,8 +23,6 @@ struct Overwrite {
     static constexpr std::string_view format = "overwrite";
     /// Writes are totally ordered, so reads never return siblings.
     static constexpr Capabilities provides{Capability::total_order};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
     /// Writes are totally ordered: the later write always wins.
     static constexpr bool total_order = true;
     /// Records carry no stamp.
@@ -33,6 +31,6 @@ struct Overwrite {
     static Result<void> validate(const Options&) { return {}; }
 };
 
-} // namespace kvilt::conflict
+} // namespace kvilt::inline KVILT_ABI::conflict
 
 #include <kvilt/detail/core/restore_macros.def>

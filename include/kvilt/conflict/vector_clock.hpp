@@ -13,7 +13,7 @@
 #include <type_traits>
 #include <vector>
 
-namespace kvilt::conflict {
+namespace kvilt::inline KVILT_ABI::conflict {
 
 /// A type whose static `merge()` function combines concurrent values into one, for use with VectorClock.
 ///
@@ -127,7 +127,9 @@ struct VectorClock {
     }
 
     /// Returns the time from `now` until `deadline`: zero if it has passed, or `forever` for `no_deadline`.
-    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept { return ttl_until(deadline, now); }
+    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept {
+        return detail::ttl_until(deadline, now);
+    }
 
     /// Returns the time at which the first sibling expires, or `no_deadline` if none of them has a TTL.
     static Deadline deadline(const Cell& cell) noexcept {
@@ -151,13 +153,13 @@ struct VectorClock {
     /// The version vector still covers their dots, so no later join can restore them. The result points into `scratch`.
     static Cell expired(const Cell& cell, Deadline now, std::string& scratch) {
         scratch.clear();
-        coding::append_length_prefixed(scratch, detail::StampParts(cell.stamp).vector);
+        detail::coding::append_length_prefixed(scratch, detail::StampParts(cell.stamp).vector);
         for (detail::SiblingCursor at = siblings_of(cell); !at.done(); at.next())
             if (at.sibling().deadline > now) detail::append_dot(scratch, at.index(), at.behind(), at.sibling());
         const std::size_t stamp = scratch.size();
         for (detail::SiblingCursor at = siblings_of(cell); !at.done(); at.next())
             if (at.sibling().deadline > now) scratch.append(at.value());
-        return {Kind::put, Bytes(scratch).substr(0, stamp), Bytes(scratch).substr(stamp)};
+        return {RecordKind::put, Bytes(scratch).substr(0, stamp), Bytes(scratch).substr(stamp)};
     }
 
     /// Returns the cell's version vector, which a write must present in order to replace the cell's values.
@@ -178,7 +180,7 @@ struct VectorClock {
     ///   a context and the key has a value.
     /// @retval Errc::siblings The key would have more than #siblings_max siblings.
     /// @retval Errc::full The stamp would be too large, or this node's write counter for the key is exhausted.
-    static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
+    static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, RecordKind kind, Bytes value,
                               std::string& scratch) {
         if (!detail::well_formed_vector(context))
             return failure(
@@ -195,13 +197,14 @@ struct VectorClock {
         if (given >= detail::counter_max)
             return failure(Errc::full, "write",
                            "the write counter of this node for the key is at its limit; use another key");
-        if (kind == Kind::tombstone && context.empty() && values(there) != 0)
+        if (kind == RecordKind::tombstone && context.empty() && values(there) != 0)
             return failure(Errc::conflict, "erase",
                            "an erase without a context could delete values that were never read; fetch the key and "
                            "pass its context");
         const detail::JoinInput left(there), right(context);
         detail::NewSibling added;
-        if (kind == Kind::put) added = {.actor = own, .counter = given + 1, .value = value, .deadline = by.deadline};
+        if (kind == RecordKind::put)
+            added = {.actor = own, .counter = given + 1, .value = value, .deadline = by.deadline};
         const detail::JoinSummary summary = detail::summarize_join(left, right, added);
         KVILT_TRY(check_limits(summary, kind));
         return detail::write_join(left, right, added, summary, scratch);
@@ -217,15 +220,15 @@ struct VectorClock {
                                std::string& scratch) {
         detail::JoinSummary summary;
         for (const Bytes sibling : siblings) summary.value_bytes += sibling.size();
-        KVILT_TRY(check_limits(summary, Kind::put));
+        KVILT_TRY(check_limits(summary, RecordKind::put));
         scratch.clear();
-        coding::append_varint(scratch, detail::entry_bytes(detail::copy_actor, counter + siblings.size()));
+        detail::coding::append_varint(scratch, detail::entry_bytes(detail::copy_actor, counter + siblings.size()));
         detail::VectorWriter{scratch}.entry(detail::copy_actor, counter + siblings.size(), 0, 0);
         std::size_t behind = siblings.size();
         for (const Bytes sibling : siblings) detail::append_dot(scratch, 0, --behind, {sibling, deadline});
         const std::size_t stamp = scratch.size();
         for (const Bytes sibling : siblings) scratch.append(sibling);
-        return Cell{Kind::put, Bytes(scratch).substr(0, stamp), Bytes(scratch).substr(stamp)};
+        return Cell{RecordKind::put, Bytes(scratch).substr(0, stamp), Bytes(scratch).substr(stamp)};
     }
 
     /// Returns the highest counter of a cell that copied() made, or an empty optional if a node has written the cell.
@@ -250,9 +253,9 @@ struct VectorClock {
         detail::PrunedWriter writer;
         detail::visit_join(detail::JoinInput(cell), detail::JoinInput(Bytes()), {}, writer);
         scratch.clear();
-        coding::append_length_prefixed(scratch, writer.vector);
+        detail::coding::append_length_prefixed(scratch, writer.vector);
         scratch.append(writer.dots);
-        return {Kind::put, scratch, cell.value};
+        return {RecordKind::put, scratch, cell.value};
     }
 
     /// Returns the merge of the cell's siblings, which may point into `cell` or `scratch`. The cell must not be a
@@ -272,14 +275,14 @@ private:
         return {detail::StampParts(cell.stamp).dots, cell.value};
     }
 
-    static Result<void> check_limits(const detail::JoinSummary& summary, Kind kind) {
-        const std::size_t bytes_max = kind == Kind::put ? written_stamp_bytes_max : erased_stamp_bytes_max;
-        if (kind == Kind::put && summary.siblings > siblings_max)
+    static Result<void> check_limits(const detail::JoinSummary& summary, RecordKind kind) {
+        const std::size_t bytes_max = kind == RecordKind::put ? written_stamp_bytes_max : erased_stamp_bytes_max;
+        if (kind == RecordKind::put && summary.siblings > siblings_max)
             return failure(Errc::siblings, "write",
                            "the key has " + std::to_string(summary.siblings - 1) +
                                " concurrent values that this write does not replace, and at most " +
                                std::to_string(siblings_max) + " are kept; fetch them and write one with their context");
-        if (kind == Kind::put && summary.value_bytes > siblings_value_bytes_max)
+        if (kind == RecordKind::put && summary.value_bytes > siblings_value_bytes_max)
             return failure(Errc::invalid_argument, "write",
                            "the concurrent values of a key are limited to " + std::to_string(siblings_value_bytes_max) +
                                " bytes in total, but would take " + std::to_string(summary.value_bytes) +
@@ -294,6 +297,6 @@ private:
     }
 };
 
-} // namespace kvilt::conflict
+} // namespace kvilt::inline KVILT_ABI::conflict
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -9,7 +9,7 @@
 
 #include <compare>
 
-namespace kvilt::conflict {
+namespace kvilt::inline KVILT_ABI::conflict {
 
 /// Implements optimistic locking: a write succeeds only if it names the key's current version.
 ///
@@ -69,11 +69,13 @@ struct Version {
     /// Always returns 0, because versions do not use physical time.
     static std::uint64_t time(const Cell&) noexcept { return 0; }
     /// Returns the version number of `cell`. The first write to a key has version 1.
-    static std::uint64_t version(const Cell& cell) noexcept { return coding::load<std::uint64_t>(cell.stamp.data()); }
+    static std::uint64_t version(const Cell& cell) noexcept {
+        return detail::coding::load<std::uint64_t>(cell.stamp.data());
+    }
 
     /// Returns whether `cell` has a valid stamp and value.
     static bool well_formed(const Cell& cell) noexcept {
-        if (cell.kind != Kind::put || cell.stamp.size() != stamp_bytes) return false;
+        if (cell.kind != RecordKind::put || cell.stamp.size() != stamp_bytes) return false;
         if (version(cell) == 0 || version(cell) > version_max) return false;
         const auto flags = static_cast<std::uint8_t>(cell.stamp.back());
         return flags == 0 ? cell.value.size() <= value_bytes_max : flags == 1 && cell.value.empty();
@@ -84,7 +86,7 @@ struct Version {
     /// @retval Errc::conflict `context` does not name the current version, or it is empty and the key has a value.
     /// @retval Errc::invalid_argument `context` has the wrong size.
     /// @retval Errc::full The key has reached #version_max.
-    static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
+    static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, RecordKind kind, Bytes value,
                               std::string& scratch) {
         if (!context.empty() && context.size() != context_bytes)
             return failure(
@@ -99,29 +101,29 @@ struct Version {
         const std::uint64_t before = present != nullptr ? version(*present) : 0;
         if (before >= version_max)
             return failure(Errc::full, "write", "the key has reached the last version number; use another key");
-        const bool erases = kind == Kind::tombstone;
+        const bool erases = kind == RecordKind::tombstone;
         scratch.clear();
-        coding::append(scratch, before + 1);
-        coding::append(scratch, by.node.number);
-        coding::append(scratch, by.incarnation);
+        detail::coding::append(scratch, before + 1);
+        detail::coding::append(scratch, by.node.number);
+        detail::coding::append(scratch, by.incarnation);
         scratch.push_back(erases ? '\1' : '\0');
-        return Cell{Kind::put, scratch, erases ? Bytes() : value};
+        return Cell{RecordKind::put, scratch, erases ? Bytes() : value};
     }
 
 private:
     static Bytes named(const Cell& cell) noexcept { return cell.stamp.substr(0, context_bytes); }
     static bool erased(const Cell& cell) noexcept { return cell.stamp.back() != 0; }
     static std::uint32_t number(const Cell& cell, std::size_t at) noexcept {
-        return coding::load<std::uint32_t>(cell.stamp.data() + at);
+        return detail::coding::load<std::uint32_t>(cell.stamp.data() + at);
     }
 
     // Formats a version for an error message, for example "7 of node 2 (incarnation 1)".
     static std::string describe(Bytes version) {
         if (version.empty()) return "none";
         const char* at = version.data();
-        return std::to_string(coding::load<std::uint64_t>(at)) + " of node " +
-               std::to_string(coding::load<std::uint32_t>(at + 8)) + " (incarnation " +
-               std::to_string(coding::load<std::uint32_t>(at + 12)) + ")";
+        return std::to_string(detail::coding::load<std::uint64_t>(at)) + " of node " +
+               std::to_string(detail::coding::load<std::uint32_t>(at + 8)) + " (incarnation " +
+               std::to_string(detail::coding::load<std::uint32_t>(at + 12)) + ")";
     }
 
     static std::strong_ordering compare(const Cell& a, const Cell& b) noexcept {
@@ -133,9 +135,9 @@ private:
     }
 };
 
-} // namespace kvilt::conflict
+} // namespace kvilt::inline KVILT_ABI::conflict
 
-namespace kvilt::unsafe {
+namespace kvilt::inline KVILT_ABI::unsafe {
 
 /// Opens a leaderless ring that kvilt 0.14 or earlier created with conflict::Version.
 ///
@@ -148,6 +150,6 @@ struct LeaderlessVersion : conflict::Version {
     static constexpr Capabilities needs{Capability::replicated};
 };
 
-} // namespace kvilt::unsafe
+} // namespace kvilt::inline KVILT_ABI::unsafe
 
 #include <kvilt/detail/core/restore_macros.def>

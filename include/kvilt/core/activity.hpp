@@ -6,7 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The reason for a stall, in which an operation has to wait.
 enum class StallCause : std::uint8_t {
@@ -25,17 +25,22 @@ enum class StallCause : std::uint8_t {
     /// The operation waited for the disk to make writes durable.
     sync,
 };
+
+namespace detail {
+
 /// The number of StallCause values.
 inline constexpr std::size_t stall_causes = 7;
 
+} // namespace detail
+
 /// A kind of background work.
-enum class Task : std::uint8_t {
+enum class BackgroundTask : std::uint8_t {
     flush,      ///< Writing a memtable to SSTables.
     compaction, ///< Merging SSTables.
     cleaning,   ///< Reclaiming log segments in a store without SSTables.
     load        ///< Committing a bulk load.
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -6,21 +6,26 @@
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/storage/record.hpp>
-#include <kvilt/detail/core/fence.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
+#include <kvilt/detail/core/schema_check.hpp>
 
 #include <memory>
 #include <string>
 #include <type_traits>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
+
+namespace ext {
 
 /// @cond
 struct AllEqual;
+
+} // namespace ext
+
 class Batch;
 
 namespace detail {
@@ -38,7 +43,6 @@ struct BatchTarget {
 // Reads the rows that a batch replaces, and commits a batch that has their unknown fields and index entries too.
 using BatchCompletion = Result<void> (*)(const Batch&, const BatchTarget&);
 
-} // namespace detail
 /// @endcond
 
 /// @cond
@@ -52,6 +56,8 @@ using BatchCompletion = Result<void> (*)(const Batch&, const BatchTarget&);
     if (key_bytes > key_bytes_max || value_bytes > value_bytes_max) return too_large(key_bytes, value_bytes);
     return {};
 }
+
+} // namespace detail
 
 template <class Target>
 class BatchWriter;
@@ -71,11 +77,11 @@ public:
     /// Adds a write of `value` under `key`. To set a TTL, use in().
     template <class V>
     void put(KeyView key, const V& value) {
-        add_own({.key = key, .cell = {.kind = Kind::put, .value = ValueBytes<V>(value)}});
+        add_own({.key = key, .cell = {.kind = RecordKind::put, .value = detail::ValueBytes<V>(value)}});
     }
 
     /// Adds the removal of `key`.
-    void erase(KeyView key) { add_own({.key = key, .cell = {.kind = Kind::tombstone}}); }
+    void erase(KeyView key) { add_own({.key = key, .cell = {.kind = RecordKind::tombstone}}); }
 
     /// Returns a BatchWriter for updating a map or table as part of this batch: `batch.in(links).put("k3x", link)`.
     ///
@@ -95,13 +101,13 @@ public:
         has_row_key_ = mixes_stores_ = false;
         maps_of_ = nullptr;
         completion_ = nullptr;
-        fences_.clear();
+        schema_checks_.clear();
         refusal_.reset();
     }
 
     /// @cond
-    // Like clear(), but keeps the state that collections have recorded in the batch: their store, their fences and any
-    // error.
+    // Like clear(), but keeps the state that collections have recorded in the batch: their store, their schema checks
+    // and any error.
     void clear_records() noexcept {
         bytes_.clear();
         count_ = 0;
@@ -127,7 +133,7 @@ public:
     ///
     /// @retval Errc::invalid_argument A key exceeds 64 KiB, a value exceeds 1 GiB, or the batch exceeds 2 GiB.
     Result<void> check() const {
-        KVILT_TRY(check_sizes(rejected_key_bytes_, rejected_value_bytes_));
+        KVILT_TRY(detail::check_sizes(rejected_key_bytes_, rejected_value_bytes_));
         if (bytes_.size() <= batch_bytes_max) return {};
         return failure(Errc::invalid_argument, "write",
                        "the batch has " + std::to_string(bytes_.size()) +
@@ -138,7 +144,7 @@ public:
     template <class Visitor>
     void for_each(Visitor visit) const {
         for (std::size_t at = 0; at < bytes_.size();) {
-            const auto* record = reinterpret_cast<const LogRecord*>(bytes_.data() + at);
+            const auto* record = reinterpret_cast<const ext::LogRecord*>(bytes_.data() + at);
             visit(*record);
             at += record->bytes();
         }
@@ -146,19 +152,21 @@ public:
 
     /// @cond
     // Adds a write for a map or table. `store` is the store that the collection belongs to.
-    void add_row(const Record& record, const void* store) {
+    void add_row(const ext::Record& record, const void* store) {
         mixes_stores_ |= maps_of_ != nullptr && maps_of_ != store;
         maps_of_ = store;
         add(record);
     }
 
-    // Allows the batch to commit only while `fence` holds. Keeps the fence alive until clear().
-    KVILT_DECL void require(const detail::Fence& fence);
-    const detail::LeanVector<std::shared_ptr<const detail::Fence>>& fences() const noexcept { return fences_; }
+    // Allows the batch to commit only while `schema_check` holds. Keeps the schema check alive until clear().
+    KVILT_DECL void require(const detail::SchemaCheck& schema_check);
+    const detail::LeanVector<std::shared_ptr<const detail::SchemaCheck>>& schema_checks() const noexcept {
+        return schema_checks_;
+    }
 
     // Called by the engine with its writer lock held.
-    Result<void> check_fences() const {
-        for (const auto& fence : fences_) KVILT_TRY(fence->check());
+    Result<void> check_schemas() const {
+        for (const auto& schema_check : schema_checks_) KVILT_TRY(schema_check->check());
         return {};
     }
 
@@ -180,7 +188,7 @@ public:
     void set_completion(detail::BatchCompletion complete) noexcept { completion_ = complete; }
     detail::BatchCompletion completion() const noexcept { return completion_; }
 
-    // Moves the records from byte offset `at` onwards to a new batch, along with the completion and the fences.
+    // Moves the records from byte offset `at` onwards to a new batch, along with the completion and the schema checks.
     KVILT_DECL Batch split_off(std::size_t at);
 
     // Records an error from a BatchWriter. Applying the batch fails with the first such error.
@@ -192,30 +200,31 @@ public:
     /// @endcond
 
     /// Adds a raw record, including its stamp. If the record exceeds the size limits, applying the batch will fail.
-    void add(const Record& record) {
+    void add(const ext::Record& record) {
         if (record.key.size() > key_bytes_max || record.cell.value.size() > value_bytes_max) [[unlikely]]
             return add_oversized(record);
         append(record);
     }
 
 private:
-    void add_own(const Record& record) {
-        has_row_key_ |= is_row_key(record.key);
+    void add_own(const ext::Record& record) {
+        has_row_key_ |= detail::is_row_key(record.key);
         add(record);
     }
 
-    [[KVILT_COLD]] KVILT_DECL void add_oversized(const Record& record);
+    [[KVILT_COLD]] KVILT_DECL void add_oversized(const ext::Record& record);
 
-    void append(const Record& record) {
+    void append(const ext::Record& record) {
         const std::size_t at = bytes_.size();
-        const std::size_t end = at + LogRecord::bytes_for(record);
+        const std::size_t end = at + ext::LogRecord::bytes_for(record);
         bytes_.resize_and_overwrite(end, [&](char* bytes, std::size_t) noexcept {
-            LogRecord::write(bytes + at, record);
+            ext::LogRecord::write(bytes + at, record);
             return end; // not the lambda's size argument, which libstdc++ 12 sets to the capacity
         });
         ++count_;
-        if (!grows_ && record.cell.kind == Kind::put) grows_ = !is_catalogue_update(record.key, record.cell.value);
-        erases_ranges_ |= record.cell.kind == Kind::range_tombstone;
+        if (!grows_ && record.cell.kind == RecordKind::put)
+            grows_ = !detail::is_catalogue_update(record.key, record.cell.value);
+        erases_ranges_ |= record.cell.kind == RecordKind::range_tombstone;
     }
 
     // The buffer is always 16-byte aligned: even one record is too large for the small-string optimization, so the
@@ -231,12 +240,12 @@ private:
     bool has_row_key_ = false; // put() or erase() was given a key reserved for collections
     bool mixes_stores_ = false;
     const void* maps_of_ = nullptr; // the store whose collections the batch writes to
-    detail::LeanVector<std::shared_ptr<const detail::Fence>> fences_{};
+    detail::LeanVector<std::shared_ptr<const detail::SchemaCheck>> schema_checks_{};
     std::shared_ptr<const Error> refusal_{};
     detail::BatchCompletion completion_ = nullptr;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/core/batch.ipp>

@@ -4,9 +4,11 @@
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/detail/core/pages.hpp>
+#include <kvilt/detail/core/containers/pages.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
+
+namespace detail {
 
 KVILT_DECL std::unexpected<Error> too_large(std::size_t key_bytes, std::size_t value_bytes) {
     if (key_bytes > key_bytes_max)
@@ -17,10 +19,12 @@ KVILT_DECL std::unexpected<Error> too_large(std::size_t key_bytes, std::size_t v
                        " bytes, at most 1 GiB is allowed; split it over several keys");
 }
 
-KVILT_DECL void Batch::require(const detail::Fence& fence) {
-    for (const auto& known : fences_)
-        if (known.get() == &fence) return;
-    fences_.push_back(fence.share());
+} // namespace detail
+
+KVILT_DECL void Batch::require(const detail::SchemaCheck& schema_check) {
+    for (const auto& known : schema_checks_)
+        if (known.get() == &schema_check) return;
+    schema_checks_.push_back(schema_check.share());
 }
 
 KVILT_DECL void Batch::use_up(char* to) const noexcept {
@@ -32,18 +36,19 @@ KVILT_DECL void Batch::use_up(char* to) const noexcept {
 
 KVILT_DECL void Batch::shift_deadlines(std::int64_t us) {
     if (us == 0) return;
-    for_each([&](const LogRecord& record) {
-        if (const Deadline deadline = DeadlineStamp::read(record.cell()); deadline != no_deadline)
-            coding::store(bytes_.data() + (record.stamp().data() - bytes_.data()), shift_deadline(deadline, us));
+    for_each([&](const ext::LogRecord& record) {
+        if (const Deadline deadline = ext::DeadlineStamp::read(record.cell()); deadline != no_deadline)
+            detail::coding::store(bytes_.data() + (record.stamp().data() - bytes_.data()),
+                                  ext::shift_deadline(deadline, us));
     });
 }
 
 KVILT_DECL Batch Batch::split_off(std::size_t at) {
     Batch tail;
-    tail.fences_.swap(fences_);
+    tail.schema_checks_.swap(schema_checks_);
     std::swap(tail.completion_, completion_);
     while (at + tail.bytes_.size() < bytes_.size())
-        tail.add(reinterpret_cast<const LogRecord*>(bytes_.data() + at + tail.bytes_.size())->record());
+        tail.add(reinterpret_cast<const ext::LogRecord*>(bytes_.data() + at + tail.bytes_.size())->record());
     bytes_.resize(at);
     count_ -= tail.count_;
     return tail;
@@ -54,8 +59,8 @@ KVILT_DECL void Batch::refuse(const Error& error) {
 }
 
 KVILT_DECL Result<void> Batch::check_entries(const void* store) const {
-    KVILT_TRY(check_sizes(rejected_key_bytes_, rejected_value_bytes_));
-    if (has_row_key_) return refuse_row_key();
+    KVILT_TRY(detail::check_sizes(rejected_key_bytes_, rejected_value_bytes_));
+    if (has_row_key_) return detail::refuse_row_key();
     if (refusal_ != nullptr) return std::unexpected(*refusal_);
     if (maps_of_ != nullptr && (mixes_stores_ || maps_of_ != store))
         return failure(Errc::invalid_argument, "apply batch",
@@ -63,9 +68,9 @@ KVILT_DECL Result<void> Batch::check_entries(const void* store) const {
     return {};
 }
 
-KVILT_DECL void Batch::add_oversized(const Record& record) {
+KVILT_DECL void Batch::add_oversized(const ext::Record& record) {
     const Cell& cell = record.cell;
-    if (cell.kind == Kind::range_tombstone && cell.value.size() <= value_bytes_max) {
+    if (cell.kind == RecordKind::range_tombstone && cell.value.size() <= value_bytes_max) {
         // The start of a range can be longer than any valid key. Replace it with the first key that sorts after
         // everything beginning with its first key_bytes_max bytes. No valid key lies between the old and the new start,
         // so the range deletes the same keys.
@@ -80,4 +85,4 @@ KVILT_DECL void Batch::add_oversized(const Record& record) {
     append({.key = key});
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI

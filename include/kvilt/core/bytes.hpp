@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <string_view>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A non-owning view of a byte string.
 ///
@@ -27,10 +27,14 @@ inline constexpr std::size_t stamp_bytes_max = (std::size_t{1} << 15) - 1;
 /// The maximum size of a batch or transaction, including record headers: 2 GiB.
 inline constexpr std::size_t batch_bytes_max = std::size_t{1} << 31;
 
+namespace detail {
+
 /// Rounds `value` up to a multiple of `power_of_two`.
 constexpr std::size_t round_up(std::size_t value, std::size_t power_of_two) noexcept {
     return (value + power_of_two - 1) & ~(power_of_two - 1);
 }
+
+} // namespace detail
 
 inline namespace literals {
 /// Converts kibibytes to bytes: `4_KiB` is 4,096.
@@ -41,6 +45,6 @@ consteval std::size_t operator""_MiB(unsigned long long n) { return static_cast<
 consteval std::size_t operator""_GiB(unsigned long long n) { return static_cast<std::size_t>(n) << 30; }
 } // namespace literals
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

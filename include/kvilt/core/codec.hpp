@@ -11,7 +11,7 @@
 #include <string>
 #include <type_traits>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Converts keys of type `T` to and from bytes. Specialize it to use your own type as a key.
 ///
@@ -44,6 +44,8 @@ struct KeyCodec;
 template <class T>
 struct ValueCodec;
 
+namespace detail {
+
 /// Satisfied by strings, string views, string literals and any other type that converts to Bytes.
 template <class T>
 concept BytesLike = std::convertible_to<const T&, Bytes>;
@@ -60,8 +62,6 @@ struct TerminatedKey : std::string {
     using std::string::operator=;
 };
 
-namespace detail {
-
 template <class T>
 concept IsString = BytesLike<T> && (!std::is_class_v<T> || std::same_as<T, std::string> || std::same_as<T, Bytes> ||
                                     std::same_as<T, TerminatedKey>);
@@ -71,8 +71,6 @@ concept HasTerminator = KeyCodec<T>::is_terminated();
 
 template <class Codec, class T>
 concept Encodes = requires(std::string& to, const T& object) { Codec::append(to, object); };
-
-} // namespace detail
 
 /// Satisfied if keys of type `T` are stored by converting them to Bytes, with no encoding.
 ///
@@ -90,11 +88,11 @@ concept ValueStoredAsBytes = detail::IsString<T> || (BytesLike<T> && !detail::En
 
 /// Satisfied if `T` can be a key: it converts to Bytes or has a KeyCodec.
 template <class T>
-concept CodableKey = KeyStoredAsBytes<T> || detail::Encodes<KeyCodec<T>, T>;
+concept CodableKey = KeyStoredAsBytes<T> || Encodes<KeyCodec<T>, T>;
 
 /// Satisfied if `T` can be a value: it converts to Bytes or has a ValueCodec.
 template <class T>
-concept CodableValue = ValueStoredAsBytes<T> || detail::Encodes<ValueCodec<T>, T>;
+concept CodableValue = ValueStoredAsBytes<T> || Encodes<ValueCodec<T>, T>;
 
 /// @cond
 // Empty base classes that produce a readable diagnostic if T has no codec. A codec that can be more specific, for
@@ -135,6 +133,8 @@ struct NeedsCodecName {
 };
 /// @endcond
 
+} // namespace detail
+
 /// A non-owning key argument for a store's own key space. Strings and string literals convert to it implicitly.
 ///
 /// Types that need encoding are rejected at compile time, because a store does not record the type of its keys: `7` and
@@ -145,12 +145,12 @@ public:
     /// Refers to the bytes of `key`, which must outlive this view.
     template <class T>
     [[KVILT_ALWAYS_INLINE]] KeyView(const T& key) { // NOLINT: intentionally implicit
-        if constexpr (KeyStoredAsBytes<T>)
+        if constexpr (detail::KeyStoredAsBytes<T>)
             bytes_ = key;
         else if constexpr (requires { KeyCodec<T>::view(key); }) // a byte span
             bytes_ = KeyCodec<T>::view(key);
         else
-            static_assert(KeyStoredAsBytes<T>,
+            static_assert(detail::KeyStoredAsBytes<T>,
                           "kvilt: a store's own keys are byte strings. Use a kvilt::Map<Key, Value> for keys of other "
                           "types, or encode each key with kvilt::key<Type>(x).");
     }
@@ -167,16 +167,18 @@ private:
 /// as the original values, and `scan<T>()` decodes them. The encoding matches the way kvilt 0.7 and earlier stored
 /// typed keys.
 template <class T>
-[[nodiscard]] std::conditional_t<detail::HasTerminator<T>, TerminatedKey, std::string>
+[[nodiscard]] std::conditional_t<detail::HasTerminator<T>, detail::TerminatedKey, std::string>
 key(const std::type_identity_t<T>& value) {
-    static_cast<void>(NeedsKeyCodec<T>());
+    static_cast<void>(detail::NeedsKeyCodec<T>());
     decltype(kvilt::key<T>(value)) bytes;
-    if constexpr (KeyStoredAsBytes<T>)
+    if constexpr (detail::KeyStoredAsBytes<T>)
         bytes = Bytes(value);
-    else if constexpr (CodableKey<T>)
+    else if constexpr (detail::CodableKey<T>)
         KeyCodec<T>::append(bytes, value);
     return bytes;
 }
+
+namespace detail {
 
 /// Holds the encoded bytes of a value for the duration of a call.
 template <class T>
@@ -206,6 +208,8 @@ private:
     Bytes bytes_;
 };
 
-} // namespace kvilt
+} // namespace detail
+
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 namespace detail {
 
@@ -60,9 +60,9 @@ public:
     Commit() = default;
     /// Creates a commit from raw records. Applications receive commits from a change feed instead.
     explicit Commit(Batch records) : records_(std::move(records)) {
-        records_.for_each([this](const LogRecord& record) {
+        records_.for_each([this](const ext::LogRecord& record) {
             has_deadlines_ |= !record.stamp().empty();
-            if (!is_row_key(record.key())) changes_.push_back(change_of(record));
+            if (!detail::is_row_key(record.key())) changes_.push_back(change_of(record));
         });
     }
     /// Takes over the changes of another commit.
@@ -93,11 +93,11 @@ public:
     const detail::CommitLink& link() const noexcept { return link_; }
     void set_link(detail::CommitLink link) noexcept { link_ = std::move(link); }
 
-    static Change change_of(const LogRecord& record) {
+    static Change change_of(const ext::LogRecord& record) {
         Change change{.key = record.key()};
-        if (record.kind() == Kind::put) change.value = record.value();
-        if (record.kind() == Kind::range_tombstone) change.erased_up_to = record.value();
-        if (const Deadline deadline = DeadlineStamp::read(record.cell()); deadline != no_deadline)
+        if (record.kind() == RecordKind::put) change.value = record.value();
+        if (record.kind() == RecordKind::range_tombstone) change.erased_up_to = record.value();
+        if (const Deadline deadline = ext::DeadlineStamp::read(record.cell()); deadline != no_deadline)
             change.expires_at = time_of(deadline);
         return change;
     }
@@ -149,6 +149,6 @@ private:
 
 } // namespace detail
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

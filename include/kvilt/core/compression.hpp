@@ -1,5 +1,5 @@
 // Names the block compression algorithms, and lists those that a build links.
-// docs/decisions/0093-one-engine-with-run-time-switches.md
+// docs/decisions/0093-give-database-one-engine-with-run-time-switches.md
 #pragma once
 
 #include <kvilt/detail/core/hide_macros.def>
@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <string>
 
-namespace kvilt::compression {
+namespace kvilt::inline KVILT_ABI::compression {
 
 /// Identifies the algorithm that compressed a block. The numeric values are part of the SSTable format.
 enum class Kind : std::uint8_t {
@@ -80,9 +80,9 @@ using Linked = Libraries<Zstd>;
 using Linked = Libraries<>;
 #endif
 
-} // namespace kvilt::compression
+} // namespace kvilt::inline KVILT_ABI::compression
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Says how to make an algorithm available, for an error message.
 [[KVILT_COLD]] inline const char* how_to_link(compression::Kind kind) noexcept {
@@ -90,6 +90,6 @@ namespace kvilt::detail {
                                           : "link the CMake target kvilt::zstd, or build with -DKVILT_WITH_ZSTD -lzstd";
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <string_view>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The number of replicas that must respond before a request succeeds. See docs/reference/consistency.md.
 enum class ConsistencyLevel : std::uint8_t {
@@ -53,26 +53,26 @@ struct ReadOptions {
     ConsistencyLevel level = ConsistencyLevel::standard;
 };
 
+namespace level {
 /// A consistency level as a type, so that a call such as `store.get(key, level::quorum)` is checked at compile time.
 template <ConsistencyLevel L>
-struct LevelTag {
+struct Tag {
     /// The level that this tag selects.
     static constexpr ConsistencyLevel value = L;
 };
 
-namespace level {
 /// Waits for any one replica.
-inline constexpr LevelTag<ConsistencyLevel::one> one{};
+inline constexpr Tag<ConsistencyLevel::one> one{};
 /// Waits for any two replicas.
-inline constexpr LevelTag<ConsistencyLevel::two> two{};
+inline constexpr Tag<ConsistencyLevel::two> two{};
 /// Waits for a majority of the replicas.
-inline constexpr LevelTag<ConsistencyLevel::quorum> quorum{};
+inline constexpr Tag<ConsistencyLevel::quorum> quorum{};
 /// Waits for every replica.
-inline constexpr LevelTag<ConsistencyLevel::all> all{};
+inline constexpr Tag<ConsistencyLevel::all> all{};
 /// Makes the request linearizable. See ConsistencyLevel::linearizable.
-inline constexpr LevelTag<ConsistencyLevel::linearizable> linearizable{};
+inline constexpr Tag<ConsistencyLevel::linearizable> linearizable{};
 } // namespace level
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

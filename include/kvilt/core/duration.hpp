@@ -14,7 +14,9 @@
 #include <ratio>
 #include <type_traits>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
+
+namespace ext {
 
 /// A `std::chrono` duration that saturates instead of overflowing. Any other duration converts to it implicitly.
 ///
@@ -51,18 +53,17 @@ private:
     }
 };
 
+} // namespace ext
+
 /// The type of duration options and arguments, as in `{.lock_timeout = 100ms}`.
 ///
 /// It accepts any `std::chrono` duration, but not a bare number. The resolution is one microsecond, and the range is
 /// about 292,000 years in either direction. Unless an option says otherwise, a negative value is treated as zero.
-using Duration = Saturated<std::chrono::microseconds>;
-
-/// A time to live (TTL). Any value beyond about 292,000 years means `forever`.
-using Ttl = Duration;
+using Duration = ext::Saturated<std::chrono::microseconds>;
 
 /// A time limit for a call, in milliseconds. It is capped at 100 years, so that the sum of two timeouts cannot overflow
 /// when converted to nanoseconds.
-using Timeout = Saturated<std::chrono::milliseconds, std::int64_t{100} * 365 * 24 * 3600 * 1000>;
+using Timeout = ext::Saturated<std::chrono::milliseconds, std::int64_t{100} * 365 * 24 * 3600 * 1000>;
 
 /// A wall-clock time with microsecond resolution.
 ///
@@ -79,12 +80,11 @@ struct WallTime : std::chrono::time_point<std::chrono::system_clock, std::chrono
         : WallTime(Duration(time.time_since_epoch())) {}
 };
 
-/// The time at which a value expires.
-using ExpiryTime = WallTime;
-
 inline namespace literals {
 using namespace std::chrono_literals; // so that one using-directive enables both 100ms and 64_MiB
 } // namespace literals
+
+namespace detail {
 
 /// Converts a duration to unsigned microseconds, the representation used inside the library and on disk.
 ///
@@ -102,9 +102,9 @@ constexpr Duration from_us(std::uint64_t us) noexcept {
 }
 
 /// Returns the expiry time of a value written at `now` with the given TTL, or `no_deadline` if it is out of range.
-constexpr Deadline deadline_after(Ttl ttl, Deadline now) noexcept {
+constexpr Deadline deadline_after(Duration ttl, Deadline now) noexcept {
     const Deadline deadline = now + static_cast<Deadline>(std::max<std::int64_t>(ttl.count(), 0));
-    return deadline < static_cast<Deadline>(Ttl::max().count()) ? deadline : no_deadline;
+    return deadline < static_cast<Deadline>(Duration::max().count()) ? deadline : no_deadline;
 }
 
 /// Returns the system clock's current time in microseconds since the Unix epoch.
@@ -113,6 +113,8 @@ inline Deadline system_time() noexcept {
     return static_cast<Deadline>(std::chrono::floor<std::chrono::microseconds>(now).count());
 }
 
-} // namespace kvilt
+} // namespace detail
+
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The kinds of error that kvilt reports. docs/reference/errors.md explains how to recover from each one.
 enum class Errc : std::uint8_t {
@@ -41,13 +41,13 @@ enum class Errc : std::uint8_t {
     unavailable,
     /// A write timed out or lost its connection. It may have been applied, or may still be applied later, even after
     /// a read has missed it. docs/reference/errors.md shows how to retry safely.
-    unknown,
+    outcome_unknown,
     /// A write was based on an outdated version or schema, or transact() ran out of attempts.
     conflict,
     /// A write's timestamp is more than `drift_max` ahead of a node's clock.
     clock_ahead,
     /// The requested history is no longer available, for example to a change feed subscriber that fell behind.
-    gap,
+    history_unavailable,
 };
 
 /// Returns a short description of `code`, such as "no space", as it appears in Error::message().
@@ -79,14 +79,14 @@ constexpr const char* name_of(Errc code) noexcept {
         return "siblings";
     case Errc::unavailable:
         return "unavailable";
-    case Errc::unknown:
+    case Errc::outcome_unknown:
         return "unknown outcome";
     case Errc::conflict:
         return "version conflict";
     case Errc::clock_ahead:
         return "clock ahead";
-    case Errc::gap:
-        return "gap in the history";
+    case Errc::history_unavailable:
+        return "history unavailable";
     }
     return "unnamed error";
 }
@@ -119,14 +119,18 @@ struct Error {
     }
 };
 
+namespace detail {
+
 /// The recovery advice that is appended to error messages about damaged store files.
 inline constexpr const char* damage_cure =
     "; restore a backup, or copy what is still readable to a new directory with kvilt::salvage() or `kvilt salvage`";
 
+} // namespace detail
+
 /// Returns `error.message()`.
 inline std::string to_string(const Error& error) { return error.message(); }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/core/error.ipp>

@@ -4,7 +4,7 @@
 #include <kvilt/core/error.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 KVILT_DECL std::string Error::message() const {
     std::string text = operation;
@@ -19,4 +19,4 @@ KVILT_DECL std::string Error::reason() const {
     return text;
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI

@@ -13,7 +13,7 @@
 #include <cstddef>
 #include <cstdint>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 namespace detail {
 
@@ -75,7 +75,7 @@ struct Histogram {
     std::chrono::nanoseconds longest() const noexcept { return percentile(1); }
 
     /// Returns the number of calls that took at most `limit`. The count is exact if `limit` is 2^n nanoseconds.
-    std::uint64_t count_within(Saturated<std::chrono::nanoseconds> limit) const noexcept {
+    std::uint64_t count_within(ext::Saturated<std::chrono::nanoseconds> limit) const noexcept {
         const auto ns = static_cast<std::uint64_t>(std::max<std::int64_t>(limit.count(), 0));
         std::uint64_t calls = 0;
         for (std::size_t bucket = 0; bucket < buckets.size() && detail::Buckets::end(bucket) <= ns; ++bucket)
@@ -92,6 +92,8 @@ struct Histogram {
         return later;
     }
 };
+
+namespace detail {
 
 /// Records latencies into a Histogram. Thread-safe with threads::Many.
 template <ThreadsTag Threads>
@@ -118,6 +120,8 @@ private:
     Count sum_ns_{0};
 };
 
-} // namespace kvilt
+} // namespace detail
+
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

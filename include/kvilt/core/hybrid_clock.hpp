@@ -12,7 +12,7 @@
 #include <concepts>
 #include <string_view>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// The number of low bits of a hybrid timestamp that hold the logical counter.
 ///
@@ -20,7 +20,9 @@ namespace kvilt {
 /// overflows, it carries into the microseconds.
 inline constexpr unsigned hybrid_counter_bits = 12;
 
-namespace clocks {
+} // namespace kvilt::inline KVILT_ABI::ext
+
+namespace kvilt::inline KVILT_ABI::clocks {
 
 /// Options for a hybrid logical clock.
 struct Options {
@@ -46,7 +48,9 @@ inline Result<void> validate_options(const Options& options) {
                        " us, more than a day; correct the clocks of the nodes instead");
 }
 
-} // namespace clocks
+} // namespace kvilt::inline KVILT_ABI::clocks
+
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// A hybrid logical clock (HLC): it tracks the wall clock, never goes backwards, and stays ahead of every timestamp it
 /// has seen.
@@ -60,7 +64,7 @@ public:
     /// After a restart, `floor` must be at least as high as any timestamp issued before the restart. To guarantee this,
     /// a node persists an upper bound in advance and issues timestamps only up to that bound.
     explicit HybridClock(const clocks::Options& options = {}, std::uint64_t floor = 0) noexcept
-        : drift_us_max_(to_us(options.drift_max)), last_(floor) {}
+        : drift_us_max_(detail::to_us(options.drift_max)), last_(floor) {}
 
     /// Returns a timestamp greater than any that this clock has issued or seen, and no earlier than `wall_us`.
     ///
@@ -118,7 +122,10 @@ private:
 };
 
 // These policies decide which nodes share a clock. The namespace is plural so as not to hide clock() from <ctime>.
-namespace clocks {
+
+} // namespace kvilt::inline KVILT_ABI::ext
+
+namespace kvilt::inline KVILT_ABI::clocks {
 
 /// A clock policy in which each process has its own clock, advanced by the timestamps in messages. Works for any ring.
 struct Hybrid {
@@ -129,8 +136,8 @@ struct Hybrid {
     /// False, because nodes do not need to share a process.
     static constexpr bool shared = false;
     /// The clock implementation.
-    template <ThreadsTag Threads>
-    using Source = HybridClock<Threads>;
+    template <ext::ThreadsTag Threads>
+    using Source = ext::HybridClock<Threads>;
 };
 
 /// A clock policy in which all coordinators share one clock.
@@ -145,11 +152,13 @@ struct ProcessWide {
     /// True, because all nodes must share a process.
     static constexpr bool shared = true;
     /// The clock implementation.
-    template <ThreadsTag Threads>
-    using Source = HybridClock<Threads>;
+    template <ext::ThreadsTag Threads>
+    using Source = ext::HybridClock<Threads>;
 };
 
-} // namespace clocks
+} // namespace kvilt::inline KVILT_ABI::clocks
+
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// The requirements for a source of write timestamps, such as clocks::Hybrid.
 ///
@@ -165,6 +174,6 @@ concept ClockPolicy = requires(typename C::template Source<threads::One>& clock,
     clock.adopt(us);
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::ext
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Identifies a node of a ring.
 struct NodeId {
@@ -83,6 +83,6 @@ private:
     std::vector<NodeSpec> specs_;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

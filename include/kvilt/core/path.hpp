@@ -9,7 +9,7 @@
 #include <string>
 #include <string_view>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// @cond
 namespace detail {
@@ -59,6 +59,6 @@ private:
     }
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -4,13 +4,14 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/core/requirements.hpp>
 
 #include <concepts>
 #include <cstdint>
 #include <initializer_list>
 #include <string_view>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The role that a policy plays in a store. A store has exactly one policy in each slot.
 enum class Slot : std::uint8_t {
@@ -43,7 +44,7 @@ enum class Capability : std::uint8_t {
     /// The log can be synced so that it survives power loss.
     syncs,
     /// Data is flushed to SSTables.
-    tables,
+    sstables,
     /// The keys are spread over several engines.
     sharded,
     /// Each key is stored on several replicas.
@@ -78,7 +79,7 @@ enum class Capability : std::uint8_t {
     /// `write()` accepts an Equals condition (compare-and-set).
     conditional_writes,
     /// Writes and commits can check that the definition of a map or table is still current.
-    fences,
+    schema_checks,
     /// `commit()` applies a Batch atomically.
     batches,
     /// `commit()` accepts an AllEqual condition.
@@ -129,7 +130,7 @@ constexpr std::string_view name_of(Capability capability) noexcept {
                                           "snapshots",
                                           "durable",
                                           "syncs",
-                                          "tables",
+                                          "sstables",
                                           "sharded",
                                           "replicated",
                                           "total_order",
@@ -145,7 +146,7 @@ constexpr std::string_view name_of(Capability capability) noexcept {
                                           "volatile_replicas",
                                           "expires",
                                           "conditional_writes",
-                                          "fences",
+                                          "schema_checks",
                                           "batches",
                                           "conditional_batches",
                                           "range_erase",
@@ -207,6 +208,40 @@ private:
     std::uint64_t bits_ = 0;
 };
 
+namespace detail {
+
+template <class P, bool diagnose>
+consteval bool is_policy() {
+    KVILT_REQUIRE(
+        "a policy needs `static constexpr kvilt::Slot slot`.", requires { requires Slot(P::slot) == P::slot; })
+    KVILT_REQUIRE(
+        "a policy needs `static constexpr std::string_view name`.",
+        requires { requires !std::string_view(P::name).empty(); })
+    KVILT_REQUIRE(
+        "a policy needs `static constexpr std::string_view format`, which may be empty.",
+        requires { requires std::string_view(P::format).size() + 1 != 0; })
+    KVILT_REQUIRE(
+        "a policy needs `static constexpr kvilt::Capabilities provides`, which may be empty.",
+        requires { requires P::provides == Capabilities(P::provides); })
+    KVILT_REQUIRE(
+        "a policy needs a default-constructible type `Options`, such as kvilt::NoOptions.",
+        requires { requires std::default_initializable<typename P::Options>; })
+    KVILT_REQUIRE(
+        "a policy needs `static kvilt::Result<void> validate(const Options&)`.",
+        requires(const typename P::Options& options) {
+            { P::validate(options) } -> std::same_as<Result<void>>;
+        })
+    return true;
+}
+
+template <class P>
+inline constexpr Capabilities needs_of{};
+template <class P>
+    requires requires { P::needs; }
+inline constexpr Capabilities needs_of<P> = P::needs;
+
+} // namespace detail
+
 /// The requirements common to the policies of all slots.
 ///
 /// - `slot` is the Slot that the policy fills.
@@ -214,23 +249,15 @@ private:
 /// - `format` identifies the policy's on-disk format, or is empty if it stores nothing. Opening a store fails if this
 ///   differs from the format on disk.
 /// - `provides` is the set of capabilities that the policy adds to the store.
-/// - `needs` is the set of capabilities that the store's policies must provide for this one to work.
+/// - `needs`, which is optional, is the set of capabilities that the other policies must provide for this one to work.
 /// - `Options` is an aggregate in which every field has a default.
 /// - `validate()` checks the policy's own options, and returns Errc::invalid_option if one is out of range.
 template <class P>
-concept Policy = requires(const typename P::Options& options) {
-    { P::slot } -> std::convertible_to<Slot>;
-    { P::name } -> std::convertible_to<std::string_view>;
-    { P::format } -> std::convertible_to<std::string_view>;
-    { P::provides } -> std::convertible_to<Capabilities>;
-    { P::needs } -> std::convertible_to<Capabilities>;
-    { P::validate(options) } -> std::same_as<Result<void>>;
-    requires std::default_initializable<typename P::Options>;
-};
+concept Policy = detail::is_policy<P, false>();
 
 /// The `Options` type of a policy that has no options.
 struct NoOptions {};
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -10,7 +10,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A half-open range of keys, [`from`, `to`), in byte order. It owns copies of its bounds.
 ///
@@ -62,7 +62,7 @@ inline Range prefix(KeyView head) {
 }
 
 /// Produces a compile-time error for an encoded key whose last field could be meant as a whole or as a beginning.
-template <std::same_as<TerminatedKey> Head>
+template <std::same_as<detail::TerminatedKey> Head>
 Range prefix(const Head&) {
     static_assert(
         sizeof(Head) == 0,
@@ -78,12 +78,16 @@ enum class Visit : bool {
     stop  ///< End the scan.
 };
 
+namespace ext {
+
 /// Selects the keys that a backend's cursor returns.
 enum class KeySpace : bool {
     all, ///< Every key, including the rows of maps and tables.
     user ///< Only the store's own keys.
 };
 
-} // namespace kvilt
+} // namespace ext
+
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -34,7 +34,7 @@ private:
 };
 /// @endcond
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The exception type for all kvilt errors. `what()` returns the message, and `error()` returns the Error.
 ///
@@ -181,7 +181,7 @@ template <class R>
 
 } // namespace detail
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 /// Evaluates an expression that yields a Result and, if it failed, returns its error from the enclosing function.
 #define KVILT_TRY(...)                                                                                                 \

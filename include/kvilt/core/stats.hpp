@@ -10,7 +10,7 @@
 #include <string>
 #include <string_view>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A point-in-time copy of a store's counters and sizes. For a sharded store, the numbers are summed over all shards.
 ///
@@ -31,15 +31,15 @@ struct Stats {
     /// The memory used by old versions that snapshots can still see, for a store without SSTables.
     std::uint64_t snapshot_bytes = 0;
     /// The number of SSTables.
-    std::uint64_t tables = 0;
+    std::uint64_t sstables = 0;
     /// The number of sorted runs. A lookup may have to search each of them.
     std::uint64_t runs = 0;
     /// The total size of the SSTables on disk.
-    std::uint64_t table_bytes = 0;
+    std::uint64_t sstable_bytes = 0;
     /// The number of entries in the SSTables, including tombstones and old versions.
-    std::uint64_t table_entries = 0;
+    std::uint64_t sstable_entries = 0;
     /// The number of tombstones in the SSTables.
-    std::uint64_t table_tombstones = 0;
+    std::uint64_t sstable_tombstones = 0;
     /// An estimate of the bytes that compaction must rewrite to catch up.
     std::uint64_t compaction_debt_bytes = 0;
     /// The memory used by the block cache, including the filters and indexes of the SSTables.
@@ -71,7 +71,7 @@ struct Stats {
     std::string last_error{};
 
     /// Returns the disk space used by the WAL and the SSTables.
-    std::uint64_t disk_bytes() const noexcept { return log_disk_bytes + table_bytes; }
+    std::uint64_t disk_bytes() const noexcept { return log_disk_bytes + sstable_bytes; }
     /// Returns the memory used by the memtables, the log, old versions and the block cache.
     std::uint64_t memory_bytes() const noexcept { return memtable_bytes + log_bytes + snapshot_bytes + cache_bytes; }
 
@@ -85,11 +85,11 @@ struct Stats {
         visit("log_disk_bytes", self.log_disk_bytes);
         visit("live_bytes", self.live_bytes);
         visit("snapshot_bytes", self.snapshot_bytes);
-        visit("tables", self.tables);
+        visit("sstables", self.sstables);
         visit("runs", self.runs);
-        visit("table_bytes", self.table_bytes);
-        visit("table_entries", self.table_entries);
-        visit("table_tombstones", self.table_tombstones);
+        visit("sstable_bytes", self.sstable_bytes);
+        visit("sstable_entries", self.sstable_entries);
+        visit("sstable_tombstones", self.sstable_tombstones);
         visit("compaction_debt_bytes", self.compaction_debt_bytes);
         visit("cache_bytes", self.cache_bytes);
         visit("cache_hits", self.cache_hits);
@@ -120,7 +120,7 @@ struct Stats {
     }
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/core/stats.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/core/stats.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 KVILT_DECL void Stats::add(const Stats& other) {
     std::uint64_t values[32];
@@ -39,4 +39,4 @@ KVILT_DECL std::string Stats::prometheus(std::string_view prefix) const {
     return text;
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI

@@ -8,7 +8,7 @@
 #include <mutex>
 #include <utility>
 
-namespace kvilt::threads {
+namespace kvilt::inline KVILT_ABI::threads {
 
 /// The single-threaded model: only one thread at a time may use the store, though it can be handed between threads.
 ///
@@ -84,9 +84,9 @@ struct Many {
     using Atomic = std::atomic<T>;
 };
 
-} // namespace kvilt::threads
+} // namespace kvilt::inline KVILT_ABI::threads
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// Satisfied by a threading model: threads::One or threads::Many.
 template <class T>
@@ -96,6 +96,6 @@ concept ThreadsTag = requires {
     typename T::template Atomic<int>;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::ext
 
 #include <kvilt/detail/core/restore_macros.def>

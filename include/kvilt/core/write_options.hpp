@@ -12,7 +12,7 @@
 #include <string>
 #include <type_traits>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 namespace detail {
 
@@ -46,11 +46,15 @@ struct NoWriteCheck {};
 /// The TTL of a value that never expires. You can pass it as `expires_in`, and `ttl()` can return it.
 inline constexpr std::chrono::microseconds forever = std::chrono::microseconds::max();
 
+namespace detail {
+
 /// Returns the time from `now` until `deadline`: zero if it has passed, or `forever` for `no_deadline`.
 constexpr std::chrono::microseconds ttl_until(Deadline deadline, Deadline now) noexcept {
     if (deadline == no_deadline) return forever;
     return std::chrono::microseconds(static_cast<std::int64_t>(deadline - std::min(deadline, now)));
 }
+
+} // namespace detail
 
 /// The options of a write, such as `{.sync = true}` or `{.expires_in = 30min}`.
 ///
@@ -67,10 +71,10 @@ constexpr std::chrono::microseconds ttl_until(Deadline deadline, Deadline now) n
 template <bool expires, bool replicated, class Check = detail::NoWriteCheck>
 struct alignas(8) BasicWriteOptions { // aligned so that one instruction clears the placeholders and `sync`
     /// How long the value lives, measured from the time of the write. A ring uses its coordinator's clock.
-    std::conditional_t<expires, std::optional<Ttl>, detail::NeedsTtl<replicated>> expires_in{};
+    std::conditional_t<expires, std::optional<Duration>, detail::NeedsTtl<replicated>> expires_in{};
 
     /// The wall-clock time at which the value expires.
-    std::conditional_t<expires, std::optional<ExpiryTime>, detail::NeedsTtl<replicated>> expires_at{};
+    std::conditional_t<expires, std::optional<WallTime>, detail::NeedsTtl<replicated>> expires_at{};
 
     /// The context returned by an earlier `fetch()` of this key. The write replaces the values that the fetch returned.
     /// Used with conflict::VectorClock and conflict::Version. The write fails with `Errc::invalid_argument` if the
@@ -101,10 +105,11 @@ struct alignas(8) BasicWriteOptions { // aligned so that one instruction clears 
     Deadline deadline(Deadline now) const noexcept
         requires expires
     {
-        Deadline earliest = expires_in ? deadline_after(*expires_in, now) : no_deadline;
+        Deadline earliest = expires_in ? detail::deadline_after(*expires_in, now) : no_deadline;
         // Clamp the deadline to at least 1, because FileDeadlines uses 0 to mean "no deadline".
         if (expires_at)
-            earliest = std::min(earliest, std::max<Deadline>(deadline_after(expires_at->time_since_epoch(), 0), 1));
+            earliest =
+                std::min(earliest, std::max<Deadline>(detail::deadline_after(expires_at->time_since_epoch(), 0), 1));
         return earliest;
     }
 };
@@ -112,9 +117,13 @@ struct alignas(8) BasicWriteOptions { // aligned so that one instruction clears 
 /// The options of erases and batches, and of puts in a store without replication or TTLs.
 using WriteOptions = BasicWriteOptions<false, false>;
 
+namespace detail {
+
 /// The options of a put in a store with TTLs and without replication.
 using ExpiringWriteOptions = BasicWriteOptions<true, false>;
 
-} // namespace kvilt
+} // namespace detail
+
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

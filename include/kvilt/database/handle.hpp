@@ -19,7 +19,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 namespace detail {
 
@@ -65,7 +65,7 @@ public:
     /// The options of erase().
     using EraseOptions = WriteOptions;
     /// The result of put() and erase().
-    using PutResult = Result<void>;
+    using WriteResult = Result<void>;
     /// The capabilities in `listed`, the capabilities that those imply, and any that the handle can emulate on every
     /// store.
     static constexpr Capabilities provides = Backend::provides;
@@ -171,6 +171,6 @@ extern template void detail::BackendOwner<detail::DatabaseTransaction>::reset() 
 /// @endcond
 #endif
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

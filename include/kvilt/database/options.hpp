@@ -11,7 +11,7 @@
 #include <functional>
 #include <optional>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 struct Environment;
 struct Event;
@@ -49,7 +49,8 @@ struct DatabaseOptions {
     /// discard_history() turns it off.
     /// While the feed is on, old WAL segments stay on disk, and each open for writing syncs a small file.
     bool change_feed = false;
-    /// The disk space in bytes for the history of the change feed. Subscribers that fall further behind get Errc::gap.
+    /// The disk space in bytes for the history of the change feed. Subscribers that fall further behind get
+    /// Errc::history_unavailable.
     ///
     /// The store records the limit while its feed is on: if this is not set, it keeps its last one, or uses 1 GiB.
     std::optional<std::size_t> history_bytes_max{};
@@ -75,6 +76,6 @@ struct DatabaseOptions {
     const Environment* environment = nullptr;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -7,7 +7,7 @@
 
 #include <cstdint>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The source of time for a store; see Environment. Implementations must be thread-safe.
 class Clock {
@@ -29,6 +29,6 @@ public:
     virtual std::uint64_t boot_id() const { return 0; }
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

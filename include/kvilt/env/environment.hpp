@@ -9,7 +9,7 @@
 #include <kvilt/env/file_system.hpp>
 #include <kvilt/env/random.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The file system, clock, executor and random number source that a store runs on, similar to RocksDB's `Env`.
 ///
@@ -30,6 +30,6 @@ struct Environment {
     static Environment system();
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

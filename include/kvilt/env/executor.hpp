@@ -12,7 +12,7 @@
 #include <memory>
 #include <system_error>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A handle to one background task, created by Executor::start().
 ///
@@ -70,6 +70,6 @@ namespace detail {
 } // namespace detail
 /// @endcond
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

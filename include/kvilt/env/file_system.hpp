@@ -17,7 +17,7 @@
 #include <string_view>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Selects how FileSystem::open() opens a file.
 enum class OpenMode : std::uint8_t {
@@ -209,16 +209,20 @@ struct FileStatus {
     bool is_special = false; ///< True for anything but a regular file or a directory, such as a symbolic link.
 };
 
+namespace ext {
+
 /// Normalizes a path without accessing the file system.
 ///
 /// Removes empty and `.` components, and resolves `..` as if there were no symbolic links.
 KVILT_DECL std::string lexically_normal(std::string_view path);
 
+} // namespace ext
+
 /// The interface through which a store accesses files and directories; see Environment.
 ///
 /// Implement it to run kvilt on other storage or to intercept I/O, and test the implementation with
-/// laws::check_file_system(). Implementations must be thread-safe. Paths are UTF-8, and use `/` as the separator
-/// on every system.
+/// testing::laws::check_file_system(). Implementations must be thread-safe. Paths are UTF-8, and use `/` as the
+/// separator on every system.
 ///
 /// Creating, renaming, linking or removing a file is durable only after sync_directory() on its parent directory.
 ///
@@ -345,16 +349,26 @@ public:
     virtual std::uint64_t memory_limit_bytes() const { return ~std::uint64_t{0}; }
 };
 
+namespace ext {
+
 /// Returns whether `path` is `directory` itself or a path inside it. The paths are compared as strings, without
 /// normalization.
 KVILT_DECL bool is_within(std::string_view path, std::string_view directory) noexcept;
 
 /// @cond
+
+} // namespace ext
+
 namespace detail {
+
 // Like is_within(), but also recognizes another spelling of `directory`: a link, or other case on macOS and Windows.
 // Only the start of `path` needs to exist.
 KVILT_DECL bool lies_within(const FileSystem& files, const std::string& path, const std::string& directory);
+
 } // namespace detail
+
+namespace ext {
+
 /// @endcond
 
 /// Recursively removes a file or directory, like `rm -r`. Symbolic links are removed and never followed. `path` must
@@ -368,7 +382,9 @@ KVILT_DECL Result<void> remove_tree(FileSystem& files, const std::string& path);
 /// files the next time it is opened.
 KVILT_DECL void remove_if_possible(FileSystem& files, const std::string& path) noexcept;
 
-} // namespace kvilt
+} // namespace ext
+
+} // namespace kvilt::inline KVILT_ABI
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/env/file_system.ipp>

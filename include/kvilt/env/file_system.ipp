@@ -3,12 +3,14 @@
 
 #include <kvilt/env/file_system.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 KVILT_DECL void File::start_writeback(std::uint64_t offset, std::uint64_t count) const noexcept {
     static_cast<void>(offset);
     static_cast<void>(count);
 }
+
+namespace ext {
 
 KVILT_DECL std::string lexically_normal(std::string_view path) {
     const std::string_view root = detail::root_of(path);
@@ -24,23 +26,19 @@ KVILT_DECL std::string lexically_normal(std::string_view path) {
     return root.empty() ? normal.erase(0, 1) : normal.insert(0, root.substr(0, root.size() - root.ends_with('/')));
 }
 
+} // namespace ext
+
 KVILT_DECL Result<FileId> FileSystem::identify(const std::string& path) const {
     KVILT_TRY_ASSIGN(there, exists(path));
     if (!there) return failure(Errc::not_found, "identify", path);
-    return FileId{.inode = checksum64(lexically_normal(path), 0)};
+    return FileId{.inode = ext::checksum64(ext::lexically_normal(path), 0)};
 }
+
+namespace ext {
 
 KVILT_DECL bool is_within(std::string_view path, std::string_view directory) noexcept {
     return path.starts_with(directory) &&
            (path.size() == directory.size() || path[directory.size()] == '/' || directory.ends_with('/'));
-}
-
-KVILT_DECL bool detail::lies_within(const FileSystem& files, const std::string& path, const std::string& directory) {
-    if (is_within(path, directory)) return true;
-    const auto wanted = files.identify(directory);
-    for (Bytes start = path; wanted && start.size() > root_of(start).size(); start = directory_of(start))
-        if (files.identify(std::string(start)) == *wanted) return true;
-    return wanted && !root_of(path).empty() && files.identify(std::string(root_of(path))) == *wanted; // a mapped drive
 }
 
 KVILT_DECL Result<void> remove_tree(FileSystem& files, const std::string& path) {
@@ -57,4 +55,14 @@ KVILT_DECL void remove_if_possible(FileSystem& files, const std::string& path) n
     }
 }
 
-} // namespace kvilt
+} // namespace ext
+
+KVILT_DECL bool detail::lies_within(const FileSystem& files, const std::string& path, const std::string& directory) {
+    if (is_within(path, directory)) return true;
+    const auto wanted = files.identify(directory);
+    for (Bytes start = path; wanted && start.size() > root_of(start).size(); start = directory_of(start))
+        if (files.identify(std::string(start)) == *wanted) return true;
+    return wanted && !root_of(path).empty() && files.identify(std::string(root_of(path))) == *wanted; // a mapped drive
+}
+
+} // namespace kvilt::inline KVILT_ABI

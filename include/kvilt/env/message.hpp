@@ -11,12 +11,18 @@
 #include <optional>
 #include <span>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// @cond
+
 namespace detail {
-struct Fence;
+
+struct SchemaCheck;
+
 } // namespace detail
+
+namespace ext {
+
 /// @endcond
 
 /// The operation that a Message requests.
@@ -140,14 +146,14 @@ struct Message {
     std::uint64_t new_fence_epoch = 0; ///< The epoch that a fence or a membership change begins.
     /// The version of the latest shard moves whose data the replying node has received in full.
     std::uint64_t received_version = 0;
-    std::uint64_t latest_time = 0;   ///< The greatest timestamp among the tombstones in a reply.
-    Deadline deadline = no_deadline; ///< The time at which the value of an `update` expires.
-    ShardId shard = 0;               ///< The shard that the request applies to.
-    std::uint32_t page_bytes = 0;    ///< The size at which `read_page` ends its page.
-    std::uint8_t tree_level = 0;     ///< The level of the Merkle tree that `digests` asks for.
-    Kind write_kind = Kind::put;     ///< Whether an `update` is a put or a deletion.
-    bool reverse = false;            ///< Whether `read_page` scans in descending key order.
-    bool sync = false;               ///< Whether the write must be durable before the receiver replies.
+    std::uint64_t latest_time = 0;           ///< The greatest timestamp among the tombstones in a reply.
+    Deadline deadline = no_deadline;         ///< The time at which the value of an `update` expires.
+    ShardId shard = 0;                       ///< The shard that the request applies to.
+    std::uint32_t page_bytes = 0;            ///< The size at which `read_page` ends its page.
+    std::uint8_t tree_level = 0;             ///< The level of the Merkle tree that `digests` asks for.
+    RecordKind write_kind = RecordKind::put; ///< Whether an `update` is a put or a deletion.
+    bool reverse = false;                    ///< Whether `read_page` scans in descending key order.
+    bool sync = false;                       ///< Whether the write must be durable before the receiver replies.
     /// In a request, allows the receiver to reply before it has synced the write. In a reply, says that the write is
     /// not known to be durable, either for that reason or because the disk has failed.
     bool sync_deferred = false;
@@ -171,7 +177,7 @@ struct Message {
     Bytes context{};             ///< Encoded metadata whose meaning depends on `kind`.
     Bytes payload{};             ///< Encoded data whose meaning depends on `kind`.
     /// The schema versions that must be current when a leader orders an `update`. They exist only in this process.
-    std::span<const detail::Fence* const> fences{};
+    std::span<const detail::SchemaCheck* const> schema_checks{};
 
     /// Estimates the size of the message on the wire, in bytes.
     std::size_t bytes() const noexcept {
@@ -215,6 +221,8 @@ protected:
     ~ReplySink() = default;
 };
 
-} // namespace kvilt
+} // namespace ext
+
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

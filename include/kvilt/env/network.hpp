@@ -6,7 +6,7 @@
 
 #include <kvilt/env/message.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// The receiving side of a node: a Network delivers the node's requests to it.
 class Endpoint {
@@ -54,6 +54,6 @@ public:
     virtual bool connected(NodeId a, NodeId b) const { return reachable(a, b) && reachable(b, a); }
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::ext
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -5,7 +5,7 @@
 
 #include <cstdint>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The source of randomness for store identities and seeds; see Environment. Implementations must be thread-safe.
 class Random {
@@ -19,6 +19,6 @@ public:
     virtual std::uint64_t next() = 0;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

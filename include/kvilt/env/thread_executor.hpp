@@ -10,7 +10,7 @@
 #include <memory>
 #include <thread>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// The default Executor, whose workers share a pool of threads. On Linux and macOS, all signals are blocked on them.
 ///
@@ -33,7 +33,7 @@ private:
     std::weak_ptr<detail::ThreadPool> pool_{}; // guarded by Process::creating, which a fork() releases
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::ext
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/env/thread_executor.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/env/thread_executor.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::ext {
 
 KVILT_DECL std::unique_ptr<Worker> ThreadExecutor::start(std::function<void()> task) {
     std::shared_ptr<detail::ThreadPool> pool = pool_or(nullptr);
@@ -20,4 +20,4 @@ ThreadExecutor::pool_or(const std::shared_ptr<detail::ThreadPool>& created) {
     return created;
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::ext

@@ -7,7 +7,7 @@
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 namespace detail {
 
@@ -60,16 +60,16 @@ public:
     /// @retval Errc::closed The store is closed.
     template <class Value>
     Result<void> put(KeyView key, const Value& value, const typename S::PutOptions& options = {}) {
-        static_assert(
-            Provides<std::remove_reference_t<decltype(detail::BackendAccess::backend(store_))>, Capability::deadlines>,
-            "kvilt: batch.in(store) adds puts with a TTL, which this store's batches do not support. Call "
-            "batch.put(key, value), or add the policy conflict::Expiring.");
+        static_assert(ext::Provides<std::remove_reference_t<decltype(detail::BackendAccess::backend(store_))>,
+                                    Capability::deadlines>,
+                      "kvilt: batch.in(store) adds puts with a TTL, which this store's batches do not support. Call "
+                      "batch.put(key, value), or add the policy conflict::Expiring.");
         return detail::refuse_on_error(batch_, [&]() -> Result<void> {
             KVILT_TRY(detail::BackendAccess::check(store_));
-            KVILT_TRY(check_no_row_key(key));
+            KVILT_TRY(detail::check_no_row_key(key));
             KVILT_TRY(detail::check_options_in_batch(options));
-            return detail::add_put(detail::BackendAccess::backend(store_), batch_, key, ValueBytes<Value>(value),
-                                   options);
+            return detail::add_put(detail::BackendAccess::backend(store_), batch_, key,
+                                   detail::ValueBytes<Value>(value), options);
         }());
     }
 
@@ -78,6 +78,6 @@ private:
     S& store_;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

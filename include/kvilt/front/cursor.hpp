@@ -10,7 +10,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A position among the entries of a key range, which can seek and step in both directions, like a LevelDB iterator.
 ///
@@ -29,7 +29,8 @@ namespace kvilt {
 ///
 /// - Errc::closed: the store is closed, the cursor's transaction has ended, or the cursor was moved from.
 /// - Errc::siblings: on a ring with vector clocks, a key has several concurrent values.
-/// - The other common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+/// - The other common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
+/// Errc::history_unavailable.
 ///
 /// A cursor can be moved but not copied, and may outlive its store or snapshot. Only one thread at a time may use it.
 ///
@@ -116,6 +117,6 @@ private:
     bool on_entry_ = false;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -11,7 +11,7 @@
 #include <cstdint>
 #include <string>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The maintenance and shutdown operations that Store, RemoteStore and Database inherit.
 ///
@@ -28,9 +28,9 @@ public:
     /// @retval Errc::corruption A record in the WAL is damaged.
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> flush() {
-        static_assert(offers(Capability::tables), "kvilt: this store has no SSTables to flush to: add table::Lsm.");
+        static_assert(offers(Capability::sstables), "kvilt: this store has no SSTables to flush to: add table::Lsm.");
         KVILT_TRY(detail::BackendAccess::check(self()));
-        if constexpr (offers(Capability::tables)) return detail::BackendAccess::backend(self()).flush();
+        if constexpr (offers(Capability::sstables)) return detail::BackendAccess::backend(self()).flush();
     }
 
     /// Rewrites all data to reclaim the space of overwritten, erased and expired records, and waits for it to finish.
@@ -93,8 +93,8 @@ public:
     [[nodiscard]] Answer<std::uint64_t> approximate_size(const Range& range = all()) const {
         KVILT_TRY(detail::BackendAccess::check(self()));
         const auto& backend = detail::BackendAccess::backend(self());
-        const Range before_rows = detail::remainder(range, detail::Direction::backward, row_marker);
-        const Range after_rows = detail::remainder(range, detail::Direction::forward, rows_end);
+        const Range before_rows = detail::remainder(range, detail::Direction::backward, detail::row_marker);
+        const Range after_rows = detail::remainder(range, detail::Direction::forward, detail::rows_end);
         KVILT_TRY_ASSIGN(before, detail::approximate_size(backend, before_rows));
         KVILT_TRY_ASSIGN(after, detail::approximate_size(backend, after_rows));
         return before + after;
@@ -198,6 +198,6 @@ private:
     static constexpr bool offers(Capability wanted) { return detail::BackendIn<Derived>::provides.has(wanted); }
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

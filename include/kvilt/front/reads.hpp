@@ -20,15 +20,16 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 // Defined in <kvilt/front/snapshot.hpp>, which depends on this header.
 template <class Backend>
 class Snapshot;
-template <class Backend>
-class SnapshotGuard;
 
 namespace detail {
+
+template <class Backend>
+class SnapshotGuard;
 
 // The type of the last argument of a read, when the caller omits that argument or passes a braced list. For a store
 // without replication, the type is an empty struct.
@@ -37,7 +38,7 @@ using ReadOptionsOf =
     std::conditional_t<Provides<BackendIn<S>, Capability::consistency_levels>, ReadOptions, NoOptions>;
 
 template <class T>
-concept ReadLevel = std::same_as<T, NoOptions> || std::same_as<T, ReadOptions> || std::same_as<T, LevelTag<T::value>>;
+concept ReadLevel = std::same_as<T, NoOptions> || std::same_as<T, ReadOptions> || std::same_as<T, level::Tag<T::value>>;
 
 template <class B, ReadLevel Level>
 constexpr ConsistencyLevel level_of([[maybe_unused]] Level level) noexcept {
@@ -98,7 +99,7 @@ Answer<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B>
 /// - Errc::io: an SSTable could not be read, or a server rejected the request.
 /// - Errc::corruption: stored data failed its checksum or could not be decoded.
 /// - Errc::unavailable: too few replicas, or no server, could be reached.
-/// - Errc::gap: on etcd, the revision of a snapshot or scan has been compacted away.
+/// - Errc::history_unavailable: on etcd, the revision of a snapshot or scan has been compacted away.
 ///
 /// @tparam Derived The front end. It exposes `backend_` and `check_usable()` to `detail::BackendAccess`, and may define
 ///     its own read_point().
@@ -113,7 +114,8 @@ public:
     /// @retval Errc::siblings On a ring with vector clocks, the key has several concurrent values. Use Store::fetch().
     /// @retval Errc::invalid_argument The key is reserved for maps and tables, or the consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
+    /// Errc::history_unavailable.
     template <class Value = std::string, class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<std::optional<Value>> get(KeyView key, Level level = {}) const {
         KVILT_TRY(check_readable(key));
@@ -124,7 +126,8 @@ public:
     ///
     /// @retval Errc::invalid_argument The key is reserved for maps and tables, or the consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
+    /// Errc::history_unavailable.
     template <class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<bool> contains(KeyView key, Level level = {}) const {
         KVILT_TRY(check_readable(key));
@@ -142,7 +145,8 @@ public:
     /// @retval Errc::siblings On a ring with vector clocks, the key has several concurrent values. Use Store::fetch().
     /// @retval Errc::invalid_argument The key is reserved for maps and tables, or the consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
+    /// Errc::history_unavailable.
     template <class Use, class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard, KVILT_ALWAYS_INLINE]] Answer<bool> view(KeyView key, Use&& use, Level level = {}) const {
         KVILT_TRY(check_readable(key));
@@ -161,7 +165,8 @@ public:
     /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use Store::fetch().
     /// @retval Errc::invalid_argument A key is reserved for maps and tables, or the consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
+    /// Errc::history_unavailable.
     template <class Value = std::string, class Keys = std::initializer_list<KeyView>, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<std::vector<std::optional<Value>>> get_many(const Keys& keys, Level level = {}) const {
@@ -187,7 +192,8 @@ public:
     /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use Store::fetch().
     /// @retval Errc::invalid_argument A key is reserved for maps and tables, or the consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
+    /// Errc::history_unavailable.
     template <class Keys = std::initializer_list<KeyView>, class Use, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Result<void> view_many(const Keys& keys, Use&& use, Level level = {}) const {
@@ -202,11 +208,11 @@ public:
             for (const KeyView key : given) converted.push_back(key);
             wanted = converted;
         }
-        for (const Bytes key : wanted) KVILT_TRY(check_no_row_key(key));
+        for (const Bytes key : wanted) KVILT_TRY(detail::check_no_row_key(key));
         auto at = read_at(level);
         [[maybe_unused]] const auto guard = guard_callback(at);
         return detail::read_many(backend(), wanted, at,
-                                 [&](std::size_t n, const Record& record) { use(n, record.cell.value); });
+                                 [&](std::size_t n, const ext::Record& record) { use(n, record.cell.value); });
     }
 
     /// Returns the remaining time to live (TTL) of `key`. Costs one point lookup.
@@ -215,10 +221,11 @@ public:
     ///     or has expired. If the key has siblings, this is the longest of their TTLs.
     /// @retval Errc::invalid_argument The key is reserved for maps and tables, or the consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
+    /// Errc::history_unavailable.
     template <class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
-    [[nodiscard]] Answer<RemainingTtl> ttl(KeyView key, Level level = {}) const {
-        constexpr bool expires = Provides<detail::BackendIn<Self>, Capability::expires>;
+    [[nodiscard]] Answer<ext::RemainingTtl> ttl(KeyView key, Level level = {}) const {
+        constexpr bool expires = ext::Provides<detail::BackendIn<Self>, Capability::expires>;
         static_assert(expires, "kvilt: this store does not support TTLs. Add "
                                "conflict::Expiring. A ring needs conflict::LastWriteWins, "
                                "conflict::VectorClock or replication::LeaderFollower.");
@@ -243,13 +250,13 @@ public:
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] auto scan(Range range = all(), Level level = {}) const {
         constexpr bool ordered =
-            Provides<detail::BackendIn<Self>, Capability::ordered_keys, Capability::ordered_placement>;
+            ext::Provides<detail::BackendIn<Self>, Capability::ordered_keys, Capability::ordered_placement>;
         static_assert(ordered, "kvilt: scan() needs ordered keys. Use memtable::Art (with partition::ScatterGather if "
                                "the shards are hashed) or remote::Etcd.");
         detail::BackendAccess::check(self(), detail::Access::read).value();
         if constexpr (ordered)
             return detail::make_scan_range<Key, Value>(detail::BackendAccess::lifetime(self()), [&] {
-                return backend().cursor(std::move(range), read_at(level), KeySpace::user);
+                return backend().cursor(std::move(range), read_at(level), ext::KeySpace::user);
             });
     }
 
@@ -262,7 +269,8 @@ public:
     ///     Store::fetch_each().
     /// @retval Errc::invalid_argument The consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
-    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
+    /// Errc::history_unavailable.
     template <class Key = Bytes, class Value = Bytes, class Visitor, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
         requires(!detail::ReadLevel<std::remove_cvref_t<Visitor>>)
@@ -286,7 +294,7 @@ public:
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] auto cursor(Range range = all(), Level level = {}) const {
         constexpr bool ordered =
-            Provides<detail::BackendIn<Self>, Capability::ordered_keys, Capability::ordered_placement>;
+            ext::Provides<detail::BackendIn<Self>, Capability::ordered_keys, Capability::ordered_placement>;
         static_assert(ordered, "kvilt: cursor() needs ordered keys. Use memtable::Art (with partition::ScatterGather "
                                "if the shards are hashed) or remote::Etcd.");
         if constexpr (ordered) {
@@ -301,11 +309,11 @@ public:
     [[nodiscard]] auto snapshot() const {
         using B = detail::BackendIn<Derived>;
         static_assert(
-            Provides<B, Capability::snapshots>,
+            ext::Provides<B, Capability::snapshots>,
             "kvilt: this store has no snapshots, because its keys have no common commit order or it keeps no old "
             "versions. Keep related data in a single value, or use a store such as Database or presets::Mirrored.");
         detail::BackendAccess::check(self(), detail::Access::read).value();
-        if constexpr (Provides<B, Capability::snapshots>) return Snapshot<B>(detail::BackendAccess::ref(self()));
+        if constexpr (ext::Provides<B, Capability::snapshots>) return Snapshot<B>(detail::BackendAccess::ref(self()));
     }
 
 protected:
@@ -318,13 +326,13 @@ private:
 
     [[KVILT_ALWAYS_INLINE]] Result<void> check_readable(Bytes key) const {
         KVILT_TRY(detail::BackendAccess::check(self(), detail::Access::read));
-        return check_no_row_key(key);
+        return detail::check_no_row_key(key);
     }
 
     template <class Level>
     [[KVILT_ALWAYS_INLINE]] auto read_at(Level level) const {
         using B = detail::BackendIn<Derived>;
-        return ReadAtOf<B>{self().read_point(), detail::level_of<B>(level)};
+        return ext::ReadAtOf<B>{self().read_point(), detail::level_of<B>(level)};
     }
 
     // Returns a guard that keeps the bytes passed to a callback valid, no matter what the callback does. A local engine
@@ -333,7 +341,7 @@ private:
     template <class At>
     [[KVILT_ALWAYS_INLINE]] auto guard_callback([[maybe_unused]] At& at) const {
         using B = detail::BackendIn<Derived>;
-        if constexpr (Provides<B, Capability::in_transaction>) {
+        if constexpr (ext::Provides<B, Capability::in_transaction>) {
             // If the callback overwrites the key, the transaction frees the old value immediately unless a snapshot can
             // see it. This guard takes a snapshot to keep the value alive, and stops the callback from ending the
             // transaction or closing its store.
@@ -342,12 +350,12 @@ private:
                     : guard(transaction), reads_transaction(&transaction), reads_store(transaction.store()) {
                     if (read.snapshot == nullptr) read = guard.at();
                 }
-                SnapshotGuard<B> guard;
+                detail::SnapshotGuard<B> guard;
                 detail::RunningCallback reads_transaction;
                 detail::RunningCallback reads_store;
             };
             return PinnedWrites(backend(), at);
-        } else if constexpr (Provides<B, Capability::remote> || Provides<B, Capability::type_erased>) {
+        } else if constexpr (ext::Provides<B, Capability::remote> || ext::Provides<B, Capability::type_erased>) {
             return detail::RunningCallback(detail::identity_of(backend()));
         } else {
             return NoOptions();
@@ -355,6 +363,6 @@ private:
     }
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -17,7 +17,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Decodes a stored key as a `T`. If `T` is Bytes, the result is a view of `bytes` rather than a copy.
 ///
@@ -29,7 +29,7 @@ Result<T> decode_key(Bytes bytes) {
     else if constexpr (std::same_as<T, std::string>)
         return std::string(bytes);
     else
-        return static_cast<void>(NeedsKeyCodec<T>()), KeyCodec<T>::decode(bytes);
+        return static_cast<void>(detail::NeedsKeyCodec<T>()), KeyCodec<T>::decode(bytes);
 }
 
 /// Decodes a stored value as a `T`. If `T` is Bytes, the result is a view of `bytes` rather than a copy.
@@ -43,7 +43,7 @@ Result<T> decode_value(Bytes bytes) {
     else if constexpr (std::same_as<T, std::string>)
         return std::string(bytes);
     else
-        return static_cast<void>(NeedsValueCodec<T>()), ValueCodec<T>::decode(bytes);
+        return static_cast<void>(detail::NeedsValueCodec<T>()), ValueCodec<T>::decode(bytes);
 }
 
 namespace detail {
@@ -268,7 +268,8 @@ public:
     /// @retval Errc::incompatible A key or value was stored as a different type.
     /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values.
     /// @retval Errc::closed The store is closed, or the scan's transaction has ended.
-    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable, Errc::gap.
+    /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
+    /// Errc::history_unavailable.
     template <class Visitor>
     Result<void> for_each(Visitor&& visit) {
         if (std::exchange(begun_, true)) return detail::scan_has_begun();
@@ -302,6 +303,6 @@ auto make_scan_range(const std::shared_ptr<Lifetime>& lifetime, Make make) {
 
 } // namespace detail
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

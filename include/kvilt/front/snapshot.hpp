@@ -12,7 +12,9 @@
 #include <memory>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
+
+namespace detail {
 
 /// @cond
 // Keeps a snapshot registered with a backend, which must outlive the guard. For internal reads; users get a Snapshot.
@@ -43,6 +45,8 @@ private:
 };
 /// @endcond
 
+} // namespace detail
+
 /// A consistent, read-only view of a store at a point in time (MVCC). Obtain one from Reads::snapshot().
 ///
 /// A snapshot sees every commit made before it was taken and none made after. Its read operations are inherited from
@@ -57,7 +61,7 @@ public:
     /// Takes a snapshot of `backend`. Applications call Reads::snapshot() instead.
     explicit Snapshot(detail::BackendRef<Backend> backend)
         : backend_(std::move(backend)), at_(std::make_shared<const Guard>(backend_.lifetime(), [this] {
-              return SnapshotGuard<Backend>(*backend_);
+              return detail::SnapshotGuard<Backend>(*backend_);
           })) {}
 
     /// Returns a read-only view of a map or table as of this snapshot: `snapshot.in(links).get("k3x")`.
@@ -78,7 +82,7 @@ private:
     friend struct detail::BackendAccess;
     friend class Reads<Snapshot>;
 
-    using Guard = detail::Lease<SnapshotGuard<Backend>>;
+    using Guard = detail::Lease<detail::SnapshotGuard<Backend>>;
 
     // A snapshot that was taken before transact() may be read inside it, like any other value from that time.
     Result<void> check_usable(detail::Access = {}) const { return backend_.check(); }
@@ -88,6 +92,6 @@ private:
     std::shared_ptr<const Guard> at_;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -17,7 +17,7 @@
 #include <string>
 #include <type_traits>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The key-value write operations that Store, Database, Transaction and the other writable front ends inherit.
 ///
@@ -39,13 +39,14 @@ namespace kvilt {
 /// - Errc::corruption: the write had to read or compact data that turned out to be damaged.
 /// - Errc::invalid_option: `sync` was requested, but the store has no write-ahead log (WAL) to sync.
 /// - Errc::unavailable: too few replicas, or no server, could be reached. Nothing was written.
-/// - Errc::unknown: replicas or a server did not respond in time. The write may have been applied, or may still be
+/// - Errc::outcome_unknown: replicas or a server did not respond in time. The write may have been applied, or may still
+/// be
 ///   applied later, even after a read has missed it. Retry only a conditional write that cannot succeed twice.
 ///
 /// If writing or syncing the WAL fails with Errc::io or Errc::full, the store becomes read-only, and the write may or
 /// may not be present after the store is reopened.
 ///
-/// @tparam Derived The front end. It defines `PutOptions`, `EraseOptions` and `PutResult`, and exposes `backend_` and
+/// @tparam Derived The front end. It defines `PutOptions`, `EraseOptions` and `WriteResult`, and exposes `backend_` and
 ///     `check_usable()` to `detail::BackendAccess`. A transaction also defines `keep_error()`.
 template <class Derived>
 class Writes {
@@ -64,11 +65,11 @@ public:
     /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
-    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
+    ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
     template <class Value, class Self = Derived>
-    [[nodiscard]] typename Self::PutResult put(KeyView key, const Value& value,
-                                               const typename Self::PutOptions& options = {}) {
-        return write(key, value, Always(), options);
+    [[nodiscard]] typename Self::WriteResult put(KeyView key, const Value& value,
+                                                 const typename Self::PutOptions& options = {}) {
+        return write(key, value, ext::Always(), options);
     }
 
     /// Stores `value` under `key` on a ring, at a consistency level that is checked at compile time.
@@ -81,11 +82,11 @@ public:
     /// @retval Errc::clock_ahead The write's timestamp is more than `drift_max` ahead of a node's clock.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
-    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
+    ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
     template <class Value, ConsistencyLevel level, class Self = Derived>
-    [[nodiscard]] typename Self::PutResult put(KeyView key, const Value& value, LevelTag<level> tag) {
+    [[nodiscard]] typename Self::WriteResult put(KeyView key, const Value& value, level::Tag<level> tag) {
         using B = detail::BackendIn<Self>;
-        constexpr bool ring = !std::same_as<typename Self::PutResult, Result<void>>;
+        constexpr bool ring = !std::same_as<typename Self::WriteResult, Result<void>>;
         static_assert(ring, "kvilt: only writes to a ring have a consistency level. Omit the level.");
         if constexpr (ring) return put(key, value, {.level = detail::level_of<B>(tag)});
     }
@@ -99,10 +100,10 @@ public:
     /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
-    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
+    ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
     template <class Self = Derived>
-    [[nodiscard]] typename Self::PutResult erase(KeyView key, const typename Self::EraseOptions& options = {}) {
-        return write(key, NoValue(), Always(), options);
+    [[nodiscard]] typename Self::WriteResult erase(KeyView key, const typename Self::EraseOptions& options = {}) {
+        return write(key, NoValue(), ext::Always(), options);
     }
 
     /// Atomically stores `value` under `key` unless the key already exists. A ring needs leaders for this.
@@ -114,11 +115,11 @@ public:
     ///     1 GiB.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
-    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
+    ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
     template <class Value, class Self = Derived>
     [[nodiscard]] Answer<bool> put_if_absent(KeyView key, const Value& value,
                                              const typename Self::PutOptions& options = {}) {
-        return write(key, value, Equals(), options);
+        return write(key, value, ext::Equals(), options);
     }
 
     /// Atomically replaces the value of `key` if it currently equals `expected`. A ring needs leaders for this.
@@ -135,17 +136,17 @@ public:
     ///     1 GiB.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
-    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
+    ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
     template <class Expected, class Value, class Self = Derived>
     [[nodiscard]] Answer<bool> compare_and_set(KeyView key, const Expected& expected, const Value& desired,
                                                const typename Self::PutOptions& options = {}) {
         static_assert(!std::is_arithmetic_v<Expected> || !std::is_arithmetic_v<Value> || std::same_as<Expected, Value>,
                       "kvilt: these two numbers have different types, so compare_and_set() would change the type of "
                       "the stored value. Pass both as the stored type.");
-        const ValueBytes<Expected> current(expected);
-        const ValueBytes<Value> next(desired);
-        Answer<bool> written = write(key, Bytes(next), Equals{Bytes(current)}, options);
-        if constexpr (!ValueStoredAsBytes<Expected>)
+        const detail::ValueBytes<Expected> current(expected);
+        const detail::ValueBytes<Value> next(desired);
+        Answer<bool> written = write(key, Bytes(next), ext::Equals{Bytes(current)}, options);
+        if constexpr (!detail::ValueStoredAsBytes<Expected>)
             if (written.has_value() && !*written) written = after_mismatch<Expected>(key, current, next, options);
         return written;
     }
@@ -171,17 +172,17 @@ public:
     /// @retval Errc::invalid_argument `options` has a context, or put() would reject the key or the value.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
-    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
+    ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
     template <class Value = std::string, class Merge, class Change, class Self = Derived>
     [[nodiscard]] Answer<bool> update(KeyView key, Merge&& merge, Change&& change,
                                       const typename Self::PutOptions& options = {}) {
         KVILT_TRY(check_writable());
-        KVILT_TRY(check_no_row_key(key));
+        KVILT_TRY(detail::check_no_row_key(key));
         if constexpr (detail::can_update_merged<detail::BackendIn<Self>, Value, Merge>()) {
             const auto decode = [](Bytes bytes) { return decode_value<Value>(bytes); };
             const auto store = [&](const std::optional<Value>& value, const auto& replacing) {
-                return value ? this->write(key, *value, Always(), replacing)
-                             : this->write(key, NoValue(), Always(), replacing);
+                return value ? this->write(key, *value, ext::Always(), replacing)
+                             : this->write(key, NoValue(), ext::Always(), replacing);
             };
             KVILT_TRY_ASSIGN(written,
                              detail::update_merged<Value>(backend(), key, merge, change, options, decode, store));
@@ -204,10 +205,10 @@ public:
     ///     batch.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
-    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
+    ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
     template <class AnyBatch = Batch>
     [[nodiscard]] Result<void> apply(const AnyBatch& batch, const WriteOptions& options = {}) {
-        constexpr bool commits = Provides < detail::BackendIn<Derived>,
+        constexpr bool commits = ext::Provides < detail::BackendIn<Derived>,
                        std::derived_from<AnyBatch, Batch> ? Capability::batches : Capability::tagged_batches > ;
         static_assert(commits,
                       "kvilt: this store cannot apply this batch atomically, because its keys may be on different "
@@ -230,9 +231,9 @@ public:
     /// @retval Errc::invalid_argument The upper bound of `range` is longer than 1 GiB.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
-    ///     Errc::invalid_option, Errc::unavailable, Errc::unknown.
+    ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Result<void> erase_range(const Range& range, const WriteOptions& options = {}) {
-        constexpr bool erases = Provides<detail::BackendIn<Derived>, Capability::range_erase>;
+        constexpr bool erases = ext::Provides<detail::BackendIn<Derived>, Capability::range_erase>;
         static_assert(
             erases,
             "kvilt: this store cannot erase a range of keys. That needs presets::Mirrored, remote::Etcd, or table::Lsm "
@@ -258,7 +259,7 @@ public:
     /// @retval Errc::unavailable A remote server could not be reached.
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> sync() {
-        constexpr bool syncs = Provides<detail::BackendIn<Derived>, Capability::syncs>;
+        constexpr bool syncs = ext::Provides<detail::BackendIn<Derived>, Capability::syncs>;
         static_assert(syncs, "kvilt: there is nothing to sync here: call sync() on a store with a write-ahead log, "
                              "such as log::Mapped, or pass {.sync = true} to transact().");
         KVILT_TRY(detail::BackendAccess::check(self()));
@@ -268,7 +269,9 @@ public:
 private:
     [[KVILT_ALWAYS_INLINE]] Derived& self() noexcept { return static_cast<Derived&>(*this); }
     [[KVILT_ALWAYS_INLINE]] auto& backend() { return detail::BackendAccess::backend(self()); }
-    static constexpr bool in_transaction() { return Provides<detail::BackendIn<Derived>, Capability::in_transaction>; }
+    static constexpr bool in_transaction() {
+        return ext::Provides<detail::BackendIn<Derived>, Capability::in_transaction>;
+    }
 
     [[KVILT_ALWAYS_INLINE]] Result<void> check_writable() {
         return detail::BackendAccess::check(self(), detail::Access::write);
@@ -276,13 +279,14 @@ private:
 
     struct NoValue {};
     template <class Condition, class Self>
-    using ResultOfWrite = std::conditional_t<std::same_as<Condition, Always>, typename Self::PutResult, Result<bool>>;
+    using ResultOfWrite =
+        std::conditional_t<std::same_as<Condition, ext::Always>, typename Self::WriteResult, Result<bool>>;
 
     // The common path of all single-key writes. Passing NoValue erases the key.
     template <class Value, class Condition, class Options>
     [[KVILT_ALWAYS_INLINE]] auto write(Bytes key, const Value& value, Condition condition, const Options& options) {
-        constexpr bool possible =
-            std::same_as<Condition, Always> || Provides<detail::BackendIn<Derived>, Capability::conditional_writes>;
+        constexpr bool possible = std::same_as<Condition, ext::Always> ||
+                                  ext::Provides<detail::BackendIn<Derived>, Capability::conditional_writes>;
         static_assert(possible,
                       "kvilt: this ring has no conditional writes. Pass the context from fetch() to put(), or use a "
                       "ring with leaders and conflict::Overwrite, such as presets::Mirrored or presets::DynamoDb.");
@@ -298,18 +302,18 @@ private:
     [[KVILT_ALWAYS_INLINE]] ResultOfWrite<Condition, Self>
     check_and_write(Bytes key, const Value& value, Condition condition, const Options& options) {
         KVILT_TRY(check_writable());
-        KVILT_TRY(check_no_row_key(key));
+        KVILT_TRY(detail::check_no_row_key(key));
         if constexpr (std::same_as<Value, NoValue>)
             return write_bytes(key, std::nullopt, condition, options);
         else
-            return write_bytes(key, Bytes(ValueBytes<Value>(value)), condition, options);
+            return write_bytes(key, Bytes(detail::ValueBytes<Value>(value)), condition, options);
     }
 
     template <class Condition, class Options, class Self = Derived>
     [[KVILT_ALWAYS_INLINE]] ResultOfWrite<Condition, Self> write_bytes(Bytes key, std::optional<Bytes> value,
                                                                        Condition condition, const Options& options) {
         if constexpr (in_transaction())
-            KVILT_TRY(check_sizes(key.size(), value ? value->size() : 0)); // fail now rather than at commit
+            KVILT_TRY(detail::check_sizes(key.size(), value ? value->size() : 0)); // fail now rather than at commit
         return backend().write(key, value, condition, options);
     }
 
@@ -322,15 +326,16 @@ private:
         using Codec = ValueCodec<Expected>;
         if constexpr (requires { requires Codec::unnamed_schema != Codec::schema; }) {
             std::string older(expected); // kvilt 0.6 hashed variants with named alternatives differently
-            coding::store(older.data(), Codec::unnamed_schema);
-            Result<bool> written = write(key, desired, Equals{Bytes(older)}, options);
+            detail::coding::store(older.data(), Codec::unnamed_schema);
+            Result<bool> written = write(key, desired, ext::Equals{Bytes(older)}, options);
             if (!written || *written) return written;
         }
         if constexpr (requires { requires Codec::has_library_ticks; }) {
             std::string foreign; // the value may have been written with another standard library
             static_cast<void>(detail::view_value(backend(), key, {}, [&](Bytes bytes) { foreign = bytes; }));
-            if (const auto value = Codec::decode(foreign); value && Bytes(ValueBytes<Expected>(*value)) == expected)
-                return write(key, desired, Equals{Bytes(foreign)}, options);
+            if (const auto value = Codec::decode(foreign);
+                value && Bytes(detail::ValueBytes<Expected>(*value)) == expected)
+                return write(key, desired, ext::Equals{Bytes(foreign)}, options);
         }
         if constexpr (requires { Codec::decode(expected); }) {
             // Read the value to detect a type mismatch. Any other read error is ignored, because the comparison has
@@ -350,17 +355,17 @@ private:
         KVILT_TRY(check_writable());
         if constexpr (in_transaction()) {
             KVILT_TRY(batch.check_entries(backend().store()));
-            KVILT_TRY(batch.check_fences()); // fail now, because retrying cannot fix a batch with an old schema
+            KVILT_TRY(batch.check_schemas()); // fail now, because retrying cannot fix a batch with an old schema
         } else {
             KVILT_TRY(batch.check_entries(detail::identity_of(backend())));
         }
         if constexpr (std::derived_from<AnyBatch, Batch>)
             if (batch.completion() != nullptr) [[unlikely]]
                 return detail::commit_completed(backend(), batch, options);
-        return backend().commit(batch, Always(), options);
+        return backend().commit(batch, ext::Always(), options);
     }
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -9,7 +9,7 @@
 
 #include <mutex>
 
-namespace kvilt::log {
+namespace kvilt::inline KVILT_ABI::log {
 
 namespace detail {
 
@@ -97,8 +97,6 @@ struct Buffered {
     static constexpr std::string_view format = "log/1";
     /// Data persists across restarts and can be synced to disk.
     static constexpr Capabilities provides{Capability::durable, Capability::syncs};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
     /// Buffered commits are lost if the process crashes.
     static constexpr bool survives_process = false;
 
@@ -107,10 +105,10 @@ struct Buffered {
     static Result<void> validate(const Options& options) { return options.validate("log::Buffered"); }
 
     /// The log implementation. LogPolicy describes its operations.
-    template <ThreadsTag Threads>
+    template <ext::ThreadsTag Threads>
     using Log = detail::SegmentLog<Threads, detail::BufferedMemory<Threads>>;
 };
 
-} // namespace kvilt::log
+} // namespace kvilt::inline KVILT_ABI::log
 
 #include <kvilt/detail/core/restore_macros.def>

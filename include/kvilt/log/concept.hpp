@@ -14,7 +14,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Controls when the write-ahead log (WAL) is synced to disk. Regardless of this setting, you can make an individual
 /// write durable by passing `{.sync = true}`.
@@ -28,6 +28,8 @@ enum class Sync : std::uint8_t {
     /// Syncs before each write returns. Concurrent writers share a single sync (group commit).
     every_write,
 };
+
+namespace ext {
 
 /// Identifies a log segment. Numbers start at 1 and only increase; 0 means no segment.
 using SegmentNumber = std::uint32_t;
@@ -92,7 +94,7 @@ struct LogState {
 
     /// Returns whether segment `number` is listed in `freed`.
     bool is_freed(std::uint64_t number) const noexcept {
-        const std::size_t at = first_index(freed.size(), [&](std::size_t one) { return freed[one] >= number; });
+        const std::size_t at = detail::first_index(freed.size(), [&](std::size_t one) { return freed[one] >= number; });
         return at < freed.size() && freed[at] == number;
     }
 };
@@ -261,6 +263,8 @@ inline void LogScan::truncate(LogPosition position) {
     }
 }
 
-} // namespace kvilt
+} // namespace ext
+
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

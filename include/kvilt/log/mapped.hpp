@@ -8,7 +8,7 @@
 #include <kvilt/detail/log/anonymous_memory.hpp>
 #include <kvilt/detail/log/segment_log.hpp>
 
-namespace kvilt::log {
+namespace kvilt::inline KVILT_ABI::log {
 
 namespace detail {
 
@@ -108,8 +108,6 @@ struct Mapped {
     static constexpr std::string_view format = "log/1";
     /// Data persists across restarts and process crashes, and can be synced to disk.
     static constexpr Capabilities provides{Capability::durable, Capability::syncs, Capability::survives_process};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
     /// By the time a commit returns, its data is in the kernel's page cache, so it survives a process crash.
     static constexpr bool survives_process = true;
 
@@ -118,7 +116,7 @@ struct Mapped {
     static Result<void> validate(const Options& options) { return options.validate("log::Mapped"); }
 
     /// The log implementation. LogPolicy describes its operations.
-    template <ThreadsTag Threads>
+    template <ext::ThreadsTag Threads>
     using Log = detail::SegmentLog<Threads, detail::MappedMemory>;
 };
 
@@ -127,6 +125,6 @@ KVILT_PRECOMPILED(detail::SegmentLog<threads::Many, detail::MappedMemory>);
 KVILT_PRECOMPILED(detail::SegmentFilePool<threads::One, detail::MappedMemory>);
 KVILT_PRECOMPILED(detail::SegmentFilePool<threads::Many, detail::MappedMemory>);
 
-} // namespace kvilt::log
+} // namespace kvilt::inline KVILT_ABI::log
 
 #include <kvilt/detail/core/restore_macros.def>

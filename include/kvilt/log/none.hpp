@@ -5,14 +5,14 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/containers/pages.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/core/pages.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/log/segment_table.hpp>
 
 #include <mutex>
 
-namespace kvilt::log {
+namespace kvilt::inline KVILT_ABI::log {
 
 /// Keeps records in memory only, with no write-ahead log (WAL). This is the default log policy.
 ///
@@ -38,8 +38,6 @@ struct None {
     static constexpr std::string_view format = "";
     /// This policy adds no capabilities to the store.
     static constexpr Capabilities provides{};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
     /// Nothing survives a process crash.
     static constexpr bool survives_process = false;
 
@@ -49,31 +47,33 @@ struct None {
         return detail::SegmentSizes::validate(options.segment_bytes_min, options.segment_bytes_max, "log::None");
     }
 
-    template <ThreadsTag Threads>
+    template <ext::ThreadsTag Threads>
     class Log;
 };
 
 /// The in-memory log. Each segment is a plain sequence of records. LogPolicy describes the contract in full.
-template <ThreadsTag Threads>
+template <ext::ThreadsTag Threads>
 class None::Log {
 public:
     /// Creates an empty log.
     /// @retval Errc::invalid_option A segment size is out of range.
-    static Result<std::unique_ptr<Log>> open(const LogContext& context, const Options& options) {
+    static Result<std::unique_ptr<Log>> open(const ext::LogContext& context, const Options& options) {
         KVILT_TRY(validate(options));
         return std::unique_ptr<Log>(new Log(context, options));
     }
 
     /// Reports an empty, cleanly closed log.
-    Result<LogScan> scan(const LogState&) { return LogScan{.clean = true}; }
+    Result<ext::LogScan> scan(const ext::LogState&) { return ext::LogScan{.clean = true}; }
     /// Does nothing, because there are no frames to replay.
     template <class Visitor>
-    Result<void> replay(const LogScan&, Visitor&&) {
+    Result<void> replay(const ext::LogScan&, Visitor&&) {
         return {};
     }
 
     /// Returns an empty list, because no segments are ever recovered.
-    Result<std::vector<SealedSegment>> finish_recovery(const LogScan&) { return std::vector<SealedSegment>{}; }
+    Result<std::vector<ext::SealedSegment>> finish_recovery(const ext::LogScan&) {
+        return std::vector<ext::SealedSegment>{};
+    }
 
     /// Returns the number of free bytes in the active segment, or 0 if no segment is active.
     std::size_t room() const noexcept {
@@ -87,10 +87,10 @@ public:
     }
 
     /// Publishes the bytes written since begin() and returns the new end of the log. Never fails.
-    Result<LogPosition> commit(FrameKind, std::size_t body_bytes) noexcept {
+    Result<ext::LogPosition> commit(ext::FrameKind, std::size_t body_bytes) noexcept {
         const auto end = static_cast<std::uint32_t>(active_->end.load(std::memory_order_relaxed) + body_bytes);
         active_->end.store(end, std::memory_order_release);
-        const LogPosition position{active_->number, end};
+        const ext::LogPosition position{active_->number, end};
         end_.store(position.packed(), std::memory_order_release);
         return position;
     }
@@ -110,7 +110,7 @@ public:
         const std::lock_guard lock(mutex_);
         if (!std::exchange(ended_, false)) grow();
         active_ = &segments_.add(std::move(next));
-        end_.store(LogPosition{next_, 0}.packed(), std::memory_order_release);
+        end_.store(ext::LogPosition{next_, 0}.packed(), std::memory_order_release);
         ++next_;
         return {};
     }
@@ -127,7 +127,7 @@ public:
 
     /// Makes an existing segment the active one again, or leaves none active if `number` is 0. A cache uses this to
     /// append to two segments in turn, so the order of its segments is not the commit order.
-    void resume_segment(SegmentNumber number) noexcept {
+    void resume_segment(ext::SegmentNumber number) noexcept {
         if (number != active()) active_ = find(number);
     }
 
@@ -150,68 +150,68 @@ public:
     }
 
     /// Does nothing, because there are no files to sync.
-    Result<void> sync(SegmentNumber = 0) noexcept { return {}; }
+    Result<void> sync(ext::SegmentNumber = 0) noexcept { return {}; }
     /// Does nothing, because there are no files to rewrite.
     Result<void> rewrite_to_new_file() noexcept { return {}; }
     /// Does nothing, because an in-memory log is never reopened.
     Result<void> seal() noexcept { return {}; }
     /// Returns the position after the last commit.
-    LogPosition end() const noexcept { return LogPosition::unpack(end_.load(std::memory_order_acquire)); }
+    ext::LogPosition end() const noexcept { return ext::LogPosition::unpack(end_.load(std::memory_order_acquire)); }
     /// Reports the whole log as synced, so that no caller ever waits for a sync.
-    LogPosition synced() const noexcept { return end(); }
+    ext::LogPosition synced() const noexcept { return end(); }
 
     /// Returns the number of the active segment, or 0 if there is none.
-    SegmentNumber active() const noexcept { return active_ == nullptr ? 0 : active_->number; }
+    ext::SegmentNumber active() const noexcept { return active_ == nullptr ? 0 : active_->number; }
     /// Returns the number that the next segment will have.
-    SegmentNumber next_number() const noexcept { return next_; }
+    ext::SegmentNumber next_number() const noexcept { return next_; }
 
     /// Returns the non-empty segments in commit order.
-    std::vector<SegmentNumber> segments() const {
+    std::vector<ext::SegmentNumber> segments() const {
         const std::lock_guard lock(mutex_);
-        std::vector<SegmentNumber> numbers;
+        std::vector<ext::SegmentNumber> numbers;
         for (const auto& segment : segments_)
             if (segment->end.load(std::memory_order_relaxed) > 0) numbers.push_back(segment->number);
         return numbers;
     }
 
     /// Returns the segment that contains `record`, or 0 if none does.
-    SegmentNumber segment_of(const LogRecord* record) const noexcept {
+    ext::SegmentNumber segment_of(const ext::LogRecord* record) const noexcept {
         const std::lock_guard lock(mutex_);
         const Segment* segment = segments_.find_address(record);
         return segment == nullptr ? 0 : segment->number;
     }
 
     /// Returns the number of bytes committed to a segment, or 0 if it does not exist.
-    std::size_t used_bytes(SegmentNumber number) const noexcept {
+    std::size_t used_bytes(ext::SegmentNumber number) const noexcept {
         const Segment* segment = find(number);
         return segment == nullptr ? 0 : segment->end.load(std::memory_order_acquire);
     }
 
     /// Returns the allocated size of a segment in bytes, or 0 if it does not exist.
-    std::size_t capacity_bytes(SegmentNumber number) const noexcept {
+    std::size_t capacity_bytes(ext::SegmentNumber number) const noexcept {
         const Segment* segment = find(number);
         return segment == nullptr ? 0 : segment->pages.bytes();
     }
 
     /// Calls `visit(LogRecord&)` for each record of a segment, in commit order.
     template <class Visitor>
-    void for_each(SegmentNumber number, Visitor&& visit) const {
-        LogCursor cursor{.number = number};
-        while (LogRecord* record = next(cursor)) visit(*record);
+    void for_each(ext::SegmentNumber number, Visitor&& visit) const {
+        ext::LogCursor cursor{.number = number};
+        while (ext::LogRecord* record = next(cursor)) visit(*record);
     }
 
     /// Returns the record at `cursor` and advances the cursor. Returns null at the end of the segment.
-    LogRecord* next(LogCursor& cursor) const noexcept {
+    ext::LogRecord* next(ext::LogCursor& cursor) const noexcept {
         const Segment* segment = find(cursor.number);
         if (segment == nullptr || cursor.offset >= segment->end.load(std::memory_order_acquire)) return nullptr;
-        auto* record = reinterpret_cast<LogRecord*>(segment->pages.data() + cursor.offset);
+        auto* record = reinterpret_cast<ext::LogRecord*>(segment->pages.data() + cursor.offset);
         cursor.offset += static_cast<std::uint32_t>(record->bytes());
         return record;
     }
 
     /// Releases a segment. The log keeps one freed segment for the next rotate(), because its pages are already
     /// resident.
-    void free(SegmentNumber number) {
+    void free(ext::SegmentNumber number) {
         const std::lock_guard lock(mutex_);
         const std::unique_ptr<Segment> gone = segments_.take(number);
         if (gone == nullptr) return;
@@ -243,8 +243,8 @@ public:
 
 private:
     struct Segment {
-        SegmentNumber number = 0;
-        kvilt::detail::ZeroedPages pages{};
+        ext::SegmentNumber number = 0;
+        detail::ZeroedPages pages{};
         typename Threads::template Atomic<std::uint32_t> end{0};
 
         Bytes span() const noexcept { return {pages.data(), pages.bytes()}; }
@@ -253,27 +253,27 @@ private:
     static constexpr std::size_t piece_bytes_min = 256_KiB;
     static constexpr std::size_t block_bytes_max = 4_MiB; // contains a huge page even if it is not aligned
 
-    Log(const LogContext& context, const Options& options)
+    Log(const ext::LogContext& context, const Options& options)
         : sizes_(options.segment_bytes_min, options.segment_bytes_max, context.segment_bytes_cap) {}
 
-    kvilt::detail::ZeroedPages pages(std::size_t body_bytes) {
+    detail::ZeroedPages pages(std::size_t body_bytes) {
         const std::lock_guard lock(mutex_);
         if (sizes_.capacity(body_bytes) == pooled_bytes_) return pooled_pages();
         if (spare_.bytes() >= body_bytes && sizes_.reusable(spare_.bytes()))
-            return std::exchange(spare_, kvilt::detail::ZeroedPages{});
-        return kvilt::detail::ZeroedPages(sizes_.capacity(body_bytes));
+            return std::exchange(spare_, detail::ZeroedPages{});
+        return detail::ZeroedPages(sizes_.capacity(body_bytes));
     }
 
-    kvilt::detail::ZeroedPages pooled_pages() {
+    detail::ZeroedPages pooled_pages() {
         if (pool_.empty()) {
             spare_ = {};
             const bool is_piece =
-                kvilt::detail::ZeroedPages::can_split && pooled_bytes_ >= piece_bytes_min && 1_MiB % pooled_bytes_ == 0;
-            if (!is_piece || pool_bytes_max_ < 2_MiB) return kvilt::detail::ZeroedPages(pooled_bytes_);
-            kvilt::detail::ZeroedPages block(std::min(pool_bytes_max_ / 2_MiB * 2_MiB, block_bytes_max));
+                detail::ZeroedPages::can_split && pooled_bytes_ >= piece_bytes_min && 1_MiB % pooled_bytes_ == 0;
+            if (!is_piece || pool_bytes_max_ < 2_MiB) return detail::ZeroedPages(pooled_bytes_);
+            detail::ZeroedPages block(std::min(pool_bytes_max_ / 2_MiB * 2_MiB, block_bytes_max));
             while (block.bytes() != 0) pool_.push_back(block.take_back(pooled_bytes_));
         }
-        kvilt::detail::ZeroedPages last = std::move(pool_.back());
+        detail::ZeroedPages last = std::move(pool_.back());
         pool_.pop_back();
         return last;
     }
@@ -284,7 +284,7 @@ private:
         sizes_.grow(active_ == nullptr ? 0 : active_->end.load(), active_ == nullptr ? 0 : active_->pages.bytes());
     }
 
-    Segment* find(SegmentNumber number) const noexcept {
+    Segment* find(ext::SegmentNumber number) const noexcept {
         const std::lock_guard lock(mutex_);
         return segments_.find(number);
     }
@@ -292,19 +292,19 @@ private:
     mutable typename Threads::Mutex mutex_; // guards segments_, sizes_ and the spares; only the writer changes them
     detail::SegmentTable<std::unique_ptr<Segment>> segments_;
     detail::SegmentSizes sizes_;
-    kvilt::detail::ZeroedPages spare_;
-    std::vector<kvilt::detail::ZeroedPages> pool_; // see pool_segments(); empty except in a cache
-    std::size_t pooled_bytes_ = 0;                 // the size of each segment in pool_
+    detail::ZeroedPages spare_;
+    std::vector<detail::ZeroedPages> pool_; // see pool_segments(); empty except in a cache
+    std::size_t pooled_bytes_ = 0;          // the size of each segment in pool_
     std::size_t pool_bytes_max_ = 0;
     Segment* active_ = nullptr; // accessed only by the writer
     bool ended_ = false;        // end_segment() has already reported the last segment's usage to sizes_
-    SegmentNumber next_ = 1;
+    ext::SegmentNumber next_ = 1;
     typename Threads::template Atomic<std::uint64_t> end_{0};
 };
 
 KVILT_PRECOMPILED(None::Log<threads::One>);
 KVILT_PRECOMPILED(None::Log<threads::Many>);
 
-} // namespace kvilt::log
+} // namespace kvilt::inline KVILT_ABI::log
 
 #include <kvilt/detail/core/restore_macros.def>

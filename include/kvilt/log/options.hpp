@@ -7,7 +7,7 @@
 #include <kvilt/core/duration.hpp>
 #include <kvilt/detail/log/segment_table.hpp>
 
-namespace kvilt::log {
+namespace kvilt::inline KVILT_ABI::log {
 
 /// Options for the write-ahead log (WAL). Set them through the `.log` field of the store's options.
 struct Options {
@@ -36,7 +36,7 @@ struct Options {
     std::size_t spare_bytes_max = 64_MiB;
 
     /// If true, opening the store for writing deletes the history that log::WithHistory has kept, and its subscribers
-    /// get Errc::gap. Otherwise, such an open fails with Errc::incompatible.
+    /// get Errc::history_unavailable. Otherwise, such an open fails with Errc::incompatible.
     bool discard_history = false;
 
     /// Checks the options. `policy` is a string literal that names the log policy in the error message.
@@ -49,6 +49,6 @@ struct Options {
     }
 };
 
-} // namespace kvilt::log
+} // namespace kvilt::inline KVILT_ABI::log
 
 #include <kvilt/detail/core/restore_macros.def>

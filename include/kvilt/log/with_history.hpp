@@ -1,10 +1,10 @@
-// A write-ahead log that retains old segments for the change feed in <kvilt/changes.hpp>.
+// A write-ahead log that retains old segments for the change feed in <kvilt/change_feed.hpp>.
 // See docs/policies/log.md.
 #pragma once
 
 #include <kvilt/detail/core/hide_macros.def>
 
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/log/history_files.hpp>
 #include <kvilt/detail/log/segment_log.hpp>
 
@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::log {
+namespace kvilt::inline KVILT_ABI::log {
 
 /// The options of log::WithHistory: the sync and size fields of log::Options, plus the retention settings.
 template <bool on_by_default>
@@ -27,8 +27,9 @@ struct BasicHistoryOptions {
     std::size_t spare_bytes_max = 64_MiB;   ///< The space kept for reusable files; see Options::spare_bytes_max.
 
     /// The amount of history to retain for each shard, in bytes. Beyond this limit the oldest changes are deleted, and
-    /// a subscriber that still needs them receives `Errc::gap`. Raising it lets subscribers fall further behind, at the
-    /// cost of disk space. The store records the limit: if the option is not set, it keeps its last one, or uses 1 GiB.
+    /// a subscriber that still needs them receives `Errc::history_unavailable`. Raising it lets subscribers fall
+    /// further behind, at the cost of disk space. The store records the limit: if the option is not set, it keeps its
+    /// last one, or uses 1 GiB.
     std::optional<std::size_t> history_bytes_max{};
 
     /// If true, opening the store for writing turns its change feed on. If false, the feed stays as it is: on if it was
@@ -122,7 +123,7 @@ public:
     // Does the work of Base::remove_freed(), and also truncates the files that were moved to the history, to release
     // the unused space at their ends.
     void remove_freed() {
-        kvilt::detail::LeanVector<std::shared_ptr<Segment>> freed;
+        detail::LeanVector<std::shared_ptr<Segment>> freed;
         if (was_on()) {
             const std::lock_guard lock(freed_mutex_);
             freed.swap(freed_);
@@ -196,12 +197,12 @@ private:
 
     HistoryFiles<Threads> history_;
     typename Threads::Mutex freed_mutex_{};
-    kvilt::detail::LeanVector<std::shared_ptr<Segment>> freed_{}; // segments waiting for remove_freed()
+    detail::LeanVector<std::shared_ptr<Segment>> freed_{}; // segments waiting for remove_freed()
 };
 
 } // namespace detail
 
-/// Adds a change feed (change data capture, CDC) to the log `L`. Use `<kvilt/changes.hpp>` to subscribe to it.
+/// Adds a change feed (change data capture, CDC) to the log `L`. Use `<kvilt/change_feed.hpp>` to subscribe to it.
 ///
 /// Segments that the store no longer needs stay on disk as history, up to the option `history_bytes_max`. Retaining
 /// a segment costs one extra sync. The on-disk format is unchanged, so you can add this wrapper to an existing store.
@@ -211,7 +212,7 @@ private:
 /// @tparam L A log that uses files: log::Mapped, log::Written or log::Buffered.
 /// @tparam on_by_default The default of the option `keep_history`. With false, the type also opens stores that have no
 ///     feed and leaves them so, which is how Database works.
-template <LogPolicy L, bool on_by_default = true>
+template <ext::LogPolicy L, bool on_by_default = true>
 struct WithHistory {
     static_assert(L::provides.has(Capability::durable),
                   "kvilt: log::WithHistory requires a log that uses files. Use log::WithHistory<log::Mapped>.");
@@ -227,7 +228,7 @@ struct WithHistory {
     /// Provides the same capabilities as `L`.
     static constexpr Capabilities provides = L::provides;
     /// Has the same requirements as `L`.
-    static constexpr Capabilities needs = L::needs;
+    static constexpr Capabilities needs = detail::needs_of<L>;
     /// Whether commits survive a process crash, which depends on `L`.
     static constexpr bool survives_process = L::survives_process;
     /// Marks this log as one that supports subscribers.
@@ -238,10 +239,10 @@ struct WithHistory {
     static Result<void> validate(const Options& options) { return L::validate(options.rest()); }
 
     /// The log of `L`, extended to retain the segments that it frees.
-    template <ThreadsTag Threads>
+    template <ext::ThreadsTag Threads>
     using Log = detail::HistoryLog<typename L::template Log<Threads>, Threads>;
 };
 
-} // namespace kvilt::log
+} // namespace kvilt::inline KVILT_ABI::log
 
 #include <kvilt/detail/core/restore_macros.def>

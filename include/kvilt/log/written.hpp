@@ -8,7 +8,7 @@
 #include <kvilt/detail/log/anonymous_memory.hpp>
 #include <kvilt/detail/log/segment_log.hpp>
 
-namespace kvilt::log {
+namespace kvilt::inline KVILT_ABI::log {
 
 namespace detail {
 
@@ -45,8 +45,6 @@ struct Written {
     static constexpr std::string_view format = "log/1";
     /// Data persists across restarts and process crashes, and can be synced to disk.
     static constexpr Capabilities provides{Capability::durable, Capability::syncs, Capability::survives_process};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
     /// By the time a commit returns, its data is in the kernel's page cache, so it survives a process crash.
     static constexpr bool survives_process = true;
 
@@ -55,7 +53,7 @@ struct Written {
     static Result<void> validate(const Options& options) { return options.validate("log::Written"); }
 
     /// The log implementation. LogPolicy describes its operations.
-    template <ThreadsTag Threads>
+    template <ext::ThreadsTag Threads>
     using Log = detail::SegmentLog<Threads, detail::WrittenMemory>;
 };
 
@@ -64,6 +62,6 @@ KVILT_PRECOMPILED(detail::SegmentLog<threads::Many, detail::WrittenMemory>);
 KVILT_PRECOMPILED(detail::SegmentFilePool<threads::One, detail::WrittenMemory>);
 KVILT_PRECOMPILED(detail::SegmentFilePool<threads::Many, detail::WrittenMemory>);
 
-} // namespace kvilt::log
+} // namespace kvilt::inline KVILT_ABI::log
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -7,7 +7,7 @@
 #include <kvilt/detail/memtable/art_index.hpp>
 #include <kvilt/memtable/options.hpp>
 
-namespace kvilt::memtable {
+namespace kvilt::inline KVILT_ABI::memtable {
 
 /// An ordered memtable based on an adaptive radix tree (ART). This is the default memtable policy.
 ///
@@ -18,7 +18,7 @@ namespace kvilt::memtable {
 /// Source: Leis, Kemper and Neumann, "The Adaptive Radix Tree: ARTful Indexing for Main-Memory Databases", 2013.
 ///
 /// @tparam Tag `threads::One`, or `threads::Many` to let any thread call the store.
-template <ThreadsTag Tag = threads::One>
+template <ext::ThreadsTag Tag = threads::One>
 struct Art {
     /// The threading model of the store: `threads::One` or `threads::Many`.
     using Threads = Tag;
@@ -34,8 +34,6 @@ struct Art {
     /// Supports ordered scans and snapshots, and concurrent access with `threads::Many`.
     static constexpr Capabilities provides = Capabilities{Capability::ordered_keys, Capability::snapshots} |
                                              (Tag::many ? Capabilities{Capability::threads_many} : Capabilities{});
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
 
     /// Checks the options.
     /// @retval Errc::invalid_option `bytes_max` is less than 64 KiB.
@@ -45,10 +43,10 @@ struct Art {
     class Index : public detail::ArtIndex<Threads> {
     public:
         /// Creates an empty index that retires its memory through `epochs`.
-        Index(const Options&, Epochs<Threads>& epochs) : detail::ArtIndex<Threads>(epochs) {}
+        Index(const Options&, ext::Epochs<Threads>& epochs) : detail::ArtIndex<Threads>(epochs) {}
     };
 };
 
-} // namespace kvilt::memtable
+} // namespace kvilt::inline KVILT_ABI::memtable
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -8,7 +8,7 @@
 #include <kvilt/detail/memtable/hash_index.hpp>
 #include <kvilt/memtable/options.hpp>
 
-namespace kvilt::memtable {
+namespace kvilt::inline KVILT_ABI::memtable {
 
 /// A hash memtable that evicts entries to keep the store within Options::bytes_max.
 ///
@@ -18,7 +18,7 @@ namespace kvilt::memtable {
 /// Because a cache drops records, it cannot be combined with a durable log or with SSTables.
 ///
 /// @tparam Tag `threads::One`, or `threads::Many` to let any thread call the store.
-template <ThreadsTag Tag = threads::One>
+template <ext::ThreadsTag Tag = threads::One>
 struct Cache {
     /// The threading model of the store: `threads::One` or `threads::Many`.
     using Threads = Tag;
@@ -34,8 +34,6 @@ struct Cache {
     /// Allows eviction, and concurrent access with `threads::Many`. Scans and snapshots are not supported.
     static constexpr Capabilities provides =
         Capabilities{Capability::evicting} | (Tag::many ? Capabilities{Capability::threads_many} : Capabilities{});
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
 
     /// Checks the options.
     /// @retval Errc::invalid_option `bytes_max` is less than 64 KiB.
@@ -48,13 +46,13 @@ struct Cache {
 
     public:
         /// Creates an empty index that retires its memory through `epochs`.
-        Index(const Options& options, Epochs<Threads>& epochs)
+        Index(const Options& options, ext::Epochs<Threads>& epochs)
             : Base(epochs, detail::process_seed(), options.bytes_max) {}
 
         /// Decides whether `head`, the newest record of its key, moves from the small queue to the main queue. Returns
         /// true and resets the use count if the key was used, or was refused recently. Otherwise remembers the refusal.
         /// May throw `std::bad_alloc`.
-        bool promote(LogRecord* head) {
+        bool promote(ext::LogRecord* head) {
             const std::uint64_t hash = this->hash_of(head->key());
             if (this->take_uses(head, hash, detail::HashWord::uses_max)) return true;
             ghosts_.resize(this->count());
@@ -63,11 +61,11 @@ struct Cache {
 
         /// Decides whether `head` stays in the main queue. Returns true and decrements the use count if it is not 0.
         /// Returns false if `head` is no longer the newest record of its key.
-        bool second_chance(LogRecord* head) { return this->take_uses(head, this->hash_of(head->key()), 1); }
+        bool second_chance(ext::LogRecord* head) { return this->take_uses(head, this->hash_of(head->key()), 1); }
 
         /// Returns a mask with bit n set if `records[n]` is the newest record of its key, and prefetches the memory
         /// that promote() will read. It accepts up to 32 records. Only the writer may call it.
-        std::uint32_t heads_among(std::span<LogRecord* const> records) const noexcept {
+        std::uint32_t heads_among(std::span<ext::LogRecord* const> records) const noexcept {
             return Base::heads_among(records, [this](std::uint64_t hash) { ghosts_.prefetch(hash); });
         }
 
@@ -86,6 +84,6 @@ struct Cache {
     };
 };
 
-} // namespace kvilt::memtable
+} // namespace kvilt::inline KVILT_ABI::memtable
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -8,7 +8,7 @@
 #include <kvilt/core/storage/epoch.hpp>
 #include <kvilt/core/storage/record.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// A policy for the memtable slot: an in-memory index that maps each key to its newest record.
 ///
@@ -87,6 +87,6 @@ concept SteppedLookupIndex = std::default_initializable<typename Index::SteppedL
                                  { descent.record() } -> std::same_as<LogRecord*>;
                              };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::ext
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -7,7 +7,7 @@
 #include <kvilt/detail/memtable/hash_index.hpp>
 #include <kvilt/memtable/options.hpp>
 
-namespace kvilt::memtable {
+namespace kvilt::inline KVILT_ABI::memtable {
 
 /// An unordered memtable based on extendible hashing. It has the fastest puts and gets, but does not support scans.
 ///
@@ -15,7 +15,7 @@ namespace kvilt::memtable {
 /// bytes per key. In a store with SSTables, the keys are sorted when the memtable is flushed.
 ///
 /// @tparam Tag `threads::One`, or `threads::Many` to let any thread call the store.
-template <ThreadsTag Tag = threads::One>
+template <ext::ThreadsTag Tag = threads::One>
 struct Hash {
     /// The threading model of the store: `threads::One` or `threads::Many`.
     using Threads = Tag;
@@ -31,8 +31,6 @@ struct Hash {
     /// Supports snapshots, and concurrent access with `threads::Many`.
     static constexpr Capabilities provides =
         Capabilities{Capability::snapshots} | (Tag::many ? Capabilities{Capability::threads_many} : Capabilities{});
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
 
     /// Checks the options.
     /// @retval Errc::invalid_option `bytes_max` is less than 64 KiB.
@@ -42,10 +40,10 @@ struct Hash {
     class Index : public detail::HashIndex<Threads, false> {
     public:
         /// Creates an empty index that retires its memory through `epochs`.
-        Index(const Options&, Epochs<Threads>& epochs) : detail::HashIndex<Threads, false>(epochs) {}
+        Index(const Options&, ext::Epochs<Threads>& epochs) : detail::HashIndex<Threads, false>(epochs) {}
     };
 };
 
-} // namespace kvilt::memtable
+} // namespace kvilt::inline KVILT_ABI::memtable
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -6,7 +6,7 @@
 
 #include <kvilt/memtable/concept.hpp>
 
-namespace kvilt::memtable {
+namespace kvilt::inline KVILT_ABI::memtable {
 
 /// Size limits for a memtable. Set them through the `.memtable` field of the store's options.
 struct Options {
@@ -34,6 +34,6 @@ inline Result<void> validate_options(const Options& options) {
                        ", which is too small to hold one log segment; set it to at least 64_KiB (65536)");
 }
 
-} // namespace kvilt::memtable
+} // namespace kvilt::inline KVILT_ABI::memtable
 
 #include <kvilt/detail/core/restore_macros.def>

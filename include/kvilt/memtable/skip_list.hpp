@@ -6,13 +6,13 @@
 
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/detail/core/node_pool.hpp>
+#include <kvilt/detail/core/containers/node_pool.hpp>
 #include <kvilt/memtable/options.hpp>
 
 #include <atomic>
 #include <bit>
 
-namespace kvilt::memtable {
+namespace kvilt::inline KVILT_ABI::memtable {
 
 /// An ordered memtable based on a skip list, as in LevelDB.
 ///
@@ -22,7 +22,7 @@ namespace kvilt::memtable {
 /// Source: William Pugh, "Skip Lists: A Probabilistic Alternative to Balanced Trees", CACM 33(6), 1990.
 ///
 /// @tparam Tag `threads::One`, or `threads::Many` to let any thread call the store.
-template <ThreadsTag Tag = threads::One>
+template <ext::ThreadsTag Tag = threads::One>
 struct SkipList {
     /// The threading model of the store: `threads::One` or `threads::Many`.
     using Threads = Tag;
@@ -38,8 +38,6 @@ struct SkipList {
     /// Supports ordered scans and snapshots, and concurrent access with `threads::Many`.
     static constexpr Capabilities provides = Capabilities{Capability::ordered_keys, Capability::snapshots} |
                                              (Tag::many ? Capabilities{Capability::threads_many} : Capabilities{});
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
 
     /// Checks the options.
     /// @retval Errc::invalid_option `bytes_max` is less than 64 KiB.
@@ -52,24 +50,24 @@ struct SkipList {
 ///
 /// An unlinked node keeps its links. A reader positioned on it can therefore continue to the nodes that followed it,
 /// and never misses a key that stays in the list.
-template <ThreadsTag Tag>
+template <ext::ThreadsTag Tag>
 class SkipList<Tag>::Index {
     static constexpr std::size_t height_max = 12; // enough for 4^12 keys
 
     struct Node {
         using Link = typename Tag::template Atomic<Node*>;
 
-        typename Tag::template Atomic<LogRecord*> head;
+        typename Tag::template Atomic<ext::LogRecord*> head;
         const std::size_t height;
 
-        Node(LogRecord* record, std::size_t levels) noexcept : head(record), height(levels) {
+        Node(ext::LogRecord* record, std::size_t levels) noexcept : head(record), height(levels) {
             for (std::size_t level = 0; level < height; ++level) ::new (&link(level)) Link(nullptr);
         }
 
         static constexpr std::size_t bytes_for(std::size_t levels) { return sizeof(Node) + levels * sizeof(Link); }
         Link& link(std::size_t level) noexcept { return reinterpret_cast<Link*>(this + 1)[level]; }
         Node* next(std::size_t level) noexcept { return link(level).load(std::memory_order_acquire); }
-        LogRecord* record() const noexcept { return head.load(std::memory_order_acquire); }
+        ext::LogRecord* record() const noexcept { return head.load(std::memory_order_acquire); }
     };
     using Predecessors = std::array<Node*, height_max>;
 
@@ -77,19 +75,19 @@ public:
     class Cursor;
 
     /// Creates an empty index that retires its memory through `epochs`.
-    Index(const Options&, Epochs<Threads>& epochs) : pool_(epochs, node_bytes()) {
+    Index(const Options&, ext::Epochs<Threads>& epochs) : pool_(epochs, node_bytes()) {
         first_.store(make(nullptr, height_max));
     }
     Index(const Index&) = delete;
     Index& operator=(const Index&) = delete;
 
     /// Makes `record` the newest version of its key and returns the previous version, or null. Writer only.
-    LogRecord* put(LogRecord* record) {
+    ext::LogRecord* put(ext::LogRecord* record) {
         const Bytes key = record->key();
         Predecessors before;
         Node* const at = lower_bound(key, &before);
         if (at != nullptr && at->record()->key() == key) {
-            LogRecord* const former = at->record();
+            ext::LogRecord* const former = at->record();
             record->set_older(former);
             at->head.store(record, std::memory_order_release);
             return former;
@@ -106,22 +104,22 @@ public:
     }
 
     /// Returns the newest record for `key`, or null. Takes O(log n) expected time.
-    LogRecord* find(Bytes key) const {
+    ext::LogRecord* find(Bytes key) const {
         Node* const at = lower_bound(key, nullptr);
         if (at == nullptr) return nullptr;
-        LogRecord* const head = at->record();
+        ext::LogRecord* const head = at->record();
         return head->key() == key ? head : nullptr;
     }
 
     /// Replaces `head`, the newest record of its key, with `with`. Writer only.
-    void replace(LogRecord* head, LogRecord* with) {
+    void replace(ext::LogRecord* head, ext::LogRecord* with) {
         Node* const at = lower_bound(head->key(), nullptr);
         KVILT_ASSERT(at != nullptr && at->record() == head);
         at->head.store(with, std::memory_order_release);
     }
 
     /// Removes the key whose newest record is `head`, and compacts the node pool if it is mostly empty. Writer only.
-    void erase(LogRecord* head) noexcept {
+    void erase(ext::LogRecord* head) noexcept {
         Predecessors before;
         Node* const node = lower_bound(head->key(), &before);
         KVILT_ASSERT(node != nullptr && node->record() == head);
@@ -144,7 +142,7 @@ private:
         return bytes;
     }
 
-    Node* make(LogRecord* record, std::size_t height) {
+    Node* make(ext::LogRecord* record, std::size_t height) {
         return ::new (pool_.allocate(height - 1)) Node(record, height);
     }
 
@@ -187,18 +185,18 @@ private:
 
     // A node reaches each additional level with probability 1/4.
     std::size_t random_height() noexcept {
-        const auto zeros = static_cast<std::size_t>(std::countr_zero(mix(++random_counter_)));
+        const auto zeros = static_cast<std::size_t>(std::countr_zero(ext::mix(++random_counter_)));
         return std::min(height_max, 1 + zeros / 2);
     }
 
-    kvilt::detail::NodePool<Threads, height_max> pool_;
+    detail::NodePool<Threads, height_max> pool_;
     typename Tag::template Atomic<Node*> first_{nullptr}; // sentinel that precedes all keys and has no record
     std::uint64_t random_counter_ = 0;
     typename Tag::template Atomic<std::size_t> count_{0};
 };
 
 /// A bidirectional cursor. It must not outlive the reader's epoch pin.
-template <ThreadsTag Tag>
+template <ext::ThreadsTag Tag>
 class SkipList<Tag>::Index::Cursor {
 public:
     /// Creates an unpositioned cursor. `index` must outlive it.
@@ -223,7 +221,7 @@ public:
     /// Returns whether the cursor is positioned on a key.
     bool valid() const noexcept { return record_ != nullptr; }
     /// Returns the newest record of the current key, or null if the cursor is not valid.
-    LogRecord* record() const noexcept { return record_; }
+    ext::LogRecord* record() const noexcept { return record_; }
 
 private:
     void set(Node* node) noexcept {
@@ -233,9 +231,9 @@ private:
 
     const Index& index_;
     Node* node_ = nullptr;
-    LogRecord* record_ = nullptr;
+    ext::LogRecord* record_ = nullptr;
 };
 
-} // namespace kvilt::memtable
+} // namespace kvilt::inline KVILT_ABI::memtable
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -12,7 +12,7 @@
 #include <string>
 #include <string_view>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The kind of an Event, which determines the meaning of its fields.
 enum class EventKind : std::uint8_t {
@@ -35,17 +35,32 @@ enum class EventKind : std::uint8_t {
     /// `resume()` made the store writable again.
     resumed,
 };
+
+namespace detail {
+
 /// The name of each EventKind, indexed by its value.
 inline constexpr std::array<std::string_view, 9> event_names{"opened", "flush", "compaction", "cleaning", "load",
                                                              "stall",  "error", "read_only",  "resumed"};
+
+} // namespace detail
+
 /// Returns the name of `kind`, such as "flush".
-constexpr std::string_view name_of(EventKind kind) noexcept { return event_names[static_cast<std::size_t>(kind)]; }
+constexpr std::string_view name_of(EventKind kind) noexcept {
+    return detail::event_names[static_cast<std::size_t>(kind)];
+}
+
+namespace detail {
 
 /// The name of each StallCause, indexed by its value.
 inline constexpr std::array<std::string_view, stall_causes> stall_names{
     "memtables_full", "compaction_behind", "cleaning_behind", "device_full", "log_file", "maintenance", "sync"};
+
+} // namespace detail
+
 /// Returns the name of `cause`, such as "memtables_full".
-constexpr std::string_view name_of(StallCause cause) noexcept { return stall_names[static_cast<std::size_t>(cause)]; }
+constexpr std::string_view name_of(StallCause cause) noexcept {
+    return detail::stall_names[static_cast<std::size_t>(cause)];
+}
 
 /// A kind of operation, on a store or on its maps and tables, whose latency a monitored store measures.
 enum class StoreCall : std::uint8_t {
@@ -70,11 +85,19 @@ enum class StoreCall : std::uint8_t {
     /// An explicit call to `sync()`.
     sync,
 };
+
+namespace detail {
+
 /// The name of each StoreCall, indexed by its value.
 inline constexpr std::array<std::string_view, 10> call_names{
     "get", "get_many", "put", "erase", "compare_and_set", "batch", "transaction", "scan", "scan_step", "sync"};
+
+} // namespace detail
+
 /// Returns the name of `call`, such as "get".
-constexpr std::string_view name_of(StoreCall call) noexcept { return call_names[static_cast<std::size_t>(call)]; }
+constexpr std::string_view name_of(StoreCall call) noexcept {
+    return detail::call_names[static_cast<std::size_t>(call)];
+}
 
 /// The outcome of looking up a key in one SSTable. With effective filters, `not_found` is rare.
 enum class TableSearch : std::uint8_t {
@@ -85,10 +108,15 @@ enum class TableSearch : std::uint8_t {
     /// The SSTable was read but did not contain the key.
     not_found,
 };
+
+namespace detail {
+
 /// The name of each TableSearch outcome, indexed by its value.
 inline constexpr std::array<std::string_view, 3> search_names{"found", "skipped", "not_found"};
 /// A count for each TableSearch outcome, indexed by its value.
 using TableSearches = std::array<std::uint64_t, search_names.size()>;
+
+} // namespace detail
 
 /// A notable occurrence in a Monitored store, such as a flush, a write stall or a background error.
 struct Event {
@@ -131,6 +159,6 @@ struct Event {
     }
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -17,9 +17,11 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
-/// The name of each Task, indexed by its value.
+namespace detail {
+
+/// The name of each BackgroundTask, indexed by its value.
 inline constexpr std::array<std::string_view, 4> task_names{"flush", "compaction", "cleaning", "load"};
 
 /// The size of Metrics::errors, which is indexed by Errc value.
@@ -30,8 +32,6 @@ inline constexpr std::size_t error_codes = [] {
     while (std::string_view(name_of(static_cast<Errc>(code))) != name_of(Errc{})) ++code;
     return code;
 }();
-
-namespace detail {
 
 // Writes the text format of Prometheus, version 0.0.4.
 class PrometheusText {
@@ -83,17 +83,17 @@ private:
 /// Use `operator[]` to look up a metric: `metrics[StoreCall::get].percentile(0.99)`.
 struct Metrics {
     /// The latency of operations, indexed by StoreCall.
-    std::array<Histogram, call_names.size()> calls{};
+    std::array<Histogram, detail::call_names.size()> calls{};
     /// The duration of stalls, indexed by StallCause.
-    std::array<Histogram, stall_causes> waits{};
-    /// The time that threads spent working on each background task, indexed by Task.
-    std::array<Histogram, task_names.size()> tasks{};
-    /// The bytes that background tasks wrote to SSTables, indexed by Task.
-    std::array<std::uint64_t, task_names.size()> task_bytes{};
+    std::array<Histogram, detail::stall_causes> waits{};
+    /// The time that threads spent working on each background task, indexed by BackgroundTask.
+    std::array<Histogram, detail::task_names.size()> tasks{};
+    /// The bytes that background tasks wrote to SSTables, indexed by BackgroundTask.
+    std::array<std::uint64_t, detail::task_names.size()> task_bytes{};
     /// The number of errors from operations and background work, indexed by Errc.
-    std::array<std::uint64_t, error_codes> errors{};
+    std::array<std::uint64_t, detail::error_codes> errors{};
     /// The outcomes of point lookups in individual SSTables, indexed by TableSearch.
-    TableSearches searches{};
+    detail::TableSearches searches{};
     /// The age of the oldest open snapshot or scan, or 0 if there is none.
     std::chrono::microseconds oldest_snapshot_age{};
     /// The number of events that were dropped because the hook was too slow.
@@ -108,7 +108,7 @@ struct Metrics {
     /// Returns the histogram of stalls with the given cause.
     const Histogram& operator[](StallCause cause) const noexcept { return waits[static_cast<std::size_t>(cause)]; }
     /// Returns the duration histogram for one kind of background task.
-    const Histogram& operator[](Task task) const noexcept { return tasks[static_cast<std::size_t>(task)]; }
+    const Histogram& operator[](BackgroundTask task) const noexcept { return tasks[static_cast<std::size_t>(task)]; }
     /// Returns the number of SSTable lookups with the given outcome.
     std::uint64_t operator[](TableSearch result) const noexcept { return searches[static_cast<std::size_t>(result)]; }
     /// Returns the number of errors with the given code.
@@ -136,7 +136,7 @@ private:
     KVILT_DECL void write_sizes(detail::PrometheusText& text) const;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/monitoring/metrics.ipp>

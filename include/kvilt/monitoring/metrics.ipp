@@ -3,7 +3,7 @@
 
 #include <kvilt/monitoring/metrics.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL void PrometheusText::histogram(std::string_view label, std::string_view content,
                                           const Histogram& histogram) {
@@ -26,9 +26,9 @@ KVILT_DECL std::string PrometheusText::number(double value) {
     return {digits.data(), end.ptr};
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 KVILT_DECL std::string Metrics::to_string() const {
     std::string text;
@@ -55,9 +55,9 @@ KVILT_DECL std::string Metrics::to_string() const {
                  us(one.percentile(0.999)), us(one.longest())});
         }
     };
-    part("call", call_names, calls);
-    part("wait", stall_names, waits);
-    part("task", task_names, tasks);
+    part("call", detail::call_names, calls);
+    part("wait", detail::stall_names, waits);
+    part("task", detail::task_names, tasks);
     return text;
 }
 
@@ -74,19 +74,21 @@ KVILT_DECL void Metrics::write_latencies(detail::PrometheusText& text) const {
         for (std::size_t n = 0; n < names.size(); ++n) text.histogram(label, names[n], histograms[n]);
     };
     text.begin("call_duration_seconds", "histogram", "Latency of store operations.");
-    all("call", call_names, calls);
+    all("call", detail::call_names, calls);
     text.begin("wait_duration_seconds", "histogram", "Duration of stalls, by cause.");
-    all("cause", stall_names, waits);
+    all("cause", detail::stall_names, waits);
     text.begin("task_duration_seconds", "histogram", "Time spent on background tasks, by task.");
-    all("task", task_names, tasks);
+    all("task", detail::task_names, tasks);
 }
 
 KVILT_DECL void Metrics::write_counts(detail::PrometheusText& text) const {
     text.begin("task_written_bytes_total", "counter", "Bytes written to SSTables by background tasks.");
-    for (std::size_t n = 0; n < task_names.size(); ++n) text.count({{"task", task_names[n]}}, task_bytes[n]);
+    for (std::size_t n = 0; n < detail::task_names.size(); ++n)
+        text.count({{"task", detail::task_names[n]}}, task_bytes[n]);
     text.errors(errors);
-    text.begin("table_searches_total", "counter", "Point lookups in individual SSTables, by outcome.");
-    for (std::size_t n = 0; n < search_names.size(); ++n) text.count({{"result", search_names[n]}}, searches[n]);
+    text.begin("sstable_searches_total", "counter", "Point lookups in individual SSTables, by outcome.");
+    for (std::size_t n = 0; n < detail::search_names.size(); ++n)
+        text.count({{"result", detail::search_names[n]}}, searches[n]);
     text.begin("cache_lookups_total", "counter", "Block cache lookups.");
     text.count({{"result", "hit"}}, stats.cache_hits);
     text.count({{"result", "miss"}}, stats.cache_misses);
@@ -114,15 +116,15 @@ KVILT_DECL void Metrics::write_sizes(detail::PrometheusText& text) const {
     gauge("log_disk_bytes", "Size of the write-ahead log on disk.", &Stats::log_disk_bytes);
     gauge("snapshot_bytes", "Memory used by old versions that snapshots can see.", &Stats::snapshot_bytes);
     gauge("snapshots", "Open snapshots and scans.", &Stats::snapshots);
-    gauge("tables", "SSTable files.", &Stats::tables);
+    gauge("sstables", "SSTable files.", &Stats::sstables);
     gauge("runs", "Sorted runs, each of which a read may have to search.", &Stats::runs);
-    gauge("table_bytes", "Total size of the SSTables on disk.", &Stats::table_bytes);
-    gauge("table_entries", "Entries in the SSTables, including old versions.", &Stats::table_entries);
-    gauge("table_tombstones", "Tombstones in the SSTables.", &Stats::table_tombstones);
+    gauge("sstable_bytes", "Total size of the SSTables on disk.", &Stats::sstable_bytes);
+    gauge("sstable_entries", "Entries in the SSTables, including old versions.", &Stats::sstable_entries);
+    gauge("sstable_tombstones", "Tombstones in the SSTables.", &Stats::sstable_tombstones);
     gauge("compaction_debt_bytes", "Bytes that compaction must rewrite to catch up.", &Stats::compaction_debt_bytes);
     gauge("cache_bytes", "Memory used by the block cache.", &Stats::cache_bytes);
     each("cleaned_segments_total", "counter", "Log segments reclaimed by log cleaning.",
          [](const Stats& of) { return of.cleaned_segments; });
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A policy for the partition slot, which decides where keys are stored. It is a pure function of its options and
 /// performs no I/O.
@@ -57,6 +57,8 @@ concept PartitionPolicy =
         { map.layout() } -> std::same_as<std::string>;
     };
 
+namespace detail {
+
 /// Whether partition policy `P` supports ordered scans by merging the results from all nodes.
 template <class P>
 inline constexpr bool scatters = requires { requires P::scattered; };
@@ -87,6 +89,8 @@ Result<void> check_nodes(const typename P::Options& options, std::size_t replica
                   std::to_string(count) + ": add nodes, or leave .nodes out");
 }
 
-} // namespace kvilt
+} // namespace detail
+
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

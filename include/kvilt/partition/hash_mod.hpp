@@ -10,7 +10,7 @@
 #include <kvilt/partition/concept.hpp>
 #include <kvilt/partition/topology.hpp>
 
-namespace kvilt::partition {
+namespace kvilt::inline KVILT_ABI::partition {
 
 /// Assigns each key to a shard by its hash modulo the number of shards.
 ///
@@ -39,8 +39,6 @@ struct HashMod {
     static constexpr std::string_view format = "hash_mod";
     /// Keys are spread over several shards, with no order between shards.
     static constexpr Capabilities provides{Capability::sharded};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
 
     /// Checks the options.
     /// @retval Errc::invalid_option `shards` is out of range, or the node list is invalid.
@@ -68,7 +66,7 @@ struct HashMod {
 
         /// Returns the shard of `key`. The hash is remixed first, so that the hash bits used by indexes and filters
         /// stay uniformly distributed within each shard.
-        ShardId shard_of(Bytes key) const noexcept { return static_cast<ShardId>(mix(hash_key(key)) % shards_); }
+        ShardId shard_of(Bytes key) const noexcept { return static_cast<ShardId>(ext::mix(hash_key(key)) % shards_); }
 
         /// Returns the number of shards given in the options.
         std::size_t shards() const noexcept { return shards_; }
@@ -96,6 +94,6 @@ struct HashMod {
     };
 };
 
-} // namespace kvilt::partition
+} // namespace kvilt::inline KVILT_ABI::partition
 
 #include <kvilt/detail/core/restore_macros.def>

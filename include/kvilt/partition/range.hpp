@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::partition {
+namespace kvilt::inline KVILT_ABI::partition {
 
 /// Partitions keys into contiguous ranges. This preserves key order, so a scan visits one shard after another.
 ///
@@ -46,8 +46,6 @@ struct Range {
     static constexpr std::string_view format = "range";
     /// Keys are spread over several shards in key order, so ordered scans are supported.
     static constexpr Capabilities provides{Capability::sharded, Capability::ordered_placement};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
 
     /// Checks the options.
     /// @retval Errc::invalid_option There are too many split points, one is empty or exceeds 64 KiB, they are not in
@@ -136,7 +134,7 @@ inline Result<void> Range::validate(const Options& options) {
     return detail::check_node_list("partition::Range", options.nodes);
 }
 
-} // namespace kvilt::partition
+} // namespace kvilt::inline KVILT_ABI::partition
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/partition/range.ipp>

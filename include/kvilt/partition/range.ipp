@@ -3,7 +3,7 @@
 
 #include <kvilt/partition/range.hpp>
 
-namespace kvilt::partition {
+namespace kvilt::inline KVILT_ABI::partition {
 
 KVILT_DECL std::string Range::Map::layout() const {
     std::string text = "range/";
@@ -24,4 +24,4 @@ KVILT_DECL void Range::Map::split(std::string key) {
     index_ = detail::SplitIndex(splits_);
 }
 
-} // namespace kvilt::partition
+} // namespace kvilt::inline KVILT_ABI::partition

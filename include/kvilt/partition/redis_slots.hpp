@@ -11,7 +11,7 @@
 #include <array>
 #include <cstdint>
 
-namespace kvilt::partition {
+namespace kvilt::inline KVILT_ABI::partition {
 
 namespace detail {
 
@@ -70,8 +70,6 @@ struct RedisSlots {
     static constexpr std::string_view format = "redis_slots";
     /// Keys are spread over several shards, with no order between shards.
     static constexpr Capabilities provides{Capability::sharded};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
 
     /// Checks the options.
     /// @retval Errc::invalid_option The node list is invalid.
@@ -116,6 +114,6 @@ struct RedisSlots {
     };
 };
 
-} // namespace kvilt::partition
+} // namespace kvilt::inline KVILT_ABI::partition
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -12,7 +12,7 @@
 #include <bit>
 #include <utility>
 
-namespace kvilt::partition {
+namespace kvilt::inline KVILT_ABI::partition {
 
 namespace detail {
 
@@ -85,8 +85,6 @@ struct Ring {
     static constexpr std::string_view format = "ring";
     /// Keys are spread over several shards, with no order between shards.
     static constexpr Capabilities provides{Capability::sharded};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
 
     /// Checks the options.
     /// @retval Errc::invalid_option The node list is invalid, or its capacities yield no points or more than
@@ -114,7 +112,9 @@ struct Ring {
               points_(topology_.nodes(), VirtualNodes) {}
 
         /// Returns the index of the first point at or after the hash of `key`, wrapping around at the end of the ring.
-        ShardId shard_of(Bytes key) const noexcept { return static_cast<ShardId>(points_.find(mix(hash_key(key)))); }
+        ShardId shard_of(Bytes key) const noexcept {
+            return static_cast<ShardId>(points_.find(ext::mix(hash_key(key))));
+        }
         /// Returns the total number of points.
         std::size_t shards() const noexcept { return points_.size(); }
         /// Returns the fraction of all hashes that each shard covers. Membership changes weigh shards by it.
@@ -147,7 +147,7 @@ struct Ring {
     };
 };
 
-} // namespace kvilt::partition
+} // namespace kvilt::inline KVILT_ABI::partition
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/partition/ring.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/partition/ring.hpp>
 
-namespace kvilt::partition::detail {
+namespace kvilt::inline KVILT_ABI::partition::detail {
 
 KVILT_DECL RingPoints::RingPoints(const NodeList& nodes, std::size_t virtual_nodes) {
     std::vector<std::pair<std::uint64_t, std::uint16_t>> points;
@@ -35,4 +35,4 @@ KVILT_DECL std::vector<double> RingPoints::arc_lengths() const {
     return lengths;
 }
 
-} // namespace kvilt::partition::detail
+} // namespace kvilt::inline KVILT_ABI::partition::detail

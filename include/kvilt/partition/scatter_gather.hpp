@@ -6,7 +6,7 @@
 
 #include <kvilt/partition/concept.hpp>
 
-namespace kvilt::partition {
+namespace kvilt::inline KVILT_ABI::partition {
 
 /// Adds ordered scans to the unordered partition policy `P` by querying every node and merging the results.
 ///
@@ -31,7 +31,7 @@ struct ScatterGather {
     /// Provides the capabilities of `P`, plus ordered scans.
     static constexpr Capabilities provides = P::provides | Capabilities{Capability::ordered_placement};
     /// Has the same requirements as `P`.
-    static constexpr Capabilities needs = P::needs;
+    static constexpr Capabilities needs = detail::needs_of<P>;
     /// Tells the store that a scan must merge the results from all nodes.
     static constexpr bool scattered = true;
 
@@ -40,6 +40,6 @@ struct ScatterGather {
     static Result<void> validate(const Options& options) { return P::validate(options); }
 };
 
-} // namespace kvilt::partition
+} // namespace kvilt::inline KVILT_ABI::partition
 
 #include <kvilt/detail/core/restore_macros.def>

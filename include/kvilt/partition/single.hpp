@@ -8,7 +8,7 @@
 #include <kvilt/partition/concept.hpp>
 #include <kvilt/partition/topology.hpp>
 
-namespace kvilt::partition {
+namespace kvilt::inline KVILT_ABI::partition {
 
 /// Keeps all keys in one shard. This is the default partition policy.
 ///
@@ -30,8 +30,6 @@ struct Single {
     static constexpr std::string_view format = "single";
     /// A single shard trivially preserves key order, so ordered scans are supported.
     static constexpr Capabilities provides{Capability::ordered_placement};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
 
     /// Checks the options.
     /// @retval Errc::invalid_option The node list is invalid.
@@ -78,6 +76,6 @@ struct Single {
     };
 };
 
-} // namespace kvilt::partition
+} // namespace kvilt::inline KVILT_ABI::partition
 
 #include <kvilt/detail/core/restore_macros.def>

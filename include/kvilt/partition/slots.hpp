@@ -8,7 +8,7 @@
 #include <kvilt/detail/partition/read_node_list.hpp>
 #include <kvilt/detail/partition/slot_table.hpp>
 
-namespace kvilt::partition {
+namespace kvilt::inline KVILT_ABI::partition {
 
 /// Hashes keys to a fixed number of slots and assigns the slots to nodes through a table. Of the hash-based policies,
 /// this one balances best and moves the least data, and it is the only one that lets nodes join and leave a running
@@ -40,8 +40,6 @@ struct Slots {
     static constexpr std::string_view format = "slots";
     /// Keys are spread over several shards, with no order between shards.
     static constexpr Capabilities provides{Capability::sharded};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
 
     /// Checks the options.
     /// @retval Errc::invalid_option The node list is invalid, or has more nodes than slots.
@@ -90,16 +88,16 @@ struct Slots {
         }
 
         /// Returns the table that assigns slots to nodes.
-        const SlotTable& table() const noexcept { return table_; }
+        const detail::SlotTable& table() const noexcept { return table_; }
 
     private:
         static std::string layout_prefix() { return "slots/" + std::to_string(Q) + "/"; }
 
         detail::Topology topology_;
-        SlotTable table_;
+        detail::SlotTable table_;
     };
 };
 
-} // namespace kvilt::partition
+} // namespace kvilt::inline KVILT_ABI::partition
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::partition::detail {
+namespace kvilt::inline KVILT_ABI::partition::detail {
 
 // Records the site and rack of each node, and spreads a shard's replicas across them.
 class Topology {
@@ -90,7 +90,7 @@ private:
     std::array<std::uint64_t, (nodes_max + 63) / 64> seen_{};
 };
 
-} // namespace kvilt::partition::detail
+} // namespace kvilt::inline KVILT_ABI::partition::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/partition/topology.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/partition/topology.hpp>
 
-namespace kvilt::partition::detail {
+namespace kvilt::inline KVILT_ABI::partition::detail {
 
 KVILT_DECL Topology::Topology(const NodeList& given, std::size_t count_if_none, std::size_t replication_factor)
     : nodes_(given.empty() ? NodeList(count_if_none) : given), copies_(replication_factor) {
@@ -46,4 +46,4 @@ KVILT_DECL void DistinctNodes::add_rest(NodeId first) {
     for (std::uint32_t n = 0; n < nodes_ && !all(); ++n) add({(first.number + n) % static_cast<std::uint32_t>(nodes_)});
 }
 
-} // namespace kvilt::partition::detail
+} // namespace kvilt::inline KVILT_ABI::partition::detail

@@ -9,6 +9,7 @@
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/storage/deadline.hpp>
+#include <kvilt/detail/remote/namespaces.hpp>
 
 #include <concepts>
 #include <cstdint>
@@ -19,7 +20,7 @@
 #include <string_view>
 #include <vector>
 
-namespace kvilt::remote {
+namespace kvilt::inline KVILT_ABI::remote::ext {
 
 /// Identifies one write of a key. Every put must give the key a version that it has not had before, even if the value
 /// is the same or the key was erased in between. A revision number will do, and so will a large random number.
@@ -102,12 +103,12 @@ struct Limits {
 /// The client of a server that has ordered keys, snapshots and atomic conditional commits.
 ///
 /// remote::DriverStore adds everything else: cursors, TTLs, compare-and-set, serializable transactions, maps, tables,
-/// indexes and migrations. Check a driver with laws::check_driver().
+/// indexes and migrations. Check a driver with testing::laws::check_driver().
 ///
 /// - `name` is the store's name in messages.
 /// - `open(options)` connects to the servers, and the destructor disconnects. `Options` is default-constructible.
 /// - `limits()` returns the same Limits on every call.
-/// - `now()` returns the wall-clock time for TTLs, such as `kvilt::system_time()`.
+/// - `now()` returns the wall-clock time for TTLs, such as `kvilt::detail::system_time()`.
 /// - A `Snapshot` is a point in time, and is destroyed before its driver. A new one is *unpinned*.
 /// - `snapshot(at)` pins `at` to the latest state. A read pins an unpinned snapshot too, which saves a round trip.
 /// - `get_many(keys, at)` returns the entries of those keys that are stored, in any order. If `at` is null, it reads
@@ -119,8 +120,8 @@ struct Limits {
 /// Commits must be linearizable: each one checks its guards and applies its writes at a single instant during the call,
 /// and is durable when the call returns. The latest state includes every commit that has returned.
 ///
-/// A commit that may have been applied, or may still be applied later, must fail with Errc::unknown. Every other error
-/// means that nothing was written. Use Errc::unavailable if no server could be reached.
+/// A commit that may have been applied, or may still be applied later, must fail with Errc::outcome_unknown. Every
+/// other error means that nothing was written. Use Errc::unavailable if no server could be reached.
 ///
 /// Any number of threads may call a driver at once, also with the same pinned snapshot. A call must not keep references
 /// to its arguments. A child process never calls or destroys a driver that it has inherited through `fork()`.
@@ -166,7 +167,7 @@ struct FeedCommit {
 ///
 /// `subscribe(position, start)` returns a `Feed` of the commits after `position`, or from now on if that is empty, and
 /// pins the snapshot `start` to that state. A position is any non-empty string that does not start with a zero byte.
-/// The call fails with Errc::gap if the server no longer has those commits.
+/// The call fails with Errc::history_unavailable if the server no longer has those commits.
 ///
 /// A `Feed` is movable, is used by one thread at a time, and is destroyed before its driver. Its members behave like
 /// those of remote::Subscription.
@@ -180,6 +181,6 @@ concept HasFeed =
         { feed.has_reached(position) } -> std::same_as<bool>;
     };
 
-} // namespace kvilt::remote
+} // namespace kvilt::inline KVILT_ABI::remote::ext
 
 #include <kvilt/detail/core/restore_macros.def>

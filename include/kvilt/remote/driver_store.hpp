@@ -1,4 +1,4 @@
-// Turns a remote::Driver into a store, with a change feed if the driver has one.
+// Turns a kvilt::remote::ext::Driver into a store, with a change feed if the driver has one.
 // docs/guides/drivers.md
 #pragma once
 
@@ -16,25 +16,25 @@
 #include <string_view>
 #include <utility>
 
-namespace kvilt::remote {
+namespace kvilt::inline KVILT_ABI::remote {
 
-/// The remote::Engine that runs on the driver `D`.
-template <Driver D>
+/// The ext::Engine that runs on the driver `D`.
+template <ext::Driver D>
 struct DriverEngine {
     using Options = typename D::Options;              ///< The driver's options.
-    using Backend = DriverBackend<D>;                 ///< The backend that all drivers share.
+    using Backend = detail::DriverBackend<D>;         ///< The backend that all drivers share.
     static constexpr std::string_view name = D::name; ///< The driver's name in messages.
 };
 
 /// The store on a server that has the driver `D`. It has all capabilities of a Database, and converts to one.
-template <Driver D>
+template <ext::Driver D>
 using DriverStore = RemoteStore<DriverEngine<D>>;
 
 /// The change feed of a DriverStore, which subscribe() and copy_and_subscribe() return.
 ///
 /// It can be moved, and is not thread-safe. After the store is closed or destroyed, next() fails with Errc::closed, but
 /// position() still works.
-template <Driver D>
+template <ext::Driver D>
 class Subscription {
 public:
     /// @cond
@@ -48,7 +48,8 @@ public:
     ///
     /// Without a wait, an empty optional means that the feed has delivered every commit made before this call.
     ///
-    /// @retval Errc::gap The server has discarded the next changes, or was restored from a backup or replaced. Use
+    /// @retval Errc::history_unavailable The server has discarded the next changes, or was restored from a backup or
+    /// replaced. Use
     ///     copy_and_subscribe() to start over.
     /// @retval Errc::unavailable No server could be reached in time.
     /// @retval Errc::io The server rejected the request.
@@ -59,10 +60,10 @@ public:
         position_ = feed_->position();
         if (!found) return std::optional<Commit>();
         Batch records;
-        for (const FeedChange& change : found->changes) {
-            const DeadlineStamp stamp(change.deadline);
-            const Cell cell =
-                change.value ? Cell{.stamp = stamp.bytes(), .value = *change.value} : Cell{.kind = Kind::tombstone};
+        for (const ext::FeedChange& change : found->changes) {
+            const kvilt::ext::DeadlineStamp stamp(change.deadline);
+            const Cell cell = change.value ? Cell{.stamp = stamp.bytes(), .value = *change.value}
+                                           : Cell{.kind = RecordKind::tombstone};
             records.add({.key = change.key, .cell = cell});
         }
         std::optional<Commit> commit(std::in_place, std::move(records));
@@ -93,9 +94,9 @@ private:
     detail::CommitLink link_; // for the next commit
 };
 
-} // namespace kvilt::remote
+} // namespace kvilt::inline KVILT_ABI::remote
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 namespace detail {
 
@@ -103,15 +104,15 @@ template <class S>
 struct CanSubscribe;
 template <class D>
 struct CanSubscribe<remote::DriverStore<D>> {
-    static_assert(remote::HasFeed<D>, "kvilt: this kind of server has no change feed. Poll an index on a time or "
-                                      "sequence number, or use remote::Etcd or a local store.");
+    static_assert(remote::ext::HasFeed<D>, "kvilt: this kind of server has no change feed. Poll an index on a time or "
+                                           "sequence number, or use remote::Etcd or a local store.");
     using Feed = remote::Subscription<D>;
 };
 
 // Returns the link of the first commit after the state `start`.
 template <class D>
 Result<CommitLink> link_after(D& driver, typename D::Snapshot& start) {
-    KVILT_TRY_ASSIGN(page, driver.scan_page(remote::PageRequest(), start));
+    KVILT_TRY_ASSIGN(page, driver.scan_page(remote::ext::PageRequest(), start));
     CommitLink link;
     if (page.entries.empty()) link.follows.emplace_back();
     return link;
@@ -119,7 +120,7 @@ Result<CommitLink> link_after(D& driver, typename D::Snapshot& start) {
 
 } // namespace detail
 
-// The overloads of the functions in <kvilt/changes.hpp> for drivers. See docs/guides/change_feed.md.
+// The overloads of the functions in <kvilt/change_feed.hpp> for drivers. See docs/guides/change_feed.md.
 
 /// Opens a feed that delivers the commits made to a remote store after `position`, or from now on if it is empty.
 ///
@@ -127,7 +128,8 @@ Result<CommitLink> link_after(D& driver, typename D::Snapshot& start) {
 /// reported as an erase a few seconds after it expires, and subscribing reads the whole store once, to verify that its
 /// contents at `position` match what the subscriber has seen.
 ///
-/// @retval Errc::gap The server has discarded the changes after `position` or was restored from a backup, or `position`
+/// @retval Errc::history_unavailable The server has discarded the changes after `position` or was restored from a
+/// backup, or `position`
 ///     came from a different cluster. Use copy_and_subscribe() to start over.
 /// @retval Errc::invalid_argument `position` is malformed.
 /// @retval Errc::unavailable No server could be reached in time.
@@ -142,7 +144,7 @@ subscribe(remote::DriverStore<D>& store, Bytes position = {}) {
     KVILT_TRY_ASSIGN(feed, backend.driver().subscribe(position, start));
     KVILT_TRY_ASSIGN(link, detail::link_after(backend.driver(), start));
     if (position.empty()) {
-        KVILT_TRY_ASSIGN(entries, collections::read_open_entries(backend));
+        KVILT_TRY_ASSIGN(entries, detail::collections::read_open_entries(backend));
         link.entries = std::move(entries);
     } else {
         link.follows.emplace_back(position);
@@ -155,7 +157,7 @@ subscribe(remote::DriverStore<D>& store, Bytes position = {}) {
 /// The contents are passed to `use(const Commit&)` in chunks, each a commit made up of puts. Only the last chunk has a
 /// position. `use` can return `void`, or a `Result<void>` whose error aborts the copy and is returned.
 ///
-/// @retval Errc::gap The server discarded the state while it was being copied. Start over.
+/// @retval Errc::history_unavailable The server discarded the state while it was being copied. Start over.
 /// @retval Errc::unavailable No server could be reached in time.
 /// @retval Errc::io The server rejected the request.
 /// @retval Errc::closed The store is closed.
@@ -166,12 +168,12 @@ copy_and_subscribe(remote::DriverStore<D>& store, Use&& use) {
     KVILT_TRY(detail::BackendAccess::check(store));
     const auto ref = detail::BackendAccess::ref(store); // `use` may move the store
     const detail::RunningCallback running(&*ref);
-    const auto start = remote::DriverReadPoint<D>::unpinned(ref->now());
+    const auto start = remote::detail::DriverReadPoint<D>::unpinned(ref->now());
     KVILT_TRY_ASSIGN(feed, ref->driver().subscribe({}, start.shared->snapshot));
     KVILT_TRY_ASSIGN(link, detail::link_after(ref->driver(), start.shared->snapshot));
     Batch records;
     detail::InitialCopy chunks(feed.position());
-    auto rows = ref->cursor(all(), {&start}, KeySpace::all);
+    auto rows = ref->cursor(all(), {&start}, ext::KeySpace::all);
     while (rows.next()) {
         records.add({.key = rows.key(), .cell = rows.cell()});
         if (records.bytes().size() >= part_bytes) KVILT_TRY(chunks.pass_on(records, {}, use));
@@ -181,6 +183,6 @@ copy_and_subscribe(remote::DriverStore<D>& store, Use&& use) {
     return remote::Subscription<D>(ref.lifetime(), std::move(feed), std::move(link));
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

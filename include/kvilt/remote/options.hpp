@@ -4,10 +4,12 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/detail/remote/namespaces.hpp>
+
 #include <cstdint>
 #include <string>
 
-namespace kvilt::remote {
+namespace kvilt::inline KVILT_ABI::remote {
 
 /// TLS settings for the connections to the servers. All files must be in PEM format.
 struct Tls {
@@ -47,6 +49,6 @@ enum class KeyLayout : std::uint8_t {
     terminated,
 };
 
-} // namespace kvilt::remote
+} // namespace kvilt::inline KVILT_ABI::remote
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -20,7 +20,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A store backed by an external system. remote::Postgres, remote::Etcd and remote::Redis are instances of it.
 ///
@@ -34,10 +34,10 @@ namespace kvilt {
 /// **Thread safety.** Any thread may call any operation at any time, except for `close()`, moves and the destructor.
 ///
 /// **Errors.** In addition to its own errors, any operation can fail with `Errc::unavailable`, which means that no
-/// server could be reached in time and nothing was written. A write can also fail with `Errc::unknown`, which means
-/// that it may have been applied, or may still be applied later. A read cannot rule out the latter: see
+/// server could be reached in time and nothing was written. A write can also fail with `Errc::outcome_unknown`, which
+/// means that it may have been applied, or may still be applied later. A read cannot rule out the latter: see
 /// docs/reference/errors.md for how to retry safely.
-template <remote::Engine E>
+template <remote::ext::Engine E>
 class RemoteStore : public Reads<RemoteStore<E>>, public Writes<RemoteStore<E>>, public Maintenance<RemoteStore<E>> {
     using Backend = typename E::Backend;
 
@@ -46,7 +46,7 @@ public:
     using Options = typename E::Options;             ///< The connection options for open().
     using PutOptions = typename Backend::PutOptions; ///< The options of `put()`.
     using EraseOptions = WriteOptions;               ///< The options of `erase()`.
-    using PutResult = Result<void>;                  ///< The result of `put()`.
+    using WriteResult = Result<void>;                ///< The result of `put()`.
 
     /// The capabilities of the engine, which determine the operations that are available.
     static constexpr Capabilities provides = Backend::provides;
@@ -93,7 +93,7 @@ private:
     explicit RemoteStore(Owner backend) : backend_(std::move(backend)) {}
 
     Result<void> check_usable(detail::Access access = {}) const {
-        KVILT_TRY(remote::check_connected_here(backend_.creator()));
+        KVILT_TRY(remote::detail::check_connected_here(backend_.creator()));
         return backend_.check(access);
     }
 
@@ -101,8 +101,10 @@ private:
 };
 
 /// @cond
-namespace compose {
-template <remote::Engine E>
+
+namespace compose::detail {
+
+template <remote::ext::Engine E>
 struct Assembled<E> {
     using type = RemoteStore<E>;
 };
@@ -110,9 +112,11 @@ template <class E>
 struct Assembled<RemoteStore<E>> {
     using type = RemoteStore<E>;
 };
-} // namespace compose
+
+} // namespace compose::detail
+
 /// @endcond
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -9,7 +9,7 @@
 #include <kvilt/replication/maintain_options.hpp>
 #include <kvilt/replication/slow_disks.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Tells the coordinator how to carry out a write. The write is sent to every replica of the key.
 struct WritePlan {
@@ -71,6 +71,8 @@ concept ReplicationPolicy = Policy<R> && R::slot == Slot::replication && require
     };
 };
 
+namespace detail {
+
 /// The number of sites that accept writes independently under replication policy `R`. The default is 1.
 template <class R>
 inline constexpr std::size_t sites_of = 1;
@@ -79,6 +81,8 @@ template <class R>
     requires requires { R::sites; }
 inline constexpr std::size_t sites_of<R> = R::sites;
 
-} // namespace kvilt
+} // namespace detail
+
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -9,7 +9,7 @@
 
 #include <string>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Determines when replication::LeaderFollower acknowledges a write.
 enum class Ack : std::uint8_t {
@@ -18,9 +18,9 @@ enum class Ack : std::uint8_t {
     all,      ///< Once every replica has the write. Writes fail while any replica is down.
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
-namespace kvilt::replication {
+namespace kvilt::inline KVILT_ABI::replication {
 
 /// Leader-based replication with automatic failover.
 ///
@@ -75,8 +75,6 @@ struct LeaderFollower {
     static constexpr Capabilities provides =
         Capabilities{Capability::replicated, Capability::leader, Capability::expires} |
         (ack == Ack::async ? Capabilities{} : Capabilities{Capability::reads_see_writes, Capability::linearizable});
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
     /// This policy uses the leader-based protocol.
     static constexpr ReplicationKind kind = ReplicationKind::leader;
     /// The number of replicas of each key.
@@ -129,6 +127,6 @@ private:
     }
 };
 
-} // namespace kvilt::replication
+} // namespace kvilt::inline KVILT_ABI::replication
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -9,7 +9,7 @@
 
 #include <cstdint>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 // The namespace keeps g++ from reporting that Sync::never shadows this name.
 inline namespace durations {
@@ -45,11 +45,11 @@ struct MaintainOptions {
 
     /// The interval between full anti-entropy rounds. A full round compares all replicas, not just those known to have
     /// missed a write. A longer interval costs less I/O, but lets undetected differences persist for longer.
-    Duration compare_every = 24h;
+    Duration anti_entropy_interval = 24h;
 
     /// The interval between scrubs, which verify all files of a node. A longer interval costs less I/O, but lets
     /// corruption go unnoticed for longer.
-    Duration check_every = 30 * 24h;
+    Duration scrub_interval = 30 * 24h;
 };
 
 /// Controls the background maintenance of a ring. Set it through `.replication.maintenance` in the store's options.
@@ -82,6 +82,6 @@ struct MaintainReport {
     bool more = false;                 ///< True if more work may be due, so that it is worth calling again soon.
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::replication {
+namespace kvilt::inline KVILT_ABI::replication {
 
 /// Replication across several sites, each of which keeps serving reads and writes when it is cut off from the others.
 ///
@@ -59,8 +59,6 @@ struct MultiLeader {
     static constexpr std::string_view name = "replication::MultiLeader";
     /// Provides replication, but does not guarantee that a read sees writes made at other sites.
     static constexpr Capabilities provides{Capability::replicated};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
     /// This policy uses the quorum protocol.
     static constexpr ReplicationKind kind = ReplicationKind::quorum;
     /// The number of sites.
@@ -146,7 +144,7 @@ private:
     static Result<void> check(ConsistencyLevel level) {
         if (level == ConsistencyLevel::linearizable)
             return failure(Errc::invalid_argument, "choose level",
-                           "level linearizable needs replication::Quorum<N, R, W, Mode::linearizable>");
+                           "level linearizable needs replication::Quorum<N, R, W, QuorumMode::linearizable>");
         if (level == ConsistencyLevel::two && N < 2)
             return failure(Errc::invalid_argument, "choose level",
                            "level two needs two replicas per site, but there is only one");
@@ -154,6 +152,6 @@ private:
     }
 };
 
-} // namespace kvilt::replication
+} // namespace kvilt::inline KVILT_ABI::replication
 
 #include <kvilt/detail/core/restore_macros.def>

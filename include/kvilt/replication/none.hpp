@@ -5,7 +5,7 @@
 
 #include <kvilt/replication/concept.hpp>
 
-namespace kvilt::replication {
+namespace kvilt::inline KVILT_ABI::replication {
 
 /// Keeps a single copy of each key. This is the default replication policy.
 struct None {
@@ -19,8 +19,6 @@ struct None {
     static constexpr std::string_view format = "";
     /// A single copy acts as its own leader, so every read sees all earlier writes.
     static constexpr Capabilities provides{Capability::leader, Capability::linearizable, Capability::reads_see_writes};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
     /// No replication protocol is used.
     static constexpr ReplicationKind kind = ReplicationKind::none;
     /// Each key has exactly one copy.
@@ -29,6 +27,6 @@ struct None {
     static Result<void> validate(const Options&) { return {}; }
 };
 
-} // namespace kvilt::replication
+} // namespace kvilt::inline KVILT_ABI::replication
 
 #include <kvilt/detail/core/restore_macros.def>

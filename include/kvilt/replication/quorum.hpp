@@ -9,10 +9,10 @@
 #include <algorithm>
 #include <string>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The consistency mode of replication::Quorum.
-enum class Mode : std::uint8_t {
+enum class QuorumMode : std::uint8_t {
     /// Only a key's own replicas count toward a quorum. If R + W > N, a read sees every write that was acknowledged
     /// before the read began (a regular register). During a network partition, the side without a quorum rejects
     /// requests.
@@ -41,9 +41,9 @@ enum class ReadRepair : std::uint8_t {
     none,
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
-namespace kvilt::replication {
+namespace kvilt::inline KVILT_ABI::replication {
 
 /// Leaderless, Dynamo-style replication with read and write quorums.
 ///
@@ -59,7 +59,7 @@ namespace kvilt::replication {
 /// @tparam R The read quorum, from 1 to `N`. A larger quorum returns fresher data, but tolerates fewer failed nodes.
 /// @tparam W The write quorum, from 1 to `N`. A larger quorum makes writes safer, but tolerates fewer failed nodes.
 /// @tparam mode Whether the quorum is strict, linearizable or sloppy.
-template <std::size_t N = 3, std::size_t R = 2, std::size_t W = 2, Mode mode = Mode::strict>
+template <std::size_t N = 3, std::size_t R = 2, std::size_t W = 2, QuorumMode mode = QuorumMode::strict>
 struct Quorum {
     static_assert(N >= 1 && N <= 16, "kvilt: Quorum<N, R, W> requires 1 to 16 replicas. Choose an N in that range.");
     static_assert(1 <= R && R <= N && 1 <= W && W <= N,
@@ -67,8 +67,9 @@ struct Quorum {
 
     /// Options for quorum replication. Set them through the `.replication` field of the store's options.
     struct Options {
-        /// Controls read repair, in which a read updates any stale replicas that it finds. In `Mode::linearizable`, a
-        /// read at the standard level always repairs before it returns, regardless of this option.
+        /// Controls read repair, in which a read updates any stale replicas that it finds. In
+        /// `QuorumMode::linearizable`, a read at the standard level always repairs before it returns, regardless of
+        /// this option.
         ReadRepair read_repair = ReadRepair::after;
 
         /// The maximum total size of the hints that each node stores for unreachable nodes, in bytes. A higher limit
@@ -90,17 +91,15 @@ struct Quorum {
     /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "copies";
     /// Whether every read quorum overlaps every write quorum.
-    static constexpr bool intersects = R + W > N&& mode != Mode::sloppy;
+    static constexpr bool intersects = R + W > N&& mode != QuorumMode::sloppy;
 
     /// Provides replication. Reads see all acknowledged writes if the quorums overlap, and operations are linearizable
-    /// in `Mode::linearizable`.
+    /// in `QuorumMode::linearizable`.
     static constexpr Capabilities provides =
         Capabilities{Capability::replicated} |
         (intersects ? Capabilities{Capability::reads_see_writes} : Capabilities{}) |
-        (mode == Mode::linearizable ? Capabilities{Capability::linearizable} : Capabilities{});
+        (mode == QuorumMode::linearizable ? Capabilities{Capability::linearizable} : Capabilities{});
 
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
     /// This policy uses the quorum protocol.
     static constexpr ReplicationKind kind = ReplicationKind::quorum;
     /// The number of replicas of each key.
@@ -110,11 +109,11 @@ struct Quorum {
     /// The default write quorum.
     static constexpr std::size_t writes = W;
     /// Whether fallback nodes count toward a quorum.
-    static constexpr bool is_sloppy = mode == Mode::sloppy;
+    static constexpr bool is_sloppy = mode == QuorumMode::sloppy;
     /// Whether single-key operations are linearizable by default.
-    static constexpr bool is_linearizable = mode == Mode::linearizable;
+    static constexpr bool is_linearizable = mode == QuorumMode::linearizable;
 
-    /// Whether level `L` is supported. `linearizable` requires `Mode::linearizable`, and `two` requires `N >= 2`.
+    /// Whether level `L` is supported. `linearizable` requires `QuorumMode::linearizable`, and `two` requires `N >= 2`.
     template <ConsistencyLevel L>
     static constexpr bool offers =
         L == ConsistencyLevel::linearizable ? is_linearizable : (L == ConsistencyLevel::two ? N >= 2 : true);
@@ -151,7 +150,7 @@ private:
     static Result<void> check(ConsistencyLevel level) {
         if (level == ConsistencyLevel::linearizable && !is_linearizable)
             return failure(Errc::invalid_argument, "choose level",
-                           "level linearizable needs replication::Quorum<N, R, W, Mode::linearizable>");
+                           "level linearizable needs replication::Quorum<N, R, W, QuorumMode::linearizable>");
         if (level == ConsistencyLevel::two && N < 2)
             return failure(Errc::invalid_argument, "choose level",
                            "level two needs two replicas, but there is only one");
@@ -159,9 +158,9 @@ private:
     }
 };
 
-} // namespace kvilt::replication
+} // namespace kvilt::inline KVILT_ABI::replication
 
-namespace kvilt::unsafe {
+namespace kvilt::inline KVILT_ABI::unsafe {
 
 /// Lets a linearizable replication policy use a log that can lose acknowledged writes in a crash or a power failure.
 ///
@@ -174,6 +173,6 @@ struct volatile_replicas : Replication {
     static constexpr Capabilities provides = Replication::provides | Capabilities{Capability::volatile_replicas};
 };
 
-} // namespace kvilt::unsafe
+} // namespace kvilt::inline KVILT_ABI::unsafe
 
 #include <kvilt/detail/core/restore_macros.def>

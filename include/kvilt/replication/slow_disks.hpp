@@ -8,7 +8,7 @@
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/result.hpp>
 
-namespace kvilt::replication {
+namespace kvilt::inline KVILT_ABI::replication {
 
 /// Controls how a ring treats slow and hung disks. Set it through `.replication.slow_disks` in the store's options.
 ///
@@ -16,8 +16,8 @@ namespace kvilt::replication {
 /// as it is by default. Other rings call their nodes one after the other, and wait for as long as that takes.
 struct SlowDiskOptions {
     /// How long a request waits for its replicas. After that, a read fails with `Errc::unavailable`, and a write with
-    /// `Errc::unknown`, or with `Errc::unavailable` if it certainly had no effect. Must be positive. A longer timeout
-    /// rides out longer stalls of a whole quorum, but blocks the caller for longer. A batch or transaction on a
+    /// `Errc::outcome_unknown`, or with `Errc::unavailable` if it certainly had no effect. Must be positive. A longer
+    /// timeout rides out longer stalls of a whole quorum, but blocks the caller for longer. A batch or transaction on a
     /// ring with leaders gets one more second per megabyte.
     Duration request_timeout = 10s;
 
@@ -42,13 +42,13 @@ struct SlowDiskOptions {
     /// Checks the options.
     /// @retval Errc::invalid_option A timeout is zero or negative.
     Result<void> validate() const {
-        if (to_us(request_timeout) != 0 && to_us(disk_timeout) != 0) return {};
+        if (detail::to_us(request_timeout) != 0 && detail::to_us(disk_timeout) != 0) return {};
         return failure(Errc::invalid_option, "open",
                        ".replication.slow_disks: request_timeout and disk_timeout must be positive; use "
                        "Duration::max() to wait forever");
     }
 };
 
-} // namespace kvilt::replication
+} // namespace kvilt::inline KVILT_ABI::replication
 
 #include <kvilt/detail/core/restore_macros.def>

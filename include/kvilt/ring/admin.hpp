@@ -8,6 +8,7 @@
 #include <kvilt/detail/ring/repair/health.hpp>
 #include <kvilt/detail/ring/repair/rebuild.hpp>
 #include <kvilt/detail/ring/repair/repair_scheduler.hpp>
+#include <kvilt/ring/fault_injection.hpp>
 #include <kvilt/ring/node_status.hpp>
 
 #include <mutex>
@@ -16,7 +17,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The administrative interface of a replicated store, returned by `store.cluster()`.
 ///
@@ -40,8 +41,8 @@ template <class Ring>
 class ClusterAdmin {
 public:
     /// @cond
-    using Cluster = cluster::Cluster<Ring>;
-    using Member = cluster::Member<Ring>;
+    using Cluster = detail::ring::Cluster<Ring>;
+    using Member = detail::ring::Member<Ring>;
 
     explicit ClusterAdmin(detail::BackendRef<Cluster> cluster) : cluster_(std::move(cluster)) {}
     /// @endcond
@@ -49,7 +50,7 @@ public:
     /// Returns the current status of every node, including nodes that are down, ordered by node number.
     /// @throws Exception With `Errc::closed` if the store has been closed.
     std::vector<NodeStatus> nodes() const {
-        const Impatience impatience(cluster_->nodes().supervisor());
+        const ScopedTimeout short_timeout(cluster_->nodes().supervisor());
         const Pass pass(cluster_->nodes().gate());
         std::vector<NodeStatus> list;
         for (std::uint32_t node = 0; node < cluster_->placement().nodes(); ++node)
@@ -62,9 +63,9 @@ public:
     /// This only reports what the ring already knows and does not scan any data, so it is cheap enough to poll.
     ///
     /// @throws Exception With `Errc::closed` if the store has been closed.
-    std::vector<Problem> health() const {
+    std::vector<HealthProblem> health() const {
         const Pass pass(cluster_->nodes().gate());
-        return cluster::HealthCheck<Cluster>(*cluster_).run();
+        return detail::ring::HealthCheck<Cluster>(*cluster_).run();
     }
 
     /// Returns the status of every node as seen by `observer`, including its own, ordered by node number.
@@ -79,7 +80,7 @@ public:
     Answer<std::vector<PeerView>> view(NodeId observer) const {
         KVILT_TRY(cluster_.check());
         const Pass pass(cluster_->nodes().gate());
-        KVILT_TRY(check(observer));
+        KVILT_TRY(cluster_->check_known(observer));
         if (!cluster_->node_slot(observer).is_running())
             return failure(Errc::unavailable, "show view", "node " + std::to_string(observer.number) + " is down");
         std::vector<PeerView> peers;
@@ -126,9 +127,9 @@ public:
     /// @retval Errc::closed The store has been closed.
     Result<void> stop(NodeId node) {
         KVILT_TRY(cluster_.check());
-        const auto impatience = cluster_->lifecycle().before_stopping(node, cluster::NodeFiles::needed);
+        const auto short_timeout = cluster_->lifecycle().before_stopping(node, detail::ring::NodeFiles::needed);
         const std::lock_guard lock(cluster_->operator_mutex());
-        KVILT_TRY(check(node));
+        KVILT_TRY(cluster_->check_known(node));
         KVILT_TRY(cluster_->lifecycle().check_stoppable(node));
         cluster_->nodes().drain();
         const auto reserve = cluster_->opener().use_reserve();
@@ -137,22 +138,6 @@ public:
         const auto stopped = cluster_->node_slot(node).detach();
         cluster_->node_slot(node).change_record([](auto& record) { record.stopped = true; });
         return stopped == nullptr ? Result<void>{} : cluster_->lifecycle().close_detached(node, *stopped);
-    }
-
-    /// Simulates a process crash on one node by stopping it without writing or syncing anything. Unlike a node stopped
-    /// with stop(), it is restarted by maintain(), and by background maintenance after five seconds.
-    ///
-    /// @retval Errc::invalid_argument The ring has no such node.
-    /// @retval Errc::unavailable An unsynced write to the node is stuck in the kernel. The node keeps running.
-    /// @retval Errc::closed The store has been closed.
-    Result<void> crash(NodeId node) {
-        KVILT_TRY(cluster_.check());
-        const auto impatience = cluster_->lifecycle().before_stopping(node, cluster::NodeFiles::abandoned);
-        const std::lock_guard lock(cluster_->operator_mutex());
-        KVILT_TRY(check(node));
-        KVILT_TRY(cluster_->lifecycle().check_stoppable(node));
-        (void)cluster_->node_slot(node).detach();
-        return {};
     }
 
     /// Starts a node from the data in its directory and brings it up to date.
@@ -173,7 +158,7 @@ public:
     Result<void> start(NodeId node) {
         KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
-        KVILT_TRY(check(node));
+        KVILT_TRY(cluster_->check_known(node));
         cluster_->node_slot(node).change_record([](auto& record) { record.stopped = false; });
         cluster_->nodes().drain();
         return cluster_->scheduler().start_unless_stopped(node);
@@ -202,7 +187,7 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Answer<RebuildReport> rebuild(NodeId node) { return rebuild({node}, cluster::AcceptedLoss::some_writes); }
+    Answer<RebuildReport> rebuild(NodeId node) { return rebuild({node}, detail::ring::AcceptedLoss::some_writes); }
 
     /// Rebuilds several nodes, **accepting the loss of any shard that has no surviving replica**.
     ///
@@ -218,53 +203,7 @@ public:
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Answer<RebuildReport> rebuild(const std::vector<NodeId>& nodes) {
-        return rebuild(nodes, cluster::AcceptedLoss::everything);
-    }
-
-    /// Simulates a network partition by dropping all messages from `from` to `to`. Messages in the opposite direction
-    /// are still delivered.
-    /// @throws Exception With `Errc::closed` if the store has been closed.
-    void cut(NodeId from, NodeId to) {
-        const Pass pass(cluster_->nodes().gate());
-        cluster_->network().cut(from, to);
-        for (const NodeId node : {from, to})
-            if (cluster_->known(node)) cluster_->node_slot(node).change_record([](auto& record) { ++record.doubts; });
-    }
-
-    /// Restores the link from `from` to `to` after cut().
-    /// @throws Exception With `Errc::closed` if the store has been closed.
-    void heal(NodeId from, NodeId to) {
-        const Pass pass(cluster_->nodes().gate());
-        cluster_->network().heal(from, to);
-    }
-
-    /// Restores every link that has been cut.
-    /// @throws Exception With `Errc::closed` if the store has been closed.
-    void heal_all() {
-        const Pass pass(cluster_->nodes().gate());
-        cluster_->network().heal_all();
-    }
-
-    /// Simulates a slow or hung disk, by adding `delay` to each of the node's calls that reach the device.
-    ///
-    /// Syncs, reads that miss the page cache and changes to the directory are delayed. Buffered writes and page faults
-    /// are not. Pass `kvilt::never` to make the disk hang, and zero to end the drill, which also releases the calls
-    /// that are waiting. The delay outlasts a restart of the node. Compiles only for on-disk rings with
-    /// `threads::Many`.
-    ///
-    /// @retval Errc::invalid_argument The ring has no such node, or its executor does not dedicate threads.
-    /// @retval Errc::closed The store has been closed.
-    Result<void> delay_disk(NodeId node, Duration delay) {
-        static_assert(cluster::isolates_disks<Ring>, "kvilt: delay_disk() requires an on-disk ring with threads::Many. "
-                                                     "Use crash() or cut() to simulate failures in other rings.");
-        KVILT_TRY(cluster_.check());
-        const Pass pass(cluster_->nodes().gate());
-        KVILT_TRY(check(node));
-        if (cluster_->nodes().supervisor() == nullptr)
-            return failure(Errc::invalid_argument, "delay disk", "the store's executor does not dedicate threads");
-        if constexpr (cluster::isolates_disks<Ring>)
-            cluster_->nodes().disks().inject_delay(cluster_->node_slot(node).record().directory, to_us(delay));
-        return {};
+        return rebuild(nodes, detail::ring::AcceptedLoss::everything);
     }
 
     /// Runs a full anti-entropy pass over all running nodes.
@@ -274,8 +213,8 @@ public:
     /// identical, except for concurrent writes and the nodes listed in RepairReport::skipped. To spread this work over
     /// time, use maintain().
     ///
-    /// In a ring that isolates slow disks, a disk that hangs during the pass is fenced after two seconds, and its node
-    /// restarts by itself once the disk recovers.
+    /// In a ring that isolates slow disks, a disk that hangs during the pass is quarantined after two seconds, and its
+    /// node restarts by itself once the disk recovers.
     ///
     /// @retval Errc::unavailable No node is running, a node has a slow or hung disk or stopped responding, or a damaged
     ///   node could not be rebuilt because another node is down.
@@ -461,11 +400,11 @@ public:
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> split(KeyView key, const MoveProgress& progress = {}) {
-        static_assert(cluster::shards_can_split<Ring>,
+        static_assert(detail::ring::shards_can_split<Ring>,
                       "kvilt: split() requires a ring that uses partition::Range and supports membership changes. Use "
                       "such a ring, or use partition::Slots with more slots.");
         KVILT_TRY(cluster_.check());
-        KVILT_TRY(check_no_row_key(key));
+        KVILT_TRY(detail::check_no_row_key(key));
         return changes().split({std::string(key)}, progress);
     }
 
@@ -484,27 +423,23 @@ public:
         return changes().continue_moves(progress);
     }
 
+    /// Returns the handle that injects crashes, network partitions and slow disks, for tests and drills.
+    FaultInjection<Ring> faults() const { return FaultInjection<Ring>(cluster_); }
+
 private:
-    using Impatience = cluster::Supervisor::Impatience;
+    using ScopedTimeout = detail::ring::Supervisor::ScopedTimeout;
     using Pass = typename Cluster::Gate::Pass; // holding a Pass blocks membership changes
 
     auto changes() const {
-        static_assert(cluster::members_can_change<Ring>,
+        static_assert(detail::ring::members_can_change<Ring>,
                       "kvilt: membership changes require partition::Single, Ring, Slots or Range, and either "
                       "replication::Quorum or "
                       "LeaderFollower<N> with N >= 3 and without Ack::async. Use these policies, or copy the data into "
                       "a new store with the nodes that you want.");
-        if constexpr (cluster::members_can_change<Ring>)
-            return cluster::MemberChanges<Ring>(*cluster_);
+        if constexpr (detail::ring::members_can_change<Ring>)
+            return detail::ring::MemberChanges<Ring>(*cluster_);
         else
-            return cluster::NoMemberChanges();
-    }
-
-    Result<void> check(NodeId node) const {
-        const Pass pass(cluster_->nodes().gate());
-        if (cluster_->known(node)) return {};
-        return failure(Errc::invalid_argument, "name node",
-                       "there is no node " + std::to_string(node.number) + ": nodes() lists them");
+            return detail::ring::NoMemberChanges();
     }
 
     NodeStatus status(NodeId node) const {
@@ -513,8 +448,8 @@ private:
         for (ShardId shard = 0; shard < placement.shards(); ++shard) status.shards += placement.is_replica(shard, node);
         auto& node_slot = cluster_->node_slot(node);
         status.liveness = node_slot.is_failing() ? Liveness::suspect : node_slot.liveness();
-        if (const cluster::IsolatedNode* const isolated = node_slot.isolated()) {
-            status.disk_latency = from_us(isolated->latency_us());
+        if (const detail::ring::IsolatedNode* const isolated = node_slot.isolated()) {
+            status.disk_latency = detail::from_us(isolated->latency_us());
             status.queued_bytes = isolated->queue().bytes();
         }
         status.is_up = node_slot.with([&](Member& member) {
@@ -529,18 +464,18 @@ private:
             status.superseded_writes = member.superseded_writes();
             status.corruption_errors = member.corruption_errors();
         });
-        cluster::NodeRecord record = node_slot.record();
+        detail::ring::NodeRecord record = node_slot.record();
         status.directory = std::move(record.directory);
         if (!status.is_up) status.down_reason = std::move(record.down_reason);
         return status;
     }
 
     // Rebuilds lost nodes before damaged ones, because a damaged node may still hold data that a lost node needs.
-    Answer<RebuildReport> rebuild(const std::vector<NodeId>& nodes, cluster::AcceptedLoss accepted) {
+    Answer<RebuildReport> rebuild(const std::vector<NodeId>& nodes, detail::ring::AcceptedLoss accepted) {
         KVILT_TRY(cluster_.check());
         const std::lock_guard lock(cluster_->operator_mutex());
-        for (const NodeId node : nodes) KVILT_TRY(check(node));
-        cluster::Rebuild<Ring> rebuild(*cluster_, accepted);
+        for (const NodeId node : nodes) KVILT_TRY(cluster_->check_known(node));
+        detail::ring::Rebuild<Ring> rebuild(*cluster_, accepted);
         std::vector<NodeId> damaged;
         const RebuildReport repairs = cluster_->scheduler().repair_before_rebuilding(nodes, accepted);
         const std::vector<NodeId>& repaired = repairs.rebuilt;
@@ -562,6 +497,6 @@ private:
     detail::BackendRef<Cluster> cluster_;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

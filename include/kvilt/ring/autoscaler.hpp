@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Options for Autoscaler. You must set `requests_per_second_per_node`.
 struct AutoscalerOptions {
@@ -39,6 +39,8 @@ struct AutoscalerOptions {
     /// Autoscaler::step() fails with that error. By default, new nodes use subdirectories of the store.
     std::function<Result<NodeSpec>()> new_node = [] { return Result<NodeSpec>(NodeSpec{}); };
 };
+
+namespace detail {
 
 /// The decision logic of Autoscaler, which computes a target node count without measuring or changing a ring.
 class ScalingRule {
@@ -85,6 +87,8 @@ private:
     unsigned grows_ = 0;   // consecutive steps that called for more nodes
     unsigned shrinks_ = 0; // consecutive steps that called for fewer nodes
 };
+
+} // namespace detail
 
 /// The result of Autoscaler::step().
 struct ScalingReport {
@@ -172,11 +176,11 @@ private:
 
     detail::Lease<S> store_;
     AutoscalerOptions options_;
-    ScalingRule rule_;
+    detail::ScalingRule rule_;
     RingLoad last_;
     bool unfinished_ = false; // the previous step failed, possibly in the middle of a move
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The result of `fetch()`: all concurrent values (siblings) of a key, and the context needed to replace them.
 template <class Value>
@@ -52,23 +52,23 @@ struct RingRequests {
         return cluster->read(key, level, via, std::move(use));
     }
 
-    const BackendRef<cluster::Cluster<Ring>>& ring() const noexcept { return cluster; }
+    const BackendRef<ring::Cluster<Ring>>& ring() const noexcept { return cluster; }
 
-    BackendRef<cluster::Cluster<Ring>> cluster;
+    BackendRef<ring::Cluster<Ring>> cluster;
     NodeId via;
 };
 
 // The Backend of a RingClient or Session. It supports only single-key operations, which it delegates to `Requests`.
 template <class Ring, class Requests>
 struct ClientBackend {
-    using Cluster = cluster::Cluster<Ring>;
+    using Cluster = ring::Cluster<Ring>;
     using Conflict = typename Ring::Conflict;
     using ReadPoint = NoReadPoint;
     using PutOptions = RingPutOptions<Conflict>;
     using EraseOptions = RingWriteOptions;
     using WriteResult = Result<WriteSummary>;
     static constexpr Capabilities provides = Cluster::provides - Capabilities{Capability::conditional_writes,
-                                                                              Capability::fences,
+                                                                              Capability::schema_checks,
                                                                               Capability::batches,
                                                                               Capability::conditional_batches,
                                                                               Capability::range_erase,
@@ -80,7 +80,7 @@ struct ClientBackend {
                                                                               Capability::ordered_placement,
                                                                               Capability::sharded,
                                                                               Capability::syncs,
-                                                                              Capability::tables,
+                                                                              Capability::sstables,
                                                                               Capability::embedded,
                                                                               Capability::files};
 
@@ -97,7 +97,7 @@ struct ClientBackend {
         Result<bool> used = false;
         const auto use_record = [&](Bytes value) { use(Record{.key = key, .cell = {.value = value}}); };
         KVILT_TRY(requests.read(key, at.level, [&](const std::optional<Cell>& cell, const auto&) {
-            if (cell) used = cluster::use_value<Conflict>(*cell, use_record);
+            if (cell) used = ring::use_value<Conflict>(*cell, use_record);
         }));
         return used;
     }
@@ -105,13 +105,13 @@ struct ClientBackend {
     // If `summary` is not null, it receives the number of replicas that answered and the number that were repaired.
     template <class Use>
     Result<std::string> read_siblings(Bytes key, ReadAt<ReadPoint> at, Use&& use,
-                                      cluster::ReadSummary* summary = nullptr) const {
+                                      ring::ReadSummary* summary = nullptr) const {
         std::string context;
         KVILT_TRY(requests.read(key, at.level, [&](const std::optional<Cell>& cell, const auto& replies) {
             if (summary != nullptr) *summary = replies;
             if (!cell) return;
-            context = cluster::context_of<Conflict>(key, *cell);
-            cluster::for_each_sibling<Conflict>(*cell, use);
+            context = ring::context_of<Conflict>(key, *cell);
+            ring::for_each_sibling<Conflict>(*cell, use);
         }));
         return context;
     }
@@ -121,7 +121,7 @@ struct ClientBackend {
     {
         RemainingTtl left;
         KVILT_TRY(requests.read(key, at.level, [&](const std::optional<Cell>& cell, const auto&) {
-            left = cluster::remaining_ttl<Conflict>(cell, requests.ring()->front_coordinator().wall_us());
+            left = ring::remaining_ttl<Conflict>(cell, requests.ring()->front_coordinator().wall_us());
         }));
         return left;
     }
@@ -144,7 +144,7 @@ struct ClientBackend {
 /// A write returns a WriteSummary on success, and can fail with the following errors:
 ///
 /// - `Errc::unavailable`: too few replicas are reachable. Nothing was written.
-/// - `Errc::unknown`: too few replicas confirmed the write. It may have taken effect, or may still do so.
+/// - `Errc::outcome_unknown`: too few replicas confirmed the write. It may have taken effect, or may still do so.
 /// - `Errc::conflict`: the conflict policy rejected the write because its context is stale or missing.
 /// - `Errc::siblings`: the key would have more concurrent values than conflict::VectorClock allows.
 /// - `Errc::clock_ahead`: the write's timestamp is too far ahead of the replicas' clocks.
@@ -155,11 +155,11 @@ template <class Ring, class Requests>
 class RingCalls : public Reads<RingCalls<Ring, Requests>>, public Writes<RingCalls<Ring, Requests>> {
 public:
     /// The options of `put()`, which include a TTL if the conflict policy supports one.
-    using PutOptions = RingPutOptions<typename Ring::Conflict>;
+    using PutOptions = detail::RingPutOptions<typename Ring::Conflict>;
     /// The options of `erase()`.
-    using EraseOptions = RingWriteOptions;
+    using EraseOptions = detail::RingWriteOptions;
     /// The result of `put()`, which reports how many replicas have the write.
-    using PutResult = Result<WriteSummary>;
+    using WriteResult = Result<WriteSummary>;
 
     /// Reads all concurrent values (siblings) of `key`, together with the context for a write that replaces them.
     ///
@@ -185,8 +185,8 @@ public:
             else
                 result = std::unexpected(std::move(decoded).error());
         };
-        KVILT_TRY(check_no_row_key(key));
-        cluster::ReadSummary summary;
+        KVILT_TRY(detail::check_no_row_key(key));
+        detail::ring::ReadSummary summary;
         KVILT_TRY_ASSIGN(context, backend_.read_siblings(key, {.level = options.level}, add, &summary));
         KVILT_TRY(result);
         fetched.context = std::move(context);
@@ -198,7 +198,7 @@ public:
 protected:
     /// Creates a client that sends its operations through `requests`.
     explicit RingCalls(Requests requests) : backend_{std::move(requests)} {
-        static_assert(Backend<detail::ClientBackend<Ring, Requests>>);
+        static_assert(ext::Backend<detail::ClientBackend<Ring, Requests>>);
     }
 
 private:
@@ -221,10 +221,10 @@ template <class Ring>
 class RingClient : public RingCalls<Ring, detail::RingRequests<Ring>> {
 public:
     /// Creates a client whose requests are coordinated by node `via`. Use `store.via(node)` instead of calling this.
-    RingClient(detail::BackendRef<cluster::Cluster<Ring>> cluster, NodeId via)
+    RingClient(detail::BackendRef<detail::ring::Cluster<Ring>> cluster, NodeId via)
         : RingCalls<Ring, detail::RingRequests<Ring>>({std::move(cluster), via}) {}
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -10,13 +10,13 @@
 #include <string>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A collection of replicated counters that any node can update without losing concurrent additions.
 ///
 /// The store must use conflict::Crdt. Each key names one counter, which starts at 0. Additions are not idempotent: one
-/// that fails with `Errc::unknown` may or may not have been applied, so retrying it can count it twice. If you need an
-/// exact count, insert a unique ID for each event into a set instead; see Sets.
+/// that fails with `Errc::outcome_unknown` may or may not have been applied, so retrying it can count it twice. If you
+/// need an exact count, insert a unique ID for each event into a set instead; see Sets.
 ///
 /// A Counters object is copyable and as thread-safe as the store. It may outlive the store, in which case its
 /// operations fail with `Errc::closed`.
@@ -35,7 +35,7 @@ public:
     /// One replica applies the addition, and the result is then sent to the others. `options.context` must be empty.
     ///
     /// @retval Errc::unavailable Too few replicas are reachable. The counter is unchanged.
-    /// @retval Errc::unknown Too few replicas confirmed the addition. It may or may not have been applied.
+    /// @retval Errc::outcome_unknown Too few replicas confirmed the addition. It may or may not have been applied.
     /// @retval Errc::incompatible The key holds a set.
     /// @retval Errc::invalid_argument The key is too long or reserved, or the store does not support `options`.
     /// @retval Errc::full A replica is out of space, or the counter has accumulated too much per-node state. In the
@@ -44,7 +44,7 @@ public:
     /// @retval Errc::corruption The replicas' data is damaged.
     /// @retval Errc::read_only The replicas have stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Result<WriteSummary> add(KeyView key, std::int64_t amount = 1, const RingWriteOptions& options = {}) {
+    Result<WriteSummary> add(KeyView key, std::int64_t amount = 1, const detail::RingWriteOptions& options = {}) {
         return client_.write(key, Ring::Conflict::add(amount), options);
     }
 
@@ -70,14 +70,14 @@ public:
     /// the old sum. To reset a counter that is still in use, add the negative of its current value.
     ///
     /// @retval Errc::unavailable Too few replicas are reachable. The counter is unchanged.
-    /// @retval Errc::unknown Too few replicas confirmed the deletion. It may or may not have been applied.
+    /// @retval Errc::outcome_unknown Too few replicas confirmed the deletion. It may or may not have been applied.
     /// @retval Errc::invalid_argument The key is too long or reserved, or `options` is not valid for this store.
     /// @retval Errc::io A system call failed on the replicas.
     /// @retval Errc::full The replicas are out of space.
     /// @retval Errc::corruption The replicas' data is damaged.
     /// @retval Errc::read_only The replicas have stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Result<WriteSummary> erase(KeyView key, const RingWriteOptions& options = {}) {
+    Result<WriteSummary> erase(KeyView key, const detail::RingWriteOptions& options = {}) {
         return client_.erase(key, options);
     }
 
@@ -89,6 +89,6 @@ private:
 template <class S>
 explicit Counters(const S&, std::string = {}) -> Counters<detail::RingOf<S>>;
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

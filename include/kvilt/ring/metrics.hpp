@@ -8,7 +8,7 @@
 #include <kvilt/ring/node_status.hpp>
 #include <kvilt/ring/reports.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A point-in-time copy of a monitored ring's metrics, accumulated since it was opened. See metrics_of().
 struct RingMetrics {
@@ -16,15 +16,15 @@ struct RingMetrics {
     ///
     /// `get_many` and `scan` do not occur. A `scan_step` is the request for one page of a shard.
     /// A call that makes several requests, such as `get_many()` or `update()`, counts once for each.
-    std::array<Histogram, call_names.size()> calls{};
+    std::array<Histogram, detail::call_names.size()> calls{};
     /// The number of failed requests, indexed by Errc. A replica's error does not count if the request succeeded.
-    std::array<std::uint64_t, error_codes> errors{};
-    std::vector<NodeStatus> nodes{};   ///< The result of ClusterAdmin::nodes().
-    std::vector<Problem> problems{};   ///< The result of ClusterAdmin::health().
-    std::uint64_t hints_delivered = 0; ///< Hints delivered to the nodes that they were stored for.
-    std::uint64_t repaired_cells = 0;  ///< Entries copied by anti-entropy and shard moves, but not by read repair.
-    std::uint64_t repair_bytes = 0;    ///< Bytes sent between nodes for those entries, for hints and for comparisons.
-    std::uint64_t rebuilds = 0;        ///< Nodes that were rebuilt, or whose damaged files were repaired.
+    std::array<std::uint64_t, detail::error_codes> errors{};
+    std::vector<NodeStatus> nodes{};       ///< The result of ClusterAdmin::nodes().
+    std::vector<HealthProblem> problems{}; ///< The result of ClusterAdmin::health().
+    std::uint64_t hints_delivered = 0;     ///< Hints delivered to the nodes that they were stored for.
+    std::uint64_t repaired_cells = 0;      ///< Entries copied by anti-entropy and shard moves, but not by read repair.
+    std::uint64_t repair_bytes = 0; ///< Bytes sent between nodes for those entries, for hints and for comparisons.
+    std::uint64_t rebuilds = 0;     ///< Nodes that were rebuilt, or whose damaged files were repaired.
 
     /// Returns the latency histogram for one kind of request.
     const Histogram& operator[](StoreCall call) const noexcept { return calls[static_cast<std::size_t>(call)]; }
@@ -48,7 +48,7 @@ private:
     KVILT_DECL void write_nodes(detail::PrometheusText& text) const;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/ring/metrics.ipp>

@@ -3,11 +3,11 @@
 
 #include <kvilt/ring/metrics.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 KVILT_DECL std::string RingMetrics::to_string() const {
     std::string text = Metrics{.calls = calls}.to_string();
-    for (const Problem& problem : problems) text.append(problem.text).append("\n");
+    for (const HealthProblem& problem : problems) text.append(problem.text).append("\n");
     return text;
 }
 
@@ -42,7 +42,7 @@ KVILT_DECL void RingMetrics::write_nodes(detail::PrometheusText& text) const {
          [](const NodeStatus& node) { return node.liveness == Liveness::alive; });
     each("node_problems", "Problems that health() reports for the node.", [&](const NodeStatus& node) {
         std::size_t count = 0;
-        for (const Problem& problem : problems) count += problem.node == node.node;
+        for (const HealthProblem& problem : problems) count += problem.node == node.node;
         return count;
     });
     each("node_disk_latency_seconds", "Recent time for a sync, or for how long the disk has been stalled.",
@@ -58,4 +58,4 @@ KVILT_DECL void RingMetrics::write_nodes(detail::PrometheusText& text) const {
     each("node_corruption_errors_total", "Requests that encountered corrupt data.", &NodeStatus::corruption_errors);
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI

@@ -11,7 +11,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The status of a node according to the failure detector.
 enum class Liveness : std::uint8_t {
@@ -55,6 +55,6 @@ struct NodeStatus {
     std::uint64_t corruption_errors = 0; ///< Requests that encountered corrupt data.
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

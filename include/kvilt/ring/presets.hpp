@@ -14,14 +14,14 @@
 #include <kvilt/table/filter_bloom.hpp>
 #include <kvilt/table/lsm.hpp>
 
-namespace kvilt::presets {
+namespace kvilt::inline KVILT_ABI::presets {
 
 /// A highly available store modeled on Amazon's Dynamo (DeCandia et al., 2007).
 ///
 /// It uses consistent hashing with virtual nodes and a sloppy quorum with hinted handoff, so it accepts writes as long
 /// as any two nodes are reachable. Vector clocks preserve concurrent writes as siblings.
 using Dynamo = Store<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, partition::Ring<128>,
-                     replication::Quorum<3, 2, 2, Mode::sloppy>, conflict::VectorClock<>>;
+                     replication::Quorum<3, 2, 2, QuorumMode::sloppy>, conflict::VectorClock<>>;
 
 /// A store modeled on Apache Cassandra, for tables with a partition key and clustering keys.
 ///
@@ -59,7 +59,7 @@ using Mirrored =
 /// A store modeled on Riak, with 64 fixed partitions, a sloppy quorum and dotted version vectors. Like Riak's Bitcask
 /// backend, it uses a log with an in-memory index instead of SSTables.
 using Riak = Store<memtable::Art<threads::Many>, log::Written, table::None, partition::Slots<64>,
-                   replication::Quorum<3, 2, 2, Mode::sloppy>, conflict::VectorClock<>>;
+                   replication::Quorum<3, 2, 2, QuorumMode::sloppy>, conflict::VectorClock<>>;
 
 /// A store modeled on Redis Cluster, with CRC-16 hash slots and hash tags.
 ///
@@ -67,9 +67,9 @@ using Riak = Store<memtable::Art<threads::Many>, log::Written, table::None, part
 using RedisCluster = Store<memtable::Art<threads::Many>, log::Written, table::None, partition::RedisSlots,
                            replication::LeaderFollower<2, Ack::async>, conflict::Overwrite>;
 
-} // namespace kvilt::presets
+} // namespace kvilt::inline KVILT_ABI::presets
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Returns the ClusterAdmin of the ring that was moved into `database`, to read its health() or replace() a disk.
 ///
@@ -79,7 +79,7 @@ namespace kvilt {
 /// @retval Errc::invalid_argument The database holds another kind of store.
 /// @retval Errc::closed The database is closed.
 template <class S = presets::Mirrored, class Erased>
-    requires Provides<Erased, Capability::type_erased>
+    requires ext::Provides<Erased, Capability::type_erased>
 [[nodiscard]] Result<decltype(std::declval<S&>().cluster())> cluster_of(Erased& database) {
     using Cluster = detail::BackendIn<S>;
     KVILT_TRY(detail::BackendAccess::check(database));
@@ -91,6 +91,6 @@ template <class S = presets::Mirrored, class Erased>
     return ClusterAdmin<typename Cluster::Ring>(std::move(ring));
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Options for Rebalancer.
 struct RebalancerOptions {
@@ -111,12 +111,12 @@ public:
             return failure(Errc::invalid_option, "rebalance", "imbalance_max must be at least 1");
         const std::vector<double> requests = measure();
         KVILT_TRY(store_->cluster().continue_moves());
-        cluster::LoadPlan plan = make_plan(requests);
+        detail::ring::LoadPlan plan = make_plan(requests);
         RebalancingReport report{.imbalance = plan.imbalance()};
         if constexpr (splits) {
             std::vector<std::string> keys = find_hot(requests, hot_share * plan.mean());
             KVILT_TRY(find_large(keys));
-            keys.resize(std::min(keys.size(), cluster::shards_max - members().shards()));
+            keys.resize(std::min(keys.size(), detail::shards::shards_max - members().shards()));
             if (!keys.empty()) {
                 KVILT_TRY_ASSIGN(moved, changes().split(keys, {}));
                 report.bytes = moved.bytes;
@@ -130,7 +130,7 @@ public:
         // Aim below the threshold, so that the next small change in load does not trigger more moves.
         const double goal = 1 + (options_.imbalance_max - 1) / 2;
         while (report.exchanges < exchanges_max && plan.imbalance() > goal) {
-            const std::vector<cluster::ShardMove> exchange = in_shards(plan.next_exchange());
+            const std::vector<detail::ring::ShardMove> exchange = in_shards(plan.next_exchange());
             if (exchange.empty()) break;
             KVILT_TRY_ASSIGN(moved, changes().move(exchange, {}));
             ++report.exchanges;
@@ -143,10 +143,10 @@ private:
     using Cluster = std::remove_reference_t<decltype(detail::BackendAccess::backend(std::declval<S&>()))>;
     using Ring = typename Cluster::Ring;
     static_assert(
-        cluster::members_can_change<Ring>,
+        detail::ring::members_can_change<Ring>,
         "kvilt: Rebalancer requires a ring that supports membership changes. Use partition::Ring, Slots or Range, "
         "and either replication::Quorum or LeaderFollower<N> with N >= 3 and without Ack::async.");
-    static constexpr bool splits = cluster::shards_can_split<Ring>;
+    static constexpr bool splits = detail::ring::shards_can_split<Ring>;
     static constexpr std::size_t exchanges_max = 16; // per step
     static constexpr double requests_min = 3'000;    // the fewest requests to act on; yields about 50 samples
     // A shard is too hot if it gets more than this fraction of an average node's requests. Shards below this threshold
@@ -155,19 +155,19 @@ private:
     static constexpr std::uint64_t read_at_once = 4; // one step scans up to this multiple of bytes_per_shard
 
     Cluster& cluster() const { return detail::BackendAccess::backend(*store_); }
-    cluster::MemberChanges<Ring> changes() const { return cluster::MemberChanges<Ring>(cluster()); }
-    cluster::MemberTable members() const {
+    detail::ring::MemberChanges<Ring> changes() const { return detail::ring::MemberChanges<Ring>(cluster()); }
+    detail::ring::MemberTable members() const {
         const typename Cluster::Gate::Pass pass(cluster().nodes().gate());
         return cluster().placement().members();
     }
 
     // The unit of movement is a shard or, in a ring with leaders, a group of shards.
-    cluster::LoadPlan make_plan(const std::vector<double>& requests) const {
+    detail::ring::LoadPlan make_plan(const std::vector<double>& requests) const {
         const typename Cluster::Gate::Pass pass(cluster().nodes().gate());
         const auto& placement = cluster().placement();
         if constexpr (Ring::has_leader) {
             const std::size_t shards = std::min(requests.size(), placement.shards());
-            cluster::MemberTable groups = placement.by_group(placement.members());
+            detail::ring::MemberTable groups = placement.by_group(placement.members());
             std::vector<double> of_groups(groups.shards());
             for (ShardId shard = 0; shard < shards; ++shard) of_groups[placement.unit_of(shard)] += requests[shard];
             return {std::move(groups), std::move(of_groups)};
@@ -176,10 +176,11 @@ private:
         }
     }
     // Converts moves of groups to moves of shards by identifying each group with its first shard.
-    std::vector<cluster::ShardMove> in_shards(std::vector<cluster::ShardMove> moves) const {
+    std::vector<detail::ring::ShardMove> in_shards(std::vector<detail::ring::ShardMove> moves) const {
         if constexpr (Ring::has_leader) {
             const typename Cluster::Gate::Pass pass(cluster().nodes().gate());
-            for (cluster::ShardMove& move : moves) move.shard = cluster().placement().first_shard_of_unit(move.shard);
+            for (detail::ring::ShardMove& move : moves)
+                move.shard = cluster().placement().first_shard_of_unit(move.shard);
         }
         return moves;
     }
@@ -249,7 +250,7 @@ private:
         for (const NodeId node : cluster().placement().replicas(shard)) {
             const bool runs = cluster().node_slot(node).with([&](auto& member) {
                 read = member.replica_store().walk(shard, {}, false, [&](Bytes key, const Cell& cell) {
-                    const Bytes placed = placed_part(key);
+                    const Bytes placed = detail::placed_part(key);
                     if (of_part > options_.bytes_per_shard / 2 && placed != last) {
                         found.emplace_back(placed);
                         of_part = 0;
@@ -276,6 +277,6 @@ private:
     std::uint64_t read_at_bytes_ = 0;   // the ring size that triggers the next round of measuring
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

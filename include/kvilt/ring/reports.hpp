@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Describes how widely a write had been replicated when the call returned. More replicas may receive it later.
 struct WriteSummary {
@@ -21,41 +21,43 @@ struct WriteSummary {
     std::size_t hints = 0;
 };
 
-/// The kinds of problem that ClusterAdmin::health() reports.
-enum class ProblemKind : std::uint8_t {
-    node_stopped,   ///< The node was stopped with ClusterAdmin::stop().
-    node_down,      ///< The node is down, but its data is believed to be intact.
-    node_lost,      ///< The node cannot start because its data is missing or damaged.
-    node_read_only, ///< The node rejects writes because a write or sync failed, or background work found corruption.
-    node_damaged,   ///< The node is running, but has encountered corrupt data.
-    nodes_cut_off,  ///< A network partition separates two nodes.
-    hints_waiting,  ///< The node is storing hints that it has yet to deliver.
-    hints_refused,  ///< The node has rejected hints because it had no room for them.
-
-    /// The node may have missed writes because it was down, partitioned, unable to write or not closed cleanly, and
-    /// anti-entropy has not checked it since.
-    replicas_differ,
-    tombstones_kept,    ///< Tombstones cannot be purged until all nodes are running.
-    under_replicated,   ///< Some keys lack replicas because a node was removed or the replication factor was raised.
-    moves_waiting,      ///< A membership change was interrupted, and some shards have yet to move.
-    node_outdated,      ///< The node missed a membership change and is not serving requests.
-    node_full,          ///< The node's disk is full.
-    node_incomplete,    ///< An interrupted membership change left the node without the data for some of its shards.
-    node_slow,          ///< The node's disk is much slower than the others, or hung. Problem::text gives its latency.
-    maintenance_failed, ///< A maintenance task has failed and will be repeated. Problem::text gives the error.
-    directory_failed,   ///< The ring opened without the store's own directory, and maintenance still cannot use it.
-};
-
 /// One problem reported by ClusterAdmin::health().
-struct Problem {
-    ProblemKind kind{};     ///< The kind of problem, for use by programs.
+struct HealthProblem {
+    /// The kinds of problem that ClusterAdmin::health() reports.
+    enum class Kind : std::uint8_t {
+        node_stopped,   ///< The node was stopped with ClusterAdmin::stop().
+        node_down,      ///< The node is down, but its data is believed to be intact.
+        node_lost,      ///< The node cannot start because its data is missing or damaged.
+        node_read_only, ///< The node rejects writes because a write or sync failed, or background work found
+                        ///< corruption.
+        node_damaged,   ///< The node is running, but has encountered corrupt data.
+        nodes_cut_off,  ///< A network partition separates two nodes.
+        hints_waiting,  ///< The node is storing hints that it has yet to deliver.
+        hints_refused,  ///< The node has rejected hints because it had no room for them.
+
+        /// The node may have missed writes because it was down, partitioned, unable to write or not closed cleanly, and
+        /// anti-entropy has not checked it since.
+        replicas_differ,
+        tombstones_kept,  ///< Tombstones cannot be purged until all nodes are running.
+        under_replicated, ///< Some keys lack replicas because a node was removed or the replication factor was raised.
+        moves_waiting,    ///< A membership change was interrupted, and some shards have yet to move.
+        node_outdated,    ///< The node missed a membership change and is not serving requests.
+        node_full,        ///< The node's disk is full.
+        node_incomplete,  ///< An interrupted membership change left the node without the data for some of its shards.
+        node_slow, ///< The node's disk is much slower than the others, or hung. HealthProblem::text gives its latency.
+        maintenance_failed, ///< A maintenance task has failed and will be repeated. HealthProblem::text gives the
+                            ///< error.
+        directory_failed,   ///< The ring opened without the store's own directory, and maintenance still cannot use it.
+    };
+
+    Kind kind{};            ///< The kind of problem, for use by programs.
     NodeId node{};          ///< The affected node, or `no_node` if the problem concerns the whole ring.
     NodeId other = no_node; ///< The second node for `nodes_cut_off`; otherwise `no_node`.
     std::string text{};     ///< A sentence that describes the problem and how it can be resolved.
 
     /// Writes the problem's `text` to `stream`.
     template <class Stream>
-    friend Stream& operator<<(Stream& stream, const Problem& problem) {
+    friend Stream& operator<<(Stream& stream, const HealthProblem& problem) {
         stream << problem.text;
         return stream;
     }
@@ -97,6 +99,6 @@ struct MoveReport {
 /// is making the change. It may read and write the store, but cannot close it.
 using MoveProgress = std::function<void(const MoveReport&)>;
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

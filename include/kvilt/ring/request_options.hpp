@@ -8,12 +8,11 @@
 
 #include <type_traits>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::detail {
 
 /// The options of an erase on a replicated store, and of the operations of Counters and Sets.
 using RingWriteOptions = BasicWriteOptions<false, true>;
 
-namespace detail {
 template <class Conflict>
 struct PutCheckOf {
     using type = NoWriteCheck;
@@ -35,13 +34,12 @@ decltype(auto) as_ring_options(const Given& options) {
     else
         return Wanted{.context = options.context, .level = options.level, .sync = options.sync};
 }
-} // namespace detail
 
 /// The options of a put on a replicated store. They include a TTL if the conflict policy supports one.
 template <class Conflict>
 using RingPutOptions =
     BasicWriteOptions<Conflict::provides.has(Capability::expires), true, typename detail::PutCheckOf<Conflict>::type>;
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -10,7 +10,7 @@
 
 #include <cstddef>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Options for Session.
 struct SessionOptions {
@@ -45,6 +45,6 @@ public:
 template <class S>
 explicit Session(const S&, const SessionOptions& = {}) -> Session<detail::RingOf<S>>;
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -13,13 +13,13 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A collection of replicated sets that any node can update without losing concurrent changes.
 ///
 /// The store must use conflict::Crdt. Each key names one observed-remove set, which starts out empty and holds up to
 /// about 250 items. Items can be strings or any type with a ValueCodec. If an insert and a removal of the same item are
-/// concurrent, the insert wins. All changes are idempotent, so it is safe to retry after `Errc::unknown`.
+/// concurrent, the insert wins. All changes are idempotent, so it is safe to retry after `Errc::outcome_unknown`.
 ///
 /// A Sets object is copyable and as thread-safe as the store. It may outlive the store, in which case its operations
 /// fail with `Errc::closed`.
@@ -36,7 +36,7 @@ public:
     /// Adds `item` to the set `key`. `options.context` must be empty.
     ///
     /// @retval Errc::unavailable Too few replicas are reachable. The set is unchanged.
-    /// @retval Errc::unknown Too few replicas confirmed the insert. It is safe to retry.
+    /// @retval Errc::outcome_unknown Too few replicas confirmed the insert. It is safe to retry.
     /// @retval Errc::incompatible The key holds a counter.
     /// @retval Errc::invalid_argument The key or item is too long, the key is reserved, or the store does not support
     ///   `options`.
@@ -46,8 +46,8 @@ public:
     /// @retval Errc::read_only The replicas have stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     template <class Item>
-    Result<WriteSummary> insert(KeyView key, const Item& item, const RingWriteOptions& options = {}) {
-        return client_.write(key, Ring::Conflict::insert(ValueBytes<Item>(item)), options);
+    Result<WriteSummary> insert(KeyView key, const Item& item, const detail::RingWriteOptions& options = {}) {
+        return client_.write(key, Ring::Conflict::insert(detail::ValueBytes<Item>(item)), options);
     }
 
     /// Removes `item` from the set `key`.
@@ -57,7 +57,7 @@ public:
     ///
     /// @return True if the item was in the set.
     /// @retval Errc::unavailable Too few replicas are reachable. The set is unchanged.
-    /// @retval Errc::unknown Too few replicas confirmed the removal. It is safe to retry.
+    /// @retval Errc::outcome_unknown Too few replicas confirmed the removal. It is safe to retry.
     /// @retval Errc::conflict A tombstone purge ran between the read and the write on three consecutive attempts.
     /// @retval Errc::incompatible The key holds a counter.
     /// @retval Errc::invalid_argument The key is too long or reserved, or the store does not support `options`.
@@ -67,8 +67,8 @@ public:
     /// @retval Errc::read_only The replicas have stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     template <class Item>
-    Answer<bool> remove(KeyView key, const Item& item, const RingWriteOptions& options = {}) {
-        const ValueBytes<Item> bytes(item);
+    Answer<bool> remove(KeyView key, const Item& item, const detail::RingWriteOptions& options = {}) {
+        const detail::ValueBytes<Item> bytes(item);
         for (int attempt = 1;; ++attempt) {
             KVILT_TRY_ASSIGN(fence_epoch, client_.fence_epoch()); // must be taken before the read
             std::string operation;
@@ -117,14 +117,14 @@ public:
     /// Reads the set `key` and removes all items that it finds. Items that are inserted concurrently survive.
     ///
     /// @retval Errc::unavailable Too few replicas are reachable. The set is unchanged.
-    /// @retval Errc::unknown Too few replicas confirmed the removal. It is safe to retry.
+    /// @retval Errc::outcome_unknown Too few replicas confirmed the removal. It is safe to retry.
     /// @retval Errc::invalid_argument The key is too long or reserved, or `options` is not valid for this store.
     /// @retval Errc::io A system call failed on the replicas.
     /// @retval Errc::full The replicas are out of space.
     /// @retval Errc::corruption The replicas' data is damaged.
     /// @retval Errc::read_only The replicas have stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Result<WriteSummary> erase(KeyView key, const RingWriteOptions& options = {}) {
+    Result<WriteSummary> erase(KeyView key, const detail::RingWriteOptions& options = {}) {
         return client_.erase(key, options);
     }
 
@@ -138,6 +138,6 @@ private:
 template <class S>
 explicit Sets(const S&, std::string = {}) -> Sets<detail::RingOf<S>>;
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

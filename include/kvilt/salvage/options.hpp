@@ -8,7 +8,7 @@
 
 #include <string>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// Options for salvage().
 struct SalvageOptions {
@@ -26,6 +26,6 @@ struct SalvageOptions {
     Environment environment = Environment::system();
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

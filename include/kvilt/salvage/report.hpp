@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// A part of a store that salvage() could not read.
 ///
@@ -85,7 +85,8 @@ struct SalvageReport {
 };
 
 /// @cond
-namespace salvaging {
+
+namespace detail::salvage {
 
 // Returns the smallest key greater than `key`.
 inline std::string after(Bytes key) { return std::string(key) + '\0'; }
@@ -115,14 +116,15 @@ inline std::string describe(const Range& keys) {
     return text;
 }
 
-} // namespace salvaging
+} // namespace detail::salvage
+
 /// @endcond
 
 inline std::string SalvageLoss::message() const {
     constexpr std::size_t shown_keys = 10;
     const std::string place = file + " at offset " + std::to_string(offset) + ": ";
     const std::string range = "commits " + std::to_string(first_commit) +
-                              (last_commit == sequence_max ? " and later" : " to " + std::to_string(last_commit));
+                              (last_commit == ext::sequence_max ? " and later" : " to " + std::to_string(last_commit));
     std::string text;
     switch (kind) {
     case Kind::blocks:
@@ -142,14 +144,14 @@ inline std::string SalvageLoss::message() const {
                       "store again "
                       "with an older copy, such as a restored backup";
     }
-    text += "; " + salvaging::describe(keys);
+    text += "; " + detail::salvage::describe(keys);
     for (std::size_t n = 0; n < std::min(probable_keys.size(), shown_keys); ++n)
-        text += (n == 0 ? ", probably " : " ") + salvaging::quote(probable_keys[n]);
+        text += (n == 0 ? ", probably " : " ") + detail::salvage::quote(probable_keys[n]);
     if (probable_keys.size() > shown_keys) text += " ...";
     for (std::size_t n = 0; n < collections.size(); ++n) text += (n == 0 ? "; rows of " : ", ") + collections[n];
     return text;
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

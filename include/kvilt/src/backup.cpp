@@ -1,3 +1,3 @@
 // Part of kvilt::compiled: backups.
-#include <kvilt/backup.ipp>
+#include <kvilt/detail/admin/backup.ipp>
 #include <kvilt/detail/engine/backup_files.ipp>

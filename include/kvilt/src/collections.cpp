@@ -23,7 +23,7 @@
 #include <kvilt/detail/collections/schema/upgrade.ipp>
 #include <kvilt/detail/collections/schema/upgrade_lease.ipp>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 template std::vector<IndexEntry> only_entry<>(IndexEntry&&);
 template IndexEntry& restart_only_entry<>(std::vector<IndexEntry>&, Bytes);
@@ -49,8 +49,8 @@ template Result<bool> swap_value(detail::DatabaseTransaction&, const Definition&
 template Result<void> put_over<Database>(detail::DatabaseBackend&, const Collection&, const Definition&, Bytes,
                                          const std::string&, ExpiringWriteOptions);
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
-template class kvilt::collections::UpgradingCursor<kvilt::detail::ErasedCursor>;
-template class kvilt::detail::Lease<kvilt::collections::DatabaseMapCursor>;
-template class kvilt::detail::LeasedCursor<kvilt::collections::DatabaseMapCursor>;
+template class kvilt::detail::collections::UpgradingCursor<kvilt::detail::ErasedCursor>;
+template class kvilt::detail::Lease<kvilt::detail::collections::DatabaseMapCursor>;
+template class kvilt::detail::LeasedCursor<kvilt::detail::collections::DatabaseMapCursor>;

@@ -1,7 +1,7 @@
 // Part of kvilt::compiled: the Database handle. Unlike database.cpp, it does not link an engine into the program.
 #include <kvilt/database/handle.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 template class detail::BackendOwner<detail::DatabaseBackend, true>;
 template class detail::BackendRef<detail::DatabaseBackend>;
@@ -9,4 +9,4 @@ template class detail::BackendRef<detail::DatabaseTransaction>;
 template class detail::ErasedTransaction<detail::DatabaseBackend>;
 template void detail::BackendOwner<detail::DatabaseTransaction>::reset() noexcept;
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI

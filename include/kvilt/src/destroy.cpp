@@ -1,2 +1,2 @@
 // Part of kvilt::compiled: destroy().
-#include <kvilt/destroy.ipp>
+#include <kvilt/detail/admin/destroy.ipp>

@@ -5,5 +5,4 @@
 #include <kvilt/detail/env/system_sources.def>
 #include <kvilt/detail/env/thread_pool.ipp>
 #include <kvilt/env/file_system.ipp>
-#include <kvilt/env/manual_executor.ipp>
 #include <kvilt/env/thread_executor.ipp>

@@ -14,9 +14,7 @@
 #include <string_view>
 #include <vector>
 
-namespace kvilt {
-
-namespace compaction {
+namespace kvilt::inline KVILT_ABI::compaction {
 
 /// A compaction strategy that covers leveling, tiering and the designs in between (a fluid LSM tree).
 ///
@@ -48,7 +46,9 @@ using Leveled = Fluid<10, 1, 1>;
 /// Tiered compaction: the lowest write amplification, but the most runs to search.
 using Tiered = Fluid<8, 7, 7>;
 
-} // namespace compaction
+} // namespace kvilt::inline KVILT_ABI::compaction
+
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// A compaction strategy for table::Lsm: a type with a `name` and the three parameters of compaction::Fluid.
 template <class C>
@@ -59,7 +59,9 @@ concept CompactionPolicy = requires {
     { C::runs_last } -> std::convertible_to<std::uint32_t>;
 };
 
-namespace table {
+} // namespace kvilt::inline KVILT_ABI::ext
+
+namespace kvilt::inline KVILT_ABI::table::detail {
 
 /// @cond
 inline constexpr std::uint32_t levels_max = 64;
@@ -200,9 +202,7 @@ private:
 };
 /// @endcond
 
-} // namespace table
-
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::table::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/table/compaction.ipp>

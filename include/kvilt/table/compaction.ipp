@@ -3,7 +3,7 @@
 
 #include <kvilt/table/compaction.hpp>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table::detail {
 
 KVILT_DECL std::uint32_t LevelLimits::runs_max(std::uint32_t level, std::uint32_t last) const noexcept {
     if (level == 0) return std::max(runs_upper, level0_runs_min);
@@ -13,7 +13,7 @@ KVILT_DECL std::uint32_t LevelLimits::runs_max(std::uint32_t level, std::uint32_
 KVILT_DECL std::uint64_t LevelLimits::bytes_max(std::uint32_t level) const noexcept {
     std::uint64_t bytes = level_bytes_base;
     for (std::uint32_t at = 1; at < level; ++at)
-        if (kvilt::detail::product_overflows(bytes, std::uint64_t{ratio}, bytes)) return ~std::uint64_t{0};
+        if (detail::product_overflows(bytes, std::uint64_t{ratio}, bytes)) return ~std::uint64_t{0};
     return bytes;
 }
 
@@ -274,4 +274,4 @@ KVILT_DECL std::uint64_t CompactionPicker::bytes_of(const RunBounds& run) const 
     return bytes;
 }
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table::detail

@@ -10,7 +10,7 @@
 #include <cstdint>
 #include <string>
 
-namespace kvilt::compression {
+namespace kvilt::inline KVILT_ABI::compression {
 
 /// A block compression algorithm for table::Lsm. It must be stateless and thread-safe.
 ///
@@ -54,6 +54,6 @@ constexpr const Codecs& codecs_of([[maybe_unused]] const Codecs* chosen) noexcep
     return std::same_as<C, Selectable> && chosen != nullptr ? *chosen : Libraries<>::codecs;
 }
 
-} // namespace kvilt::compression
+} // namespace kvilt::inline KVILT_ABI::compression
 
 #include <kvilt/detail/core/restore_macros.def>

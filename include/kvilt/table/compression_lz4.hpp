@@ -7,7 +7,7 @@
 
 #include <lz4.h>
 
-namespace kvilt::compression {
+namespace kvilt::inline KVILT_ABI::compression {
 
 /// Compresses SSTable blocks with LZ4, which is very fast and typically halves their size.
 ///
@@ -37,6 +37,6 @@ struct Lz4 {
     }
 };
 
-} // namespace kvilt::compression
+} // namespace kvilt::inline KVILT_ABI::compression
 
 #include <kvilt/detail/core/restore_macros.def>

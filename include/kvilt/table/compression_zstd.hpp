@@ -10,7 +10,7 @@
 #include <new>
 #include <zstd.h>
 
-namespace kvilt::compression {
+namespace kvilt::inline KVILT_ABI::compression {
 
 /// Compresses SSTable blocks with Zstandard. Blocks are smaller than with LZ4, but take several times longer to
 /// decompress.
@@ -63,6 +63,6 @@ private:
     };
 };
 
-} // namespace kvilt::compression
+} // namespace kvilt::inline KVILT_ABI::compression
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// The manifest's description of one SSTable.
 ///
@@ -220,6 +220,6 @@ concept TablePolicy = Policy<T> && T::slot == Slot::table && requires {
     requires !T::present || requires { typename T::template Tables<threads::One>::Version; };
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::ext
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -11,7 +11,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::filter {
+namespace kvilt::inline KVILT_ABI::filter {
 
 /// Identifies the type of filter in an SSTable. The numeric values are part of the file format.
 ///
@@ -69,6 +69,6 @@ concept FilterPolicy = requires(typename F::Builder& builder, const typename F::
     view.prefetch(hash);
 };
 
-} // namespace kvilt::filter
+} // namespace kvilt::inline KVILT_ABI::filter
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -4,14 +4,14 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/paged_array.hpp>
+#include <kvilt/detail/core/containers/paged_array.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/table/filter.hpp>
 
 #include <algorithm>
 #include <utility>
 
-namespace kvilt::filter {
+namespace kvilt::inline KVILT_ABI::filter {
 
 // The filter is an array of 512-bit blocks. The high half of a key's hash selects the block. For each probe, the low
 // half is multiplied by a constant, and the top nine bits of the product select a bit. A final block holds the number
@@ -65,7 +65,7 @@ struct Bloom {
                     block[bit / 8] = static_cast<char>(block[bit / 8] | 1 << bit % 8);
                 }
             }
-            coding::store(bytes.data() + blocks * block_bytes, probes);
+            kvilt::detail::coding::store(bytes.data() + blocks * block_bytes, probes);
             return {Kind::bloom, std::move(bytes)};
         }
 
@@ -86,7 +86,7 @@ struct Bloom {
 
         /// Prefetches the block for `hash`.
         void prefetch(std::uint64_t hash) const noexcept {
-            prefetch_line(blocks_ + block_of(hash, count_) * block_bytes);
+            kvilt::detail::prefetch_line(blocks_ + block_of(hash, count_) * block_bytes);
         }
 
         /// Returns false if the key with this hash is definitely not in the file.
@@ -126,7 +126,7 @@ struct Bloom {
         /// Bloom filter.
         static std::optional<PagedView> open(Kind kind, std::size_t bytes, const char* last_line) noexcept {
             if (kind != Kind::bloom || bytes < 2 * block_bytes || bytes % block_bytes != 0) return std::nullopt;
-            const auto stored = coding::load<std::uint32_t>(last_line);
+            const auto stored = kvilt::detail::coding::load<std::uint32_t>(last_line);
             if (stored == 0 || stored > probes_max) return std::nullopt;
             return PagedView(bytes / block_bytes - 1, stored);
         }
@@ -147,6 +147,6 @@ struct Bloom {
     };
 };
 
-} // namespace kvilt::filter
+} // namespace kvilt::inline KVILT_ABI::filter
 
 #include <kvilt/detail/core/restore_macros.def>

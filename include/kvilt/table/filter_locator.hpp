@@ -4,13 +4,13 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/paged_array.hpp>
+#include <kvilt/detail/core/containers/paged_array.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/table/filter.hpp>
 
 #include <bit>
 
-namespace kvilt::filter {
+namespace kvilt::inline KVILT_ABI::filter {
 
 namespace detail {
 
@@ -31,14 +31,14 @@ struct LocatorBucket {
     static_assert(overflow_at < bytes);
 
     static std::uint64_t address(const char* bucket, std::size_t slot) noexcept {
-        return coding::load<std::uint32_t>(bucket + addresses_at + slot * address_bytes) & address_mask;
+        return kvilt::detail::coding::load<std::uint32_t>(bucket + addresses_at + slot * address_bytes) & address_mask;
     }
 
     // Compares four fingerprints at once. Bit 16 * k + 15 of the result is set if and only if slot 4 * word + k
     // matches.
     static std::uint64_t matches(const char* bucket, std::size_t word, std::uint64_t pattern) noexcept {
         constexpr std::uint64_t low = 0x7fff'7fff'7fff'7fffULL;
-        const std::uint64_t x = coding::load<std::uint64_t>(bucket + word * 8) ^ pattern;
+        const std::uint64_t x = kvilt::detail::coding::load<std::uint64_t>(bucket + word * 8) ^ pattern;
         return ~(((x & low) + low) | x | low);
     }
 
@@ -64,7 +64,7 @@ struct LocatorBucket {
             bucket[overflow_at] = 1;
             return false;
         }
-        coding::store(bucket + count * 2, fingerprint);
+        kvilt::detail::coding::store(bucket + count * 2, fingerprint);
         for (std::size_t i = 0; i < address_bytes; ++i)
             bucket[addresses_at + count * address_bytes + i] = static_cast<char>(address >> i * 8);
         bucket[count_at] = static_cast<char>(count + 1);
@@ -127,7 +127,8 @@ struct Locator {
                 16; // prefetch distance, since nearly every key touches a different cache line
             for (std::size_t n = 0; n < keys_.size(); ++n) {
                 if (n + ahead < keys_.size())
-                    prefetch_line(bytes.data() + detail::bucket_of(keys_[n + ahead].hash, buckets) * bucket_bytes);
+                    kvilt::detail::prefetch_line(bytes.data() +
+                                                 detail::bucket_of(keys_[n + ahead].hash, buckets) * bucket_bytes);
                 const Key& key = keys_[n];
                 std::size_t at = detail::bucket_of(key.hash, buckets);
                 while (
@@ -152,7 +153,7 @@ struct Locator {
         }
 
         /// Prefetches the bucket for `hash`.
-        void prefetch(std::uint64_t hash) const noexcept { prefetch_line(bucket(hash)); }
+        void prefetch(std::uint64_t hash) const noexcept { kvilt::detail::prefetch_line(bucket(hash)); }
 
         /// Calls `visit(address)` for each entry whose fingerprint matches `hash`, until `visit` returns true. Returns
         /// whether it did.
@@ -223,6 +224,6 @@ struct Locator {
     };
 };
 
-} // namespace kvilt::filter
+} // namespace kvilt::inline KVILT_ABI::filter
 
 #include <kvilt/detail/core/restore_macros.def>

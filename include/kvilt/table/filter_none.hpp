@@ -5,7 +5,7 @@
 
 #include <kvilt/table/filter.hpp>
 
-namespace kvilt::filter {
+namespace kvilt::inline KVILT_ABI::filter {
 
 /// Writes no filter, so a lookup searches the index and one block of every SSTable that might contain the key.
 ///
@@ -37,6 +37,6 @@ struct None {
     };
 };
 
-} // namespace kvilt::filter
+} // namespace kvilt::inline KVILT_ABI::filter
 
 #include <kvilt/detail/core/restore_macros.def>

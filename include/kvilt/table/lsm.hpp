@@ -14,11 +14,11 @@
 #include <cstddef>
 #include <type_traits>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table {
 
 /// The table policy that table::Lsm expands to, with its four components in canonical order. Write `Lsm<...>` rather
 /// than naming this type directly.
-template <CompactionPolicy Compaction_, filter::FilterPolicy Filter_, compression::CompressionPolicy Compression_,
+template <ext::CompactionPolicy Compaction_, filter::FilterPolicy Filter_, compression::CompressionPolicy Compression_,
           reads::ReadsPolicy Reads_>
 struct LsmOf {
     static_assert(!std::same_as<Compression_, compression::Selectable> || !std::same_as<Reads_, reads::Mapped>,
@@ -41,11 +41,9 @@ struct LsmOf {
 
     /// Provides SSTables, plus compression and a block cache if the corresponding components are selected.
     static constexpr Capabilities provides =
-        Capabilities{Capability::tables} |
+        Capabilities{Capability::sstables} |
         (Compression::kind == compression::Kind::none ? Capabilities{} : Capabilities{Capability::compression}) |
         (std::same_as<Reads, reads::Mapped> ? Capabilities{} : Capabilities{Capability::block_cache});
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
     /// This policy stores data in SSTables.
     static constexpr bool present = true;
 
@@ -60,13 +58,13 @@ struct LsmOf {
     }
 
     /// The set of SSTables of one engine. TablePolicy describes its operations.
-    template <ThreadsTag Threads>
-    using Tables = table::Tables<Compaction, Filter, Compression, Reads, Threads, Retention>;
+    template <ext::ThreadsTag Threads>
+    using Tables = detail::Tables<Compaction, Filter, Compression, Reads, Threads, detail::Retention>;
 
     /// The set of SSTables of an engine with TTLs, whose flushes and compactions treat expired records as tombstones.
-    template <ThreadsTag Threads, class ReadPoints>
+    template <ext::ThreadsTag Threads, class ReadPoints>
     using ExpiringTables =
-        table::Tables<Compaction, Filter, Compression, Reads, Threads, ExpiringRetention<ReadPoints>>;
+        detail::Tables<Compaction, Filter, Compression, Reads, Threads, detail::ExpiringRetention<ReadPoints>>;
 };
 
 namespace detail {
@@ -130,29 +128,30 @@ namespace detail {
 template <ThreadsTag Threads>
 using DefaultDirectory = TableDirectory<filter::Locator, compression::None, reads::Mapped, Threads>;
 template <ThreadsTag Threads>
-using DefaultReader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped, Threads>;
+using DefaultReader = sstable::TableReader<filter::Locator, compression::None, reads::Mapped, Threads>;
 } // namespace detail
 
 // The instantiations used by Lsm<>.
-KVILT_PRECOMPILED(Tables<compaction::Lazy, filter::Locator, compression::None, reads::Mapped, threads::One, Retention>);
-KVILT_PRECOMPILED(
-    Tables<compaction::Lazy, filter::Locator, compression::None, reads::Mapped, threads::Many, Retention>);
-KVILT_PRECOMPILED(CompactionJob<detail::DefaultDirectory<threads::One>>);
-KVILT_PRECOMPILED(CompactionJob<detail::DefaultDirectory<threads::Many>>);
-KVILT_PRECOMPILED(RunWriter<detail::DefaultDirectory<threads::One>>);
-KVILT_PRECOMPILED(RunWriter<detail::DefaultDirectory<threads::Many>>);
-KVILT_PRECOMPILED(OlderRuns<detail::DefaultReader<threads::One>>);
-KVILT_PRECOMPILED(OlderRuns<detail::DefaultReader<threads::Many>>);
-KVILT_PRECOMPILED(Version<detail::DefaultReader<threads::One>>);
-KVILT_PRECOMPILED(Version<detail::DefaultReader<threads::Many>>);
-KVILT_PRECOMPILED(RunCursor<detail::DefaultReader<threads::One>>);
-KVILT_PRECOMPILED(RunCursor<detail::DefaultReader<threads::Many>>);
+KVILT_PRECOMPILED(detail::Tables<compaction::Lazy, filter::Locator, compression::None, reads::Mapped, threads::One,
+                                 detail::Retention>);
+KVILT_PRECOMPILED(detail::Tables<compaction::Lazy, filter::Locator, compression::None, reads::Mapped, threads::Many,
+                                 detail::Retention>);
+KVILT_PRECOMPILED(detail::CompactionJob<detail::DefaultDirectory<threads::One>>);
+KVILT_PRECOMPILED(detail::CompactionJob<detail::DefaultDirectory<threads::Many>>);
+KVILT_PRECOMPILED(detail::RunWriter<detail::DefaultDirectory<threads::One>>);
+KVILT_PRECOMPILED(detail::RunWriter<detail::DefaultDirectory<threads::Many>>);
+KVILT_PRECOMPILED(detail::OlderRuns<detail::DefaultReader<threads::One>>);
+KVILT_PRECOMPILED(detail::OlderRuns<detail::DefaultReader<threads::Many>>);
+KVILT_PRECOMPILED(detail::Version<detail::DefaultReader<threads::One>>);
+KVILT_PRECOMPILED(detail::Version<detail::DefaultReader<threads::Many>>);
+KVILT_PRECOMPILED(detail::RunCursor<detail::DefaultReader<threads::One>>);
+KVILT_PRECOMPILED(detail::RunCursor<detail::DefaultReader<threads::Many>>);
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table
 
-KVILT_PRECOMPILED(kvilt::table_file::TableReader<kvilt::filter::Locator, kvilt::compression::None, kvilt::reads::Mapped,
-                                                 kvilt::threads::One>);
-KVILT_PRECOMPILED(kvilt::table_file::TableReader<kvilt::filter::Locator, kvilt::compression::None, kvilt::reads::Mapped,
-                                                 kvilt::threads::Many>);
+KVILT_PRECOMPILED(kvilt::detail::sstable::TableReader<kvilt::filter::Locator, kvilt::compression::None,
+                                                      kvilt::reads::Mapped, kvilt::threads::One>);
+KVILT_PRECOMPILED(kvilt::detail::sstable::TableReader<kvilt::filter::Locator, kvilt::compression::None,
+                                                      kvilt::reads::Mapped, kvilt::threads::Many>);
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -5,7 +5,7 @@
 
 #include <kvilt/table/concept.hpp>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table {
 
 /// Uses no SSTables, so the log and the memtable hold all data. This is the default table policy.
 ///
@@ -22,14 +22,12 @@ struct None {
     static constexpr std::string_view format = "none";
     /// This policy adds no capabilities to the store.
     static constexpr Capabilities provides{};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
     /// This policy has no SSTables.
     static constexpr bool present = false;
     /// Always succeeds, because there is nothing to check.
     static Result<void> validate(const Options&) { return {}; }
 };
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table
 
 #include <kvilt/detail/core/restore_macros.def>

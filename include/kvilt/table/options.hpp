@@ -10,7 +10,7 @@
 #include <cstddef>
 #include <optional>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table {
 
 /// Options for the LSM tree. Set them through the `.table` field of the store's options.
 struct Options {
@@ -62,7 +62,7 @@ struct Options {
 /// @retval Errc::invalid_option An option is outside the range documented in Options.
 KVILT_DECL Result<void> check_options(const Options& options);
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/table/options.ipp>

@@ -4,7 +4,7 @@
 #include <kvilt/table/compression.hpp>
 #include <kvilt/table/options.hpp>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table {
 
 KVILT_DECL Result<void> check_options(const Options& options) {
     if (options.file_bytes_max < 4_KiB || options.file_bytes_max > 1_GiB)
@@ -24,8 +24,8 @@ KVILT_DECL Result<void> check_options(const Options& options) {
     if (!compression::codecs_of<compression::Selectable>(options.codecs).has(kind))
         return failure(Errc::invalid_option, "table options",
                        "compression is " + std::string(name_of(kind)) + ", which is not available: " +
-                           kvilt::detail::how_to_link(kind) + "; a Store also needs the option table.codecs");
+                           detail::how_to_link(kind) + "; a Store also needs the option table.codecs");
     return {};
 }
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table

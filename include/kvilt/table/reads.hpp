@@ -13,14 +13,14 @@
 #include <cstddef>
 #include <string_view>
 
-namespace kvilt::reads {
+namespace kvilt::inline KVILT_ABI::reads {
 
 /// A placeholder for read policies that have no block cache.
 struct NoCache {
     /// Ignores the requested capacity.
     explicit NoCache(std::size_t = 0) noexcept {}
     /// Returns statistics that are all zero.
-    table_file::BlockCacheStats stats() const noexcept { return {}; }
+    detail::sstable::BlockCacheStats stats() const noexcept { return {}; }
 };
 
 /// Memory-maps SSTables and reads them in place, relying on the kernel's page cache. This is the default.
@@ -34,11 +34,11 @@ struct Mapped {
     /// Records are read directly from the mapping, without copying.
     static constexpr bool mapped = true;
     /// There is no block cache.
-    template <ThreadsTag Threads>
+    template <ext::ThreadsTag Threads>
     using Cache = NoCache;
     /// The internal reader for the blocks of one file.
-    template <class Compression, ThreadsTag Threads>
-    using Blocks = table_file::MappedBlocks;
+    template <class Compression, ext::ThreadsTag Threads>
+    using Blocks = detail::sstable::MappedBlocks;
 };
 
 /// Reads SSTable blocks with system calls and keeps them, verified and decompressed, in a block cache.
@@ -52,11 +52,11 @@ struct Cached {
     /// Files are not memory-mapped.
     static constexpr bool mapped = false;
     /// The block cache, which all SSTables of an engine share.
-    template <ThreadsTag Threads>
-    using Cache = table_file::BlockCache<Threads>;
+    template <ext::ThreadsTag Threads>
+    using Cache = detail::sstable::BlockCache<Threads>;
     /// The internal reader for the blocks of one file.
-    template <class Compression, ThreadsTag Threads>
-    using Blocks = table_file::CachedBlocks<Compression, Threads>;
+    template <class Compression, ext::ThreadsTag Threads>
+    using Blocks = detail::sstable::CachedBlocks<Compression, Threads>;
 };
 
 /// Reads uncompressed SSTables like reads::Mapped, and the blocks of compressed SSTables like reads::Cached.
@@ -69,11 +69,11 @@ struct Mixed {
     /// Every file is memory-mapped.
     static constexpr bool mapped = true;
     /// The cache of decompressed blocks, which all SSTables of an engine share.
-    template <ThreadsTag Threads>
-    using Cache = table_file::BlockCache<Threads>;
+    template <ext::ThreadsTag Threads>
+    using Cache = detail::sstable::BlockCache<Threads>;
     /// The internal reader for the blocks of one file.
-    template <class Compression, ThreadsTag Threads>
-    using Blocks = table_file::MixedBlocks<Compression, Threads>;
+    template <class Compression, ext::ThreadsTag Threads>
+    using Blocks = detail::sstable::MixedBlocks<Compression, Threads>;
 };
 
 /// A way for table::Lsm to read blocks: reads::Mapped, reads::Cached or reads::Mixed.
@@ -84,6 +84,6 @@ concept ReadsPolicy = requires {
     typename R::template Cache<threads::One>;
 };
 
-} // namespace kvilt::reads
+} // namespace kvilt::inline KVILT_ABI::reads
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -9,7 +9,7 @@
 #include <memory>
 
 /// @cond
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 // Reads blocks with system calls and verifies each block every time it comes from the file. With threads::Many, it is
 // thread-safe once prepare() has returned.
@@ -55,14 +55,14 @@ public:
     Result<void> prepare(const FileParts&) { return {}; }
 
     Result<BlockView> block(const FileParts& parts, std::size_t block, Pin& pin,
-                            reads::CacheUse use = reads::CacheUse::fill, typename Cache::Lines wanted = {}) const {
+                            sstable::CacheUse use = sstable::CacheUse::fill, typename Cache::Lines wanted = {}) const {
         const typename Cache::Key key{parts.footer.number, block};
         if (Pin cached = cache_->find(key, wanted)) {
             pin = std::move(cached);
             return pin.view();
         }
         KVILT_TRY_ASSIGN(view, verify(parts, block, pin));
-        if (use == reads::CacheUse::bypass) return view;
+        if (use == sstable::CacheUse::bypass) return view;
         pin = cache_->insert(key, std::move(pin), view);
         return pin.view();
     }
@@ -82,7 +82,7 @@ public:
         const std::uint64_t offset = address - parts.index.address(number);
         const std::size_t lines = parts.footer.has_groups() ? group_lines : entry_lines;
         KVILT_TRY_ASSIGN(view,
-                         block(parts, number, pin, reads::CacheUse::fill, {static_cast<std::size_t>(offset), lines}));
+                         block(parts, number, pin, sstable::CacheUse::fill, {static_cast<std::size_t>(offset), lines}));
         const auto entries = static_cast<std::uint64_t>(view.entries_end() - view.entry_at(0));
         if (offset >= entries || !restart_point::read(view.entry_at(offset), view.entries_end(), key, record))
             return parts.corruption(parts.index.handle(number).offset, "its filter points to an invalid entry");
@@ -127,7 +127,7 @@ private:
     Buffer tail_;
 };
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable
 /// @endcond
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -13,7 +13,7 @@
 #include <vector>
 
 /// @cond
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 // A fixed-size, thread-safe bitset.
 class AtomicBits {
@@ -63,7 +63,7 @@ public:
         return {};
     }
 
-    Result<BlockView> block(const FileParts& parts, std::size_t block, Pin&, reads::CacheUse = {}) const {
+    Result<BlockView> block(const FileParts& parts, std::size_t block, Pin&, sstable::CacheUse = {}) const {
         if (!checked_blocks_.test(block) || watches(block) || is_large(parts, block)) KVILT_TRY(load(parts, block));
         return view(parts, block);
     }
@@ -209,7 +209,7 @@ private:
     mutable std::atomic<unsigned> useless_filter_requests_{0}; // likewise, for request_filter()
 };
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable
 /// @endcond
 
 #ifndef KVILT_SEPARATE_COMPILATION

@@ -3,7 +3,7 @@
 
 #include <kvilt/table/reads_mapped.hpp>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 KVILT_DECL Result<std::uint64_t> MappedBlocks::open(const TableContext& context, const std::string& path) {
     KVILT_TRY_ASSIGN(file, context.environment.files->open(path, OpenMode::read));
@@ -135,4 +135,4 @@ KVILT_DECL Result<void> MappedBlocks::load_entry(const FileParts& parts, std::ui
     return {};
 }
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

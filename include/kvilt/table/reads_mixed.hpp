@@ -11,7 +11,7 @@
 #include <utility>
 
 /// @cond
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 // Maps every file, but leaves the blocks of a compressed file to CachedBlocks. The inherited prefetches then go to the
 // wrong places, which is harmless.
@@ -40,7 +40,7 @@ public:
     bool reads_in_place() const noexcept { return in_place_; }
     bool watches(std::uint64_t sample) const noexcept { return MappedBlocks::watches(sample) && in_place_; }
 
-    Result<BlockView> block(const FileParts& parts, std::size_t block, Pin& pin, reads::CacheUse use = {}) const {
+    Result<BlockView> block(const FileParts& parts, std::size_t block, Pin& pin, sstable::CacheUse use = {}) const {
         MappedBlocks::Pin none;
         return in_place_ ? MappedBlocks::block(parts, block, none) : cached_block(parts, block, pin, use);
     }
@@ -61,7 +61,7 @@ public:
 private:
     // Not inlined, so that the read path of an uncompressed store stays small.
     [[KVILT_NOINLINE]] Result<BlockView> cached_block(const FileParts& parts, std::size_t block, Pin& pin,
-                                                      reads::CacheUse use) const {
+                                                      sstable::CacheUse use) const {
         return cached_.block(parts, block, pin, use);
     }
     [[KVILT_NOINLINE]] Result<void> cached_entry(const FileParts& parts, std::uint64_t address, Bytes key,
@@ -73,7 +73,7 @@ private:
     Cached cached_;
 };
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable
 /// @endcond
 
 #include <kvilt/detail/core/restore_macros.def>

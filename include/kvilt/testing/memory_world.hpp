@@ -5,12 +5,12 @@
 
 #include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/env/environment.hpp>
-#include <kvilt/env/manual_clock.hpp>
-#include <kvilt/env/manual_executor.hpp>
-#include <kvilt/env/seeded_random.hpp>
-#include <kvilt/testing/memory_world/memory_file_system.hpp>
+#include <kvilt/testing/detail/memory_world/memory_file_system.hpp>
+#include <kvilt/testing/memory_world/manual_clock.hpp>
+#include <kvilt/testing/memory_world/manual_executor.hpp>
+#include <kvilt/testing/memory_world/seeded_random.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::testing {
 
 /// An in-memory Environment for deterministic tests of crashes, I/O errors and full disks.
 ///
@@ -31,8 +31,9 @@ class MemoryWorld {
 public:
     /// Configures a MemoryWorld.
     struct Options {
-        std::uint64_t seed = 1;                           ///< Seeds the environment's Random.
-        std::uint64_t capacity_bytes = memory::unlimited; ///< The size of the disk in bytes; see set_capacity().
+        std::uint64_t seed = 1; ///< Seeds the environment's Random.
+        std::uint64_t capacity_bytes =
+            detail::memory::unlimited; ///< The size of the disk in bytes; see set_capacity().
         /// The maximum size of a file in bytes. Each open file reserves this much address space.
         std::size_t file_bytes_max = 1_GiB;
         ManualExecutor::Mode workers = ManualExecutor::Mode::on_demand; ///< Determines when background tasks run.
@@ -148,9 +149,9 @@ private:
 
     template <class Act>
     auto with_file(const char* operation, const std::string& path, Act act) const
-        -> Result<decltype(act(std::declval<memory::Content&>()))> {
+        -> Result<decltype(act(std::declval<detail::memory::Content&>()))> {
         const std::lock_guard lock(disk_->mutex);
-        const memory::NodePtr node = disk_->tree.find(path);
+        const detail::memory::NodePtr node = disk_->tree.find(path);
         if (!node) return detail::os_failure(operation, path, detail::os::not_found);
         if (node->is_directory()) return detail::os_failure(operation, path, detail::os::is_directory);
         return act(*node->content);
@@ -159,14 +160,14 @@ private:
     KVILT_DECL Result<void> create_durable(const std::string& path);
 
     Options options_;
-    std::shared_ptr<memory::Disk> disk_ = std::make_shared<memory::Disk>();
-    memory::MemoryFileSystem files_{disk_};
+    std::shared_ptr<detail::memory::Disk> disk_ = std::make_shared<detail::memory::Disk>();
+    detail::memory::MemoryFileSystem files_{disk_};
     ManualClock clock_;
     ManualExecutor executor_;
     SeededRandom random_;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::testing
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/memory_world.ipp>

@@ -4,7 +4,7 @@
 #include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::testing {
 
 KVILT_DECL MemoryWorld::MemoryWorld(const Options& options)
     : options_(options), executor_(clock_, options.workers), random_(options.seed) {
@@ -18,11 +18,11 @@ KVILT_DECL Environment MemoryWorld::environment() noexcept {
 }
 
 KVILT_DECL std::unique_ptr<MemoryWorld> MemoryWorld::crash(const CrashChoice& choice) const {
-    return next([&choice](const memory::Tree& tree) { return tree.after_crash(choice); }, true);
+    return next([&choice](const detail::memory::Tree& tree) { return tree.after_crash(choice); }, true);
 }
 
 KVILT_DECL std::unique_ptr<MemoryWorld> MemoryWorld::kill() const {
-    return next([](const memory::Tree& tree) { return tree.after_kill(); }, false);
+    return next([](const detail::memory::Tree& tree) { return tree.after_kill(); }, false);
 }
 
 KVILT_DECL void MemoryWorld::write_back(const CrashChoice& choice) {
@@ -66,13 +66,13 @@ KVILT_DECL std::uint64_t MemoryWorld::calls(CallKind kind) const {
 }
 
 KVILT_DECL void MemoryWorld::on_call(std::function<void(const Call&)> hook) {
-    auto shared = hook ? std::make_shared<const memory::Disk::Hook>(std::move(hook)) : nullptr;
+    auto shared = hook ? std::make_shared<const detail::memory::Disk::Hook>(std::move(hook)) : nullptr;
     const std::lock_guard lock(disk_->mutex);
     disk_->hook.swap(shared); // the previous hook is destroyed after the lock is released
 }
 
 KVILT_DECL Result<std::string> MemoryWorld::contents(const std::string& path) const {
-    return with_file("contents", path, [](memory::Content& content) {
+    return with_file("contents", path, [](detail::memory::Content& content) {
         std::string bytes(static_cast<std::size_t>(content.bytes()), '\0');
         content.read(0, bytes.data(), bytes.size());
         return bytes;
@@ -84,11 +84,11 @@ KVILT_DECL Result<void> MemoryWorld::replace(const std::string& path, Bytes byte
         const std::lock_guard lock(disk_->mutex);
         if (!disk_->tree.find(path)) KVILT_TRY(create_durable(path));
     }
-    KVILT_TRY_ASSIGN(fits, with_file("replace", path, [bytes](memory::Content& content) {
+    KVILT_TRY_ASSIGN(fits, with_file("replace", path, [bytes](detail::memory::Content& content) {
                          if (bytes.size() > content.bytes_max()) return false;
                          content.resize(0);
-                         content.write(0, bytes, memory::unlimited);
-                         return content.sync(memory::unlimited);
+                         content.write(0, bytes, detail::memory::unlimited);
+                         return content.sync(detail::memory::unlimited);
                      }));
     if (!fits) return detail::os_failure("replace", path, detail::os::file_too_large);
     return {};
@@ -100,7 +100,7 @@ KVILT_DECL Result<void> MemoryWorld::truncate(const std::string& path, std::uint
 }
 
 KVILT_DECL Result<void> MemoryWorld::flip(const std::string& path, std::uint64_t offset, unsigned char mask) {
-    KVILT_TRY_ASSIGN(inside, with_file("flip", path, [=](memory::Content& content) {
+    KVILT_TRY_ASSIGN(inside, with_file("flip", path, [=](detail::memory::Content& content) {
                          if (offset >= content.bytes()) return false;
                          content.flip(offset, static_cast<char>(mask));
                          return true;
@@ -112,18 +112,18 @@ KVILT_DECL Result<void> MemoryWorld::flip(const std::string& path, std::uint64_t
 
 KVILT_DECL std::uint64_t MemoryWorld::used_bytes() const {
     const std::lock_guard lock(disk_->mutex);
-    return disk_->pages_taken() * memory::page_bytes;
+    return disk_->pages_taken() * detail::memory::page_bytes;
 }
 
 KVILT_DECL Result<void> MemoryWorld::create_durable(const std::string& path) {
     const std::size_t slash = path.rfind('/');
     const std::string parent = slash == std::string::npos ? "" : path.substr(0, slash);
-    const memory::NodePtr directory = disk_->tree.find(parent);
+    const detail::memory::NodePtr directory = disk_->tree.find(parent);
     if (!directory || !directory->is_directory()) return detail::os_failure("replace", path, detail::os::not_found);
-    auto file = std::make_shared<memory::Node>();
-    file->content = std::make_shared<memory::Content>(disk_->file_bytes_max);
-    memory::Tree::make_durable(*directory, path.substr(slash + 1), file);
+    auto file = std::make_shared<detail::memory::Node>();
+    file->content = std::make_shared<detail::memory::Content>(disk_->file_bytes_max);
+    detail::memory::Tree::make_durable(*directory, path.substr(slash + 1), file);
     return {};
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::testing

@@ -11,7 +11,7 @@
 #include <map>
 #include <string>
 
-namespace kvilt::memtable {
+namespace kvilt::inline KVILT_ABI::memtable {
 
 /// A single-threaded memtable based on `std::map` that is simple enough to be obviously correct.
 ///
@@ -31,8 +31,6 @@ struct Reference {
     static constexpr std::string_view format = "";
     /// Supports ordered scans and snapshots.
     static constexpr Capabilities provides{Capability::ordered_keys, Capability::snapshots};
-    /// This policy declares no requirements on the other policies.
-    static constexpr Capabilities needs{};
 
     /// Checks the options.
     /// @retval Errc::invalid_option `bytes_max` is less than 64 KiB.
@@ -40,16 +38,16 @@ struct Reference {
 
     /// A `std::map` from each key to its newest record.
     class Index {
-        using Map = std::map<std::string, LogRecord*, std::less<>>;
+        using Map = std::map<std::string, ext::LogRecord*, std::less<>>;
 
     public:
         class Cursor;
 
         /// Creates an empty index. There are no concurrent readers, so it does not need the epochs.
-        Index(const Options&, Epochs<Threads>&) {}
+        Index(const Options&, ext::Epochs<Threads>&) {}
 
         /// Makes `record` the newest version of its key and returns the previous version, or null.
-        LogRecord* put(LogRecord* record) {
+        ext::LogRecord* put(ext::LogRecord* record) {
             const auto [at, fresh] = heads_.try_emplace(std::string(record->key()), nullptr);
             if (fresh) key_bytes_ += at->first.size();
             record->set_older(at->second);
@@ -57,20 +55,20 @@ struct Reference {
         }
 
         /// Returns the newest record for `key`, or null.
-        LogRecord* find(Bytes key) const {
+        ext::LogRecord* find(Bytes key) const {
             const auto at = heads_.find(key);
             return at == heads_.end() ? nullptr : at->second;
         }
 
         /// Replaces `head`, the newest record of its key, with `with`.
-        void replace(LogRecord* head, LogRecord* with) {
+        void replace(ext::LogRecord* head, ext::LogRecord* with) {
             const auto at = heads_.find(head->key());
             KVILT_ASSERT(at != heads_.end() && at->second == head);
             at->second = with;
         }
 
         /// Removes the key whose newest record is `head`.
-        void erase(LogRecord* head) noexcept {
+        void erase(ext::LogRecord* head) noexcept {
             const auto at = heads_.find(head->key());
             KVILT_ASSERT(at != heads_.end() && at->second == head);
             key_bytes_ -= at->first.size();
@@ -111,7 +109,7 @@ public:
     /// Returns whether the cursor is positioned on a key.
     bool valid() const { return record_ != nullptr; }
     /// Returns the newest record of the current key, or null if the cursor is not valid.
-    LogRecord* record() const { return record_; }
+    ext::LogRecord* record() const { return record_; }
 
 private:
     void set(Map::const_iterator at) {
@@ -126,9 +124,9 @@ private:
 
     const Map& heads_;
     std::string key_;
-    LogRecord* record_ = nullptr;
+    ext::LogRecord* record_ = nullptr;
 };
 
-} // namespace kvilt::memtable
+} // namespace kvilt::inline KVILT_ABI::memtable
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -13,6 +13,7 @@
 #include <tuple>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace kvilt::test_stores;
 using history::RandomNumbers;
 
@@ -27,8 +28,8 @@ using ItemKey = std::tuple<std::uint16_t, std::string>;
 
 // Keys of the store around those of maps. The first four are refused.
 std::vector<std::string> keys_near_the_rows() {
-    const std::string marker(row_marker);
-    std::vector<std::string> keys{marker, std::string(map_catalogue_key), marker + "\1a", marker + "\xff"};
+    const std::string marker(detail::row_marker);
+    std::vector<std::string> keys{marker, std::string(detail::map_catalogue_key), marker + "\1a", marker + "\xff"};
     for (std::size_t bytes = 0; bytes < marker.size(); ++bytes) keys.push_back(marker.substr(0, bytes));
     for (const char* end : {"l", "l\xff\xff", "n", "n\1"}) keys.push_back(marker.substr(0, marker.size() - 1) + end);
     for (const char* key : {"a", "kvilt:m", "\xfe", "\xfe\xff", "\xff\xff", "\xff\xff\xff\xff"}) keys.emplace_back(key);
@@ -37,8 +38,8 @@ std::vector<std::string> keys_near_the_rows() {
 
 template <class S>
 class MapHistory {
-    static constexpr bool ordered = collections::ordered<S>;
-    static constexpr bool on_disk = collections::on_disk<S>;
+    static constexpr bool ordered = detail::collections::ordered<S>;
+    static constexpr bool on_disk = detail::collections::on_disk<S>;
     using Texts = Map<std::string, std::string, S>;
     using Items = Map<ItemKey, Item, S>;
 

@@ -14,6 +14,7 @@
 #include <tuple>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace kvilt::test_stores;
 using history::RandomNumbers;
 
@@ -128,7 +129,7 @@ private:
         const Item a = item(draw);
         const Item b = item(draw);
         const auto erase = [&](const auto& query, const std::vector<Item>& expected) {
-            items_->erase(query, {.sync = collections::on_disk<S> && draw.one_in(4)}).value();
+            items_->erase(query, {.sync = detail::collections::on_disk<S> && draw.one_in(4)}).value();
             for (const Item& row : expected) rows_.erase(key_of(row));
         };
         const std::vector<Item> own = rows_where([&](const Item& row) { return row.owner == a.owner; });
@@ -142,7 +143,7 @@ private:
                   {own.end() - std::min<long>(2, std::ssize(own)), own.end()});
             break;
         case 2:
-            if constexpr (collections::ordered<S>)
+            if constexpr (detail::collections::ordered<S>)
                 erase(items_->query().from(a.owner).below(b.owner),
                       rows_where([&](const Item& row) { return row.owner >= a.owner && row.owner < b.owner; }));
             break;
@@ -157,7 +158,7 @@ private:
                       rows_where([&](const Item& row) { return row.ticket == a.ticket; }));
             break;
         case 7:
-            if constexpr (indexed && collections::ordered<S>) {
+            if constexpr (indexed && detail::collections::ordered<S>) {
                 auto rows = rows_marked(2, 5, false);
                 rows.resize(std::min<std::size_t>(rows.size(), 3));
                 erase(items_->template by<&Item::marks>().between(2, 5).limit(3), rows);
@@ -262,7 +263,7 @@ private:
         check(items_->template by<&Item::number>(a.number).from(b.name), rows, draw);
         const int mark = static_cast<int>(draw.below(8));
         check(items_->template by<&Item::marks>(mark), rows_marked(mark, mark, false), draw);
-        if constexpr (collections::ordered<S>) ask_everywhere(a, b, draw);
+        if constexpr (detail::collections::ordered<S>) ask_everywhere(a, b, draw);
     }
 
     // Queries that name no member.
@@ -290,7 +291,7 @@ private:
         for (const auto& [key, row] : rows_)
             REQUIRE(std::apply([&](const auto&... members) { return items_->get(members...); }, key).value() == row);
         if constexpr (ordered) REQUIRE(items_->verify().value() == rows_.size());
-        if constexpr (collections::ordered<S>) {
+        if constexpr (detail::collections::ordered<S>) {
             auto expected = rows_.begin();
             for (const Item& row : items_->scan()) {
                 REQUIRE(expected != rows_.end());
@@ -301,7 +302,7 @@ private:
     }
 
     void open() {
-        if constexpr (collections::on_disk<S>)
+        if constexpr (detail::collections::on_disk<S>)
             store_ = std::make_unique<S>(S::open("store", options_, world_->environment()).value());
         else
             store_ = std::make_unique<S>(S::open(options_).value());
@@ -310,7 +311,7 @@ private:
 
     // Closes the store, or lets the process die, or power be lost after a sync.
     void reopen(RandomNumbers& draw) {
-        if constexpr (collections::on_disk<S>) {
+        if constexpr (detail::collections::on_disk<S>) {
             const std::size_t way = draw.below(3);
             if (way == 0) store_->close().value();
             if (way == 2) store_->sync().value();
@@ -355,8 +356,8 @@ TEST_CASE("a table over hash shards matches std::map across crashes") {
 }
 
 TEST_CASE("a table over range shards matches std::map across crashes") {
-    const std::string first =
-        collections::row_prefix(collections::derive_number({.name = "items"}, "rows"), table_marker);
+    const std::string first = detail::collections::row_prefix(
+        detail::collections::derive_number({.name = "items"}, "rows"), detail::table_marker);
     check<RangeShards<Tree>>({.memtable = {.bytes_max = 64_KiB},
                               .log = {.segment_bytes_min = 4_KiB},
                               .partition = {.splits = {first + "a", first + std::string("a\0\1a", 4), first + "aa"}}});

@@ -24,7 +24,7 @@ std::string interleave(S& store, const Begin& begin, std::uint64_t runs) {
         Shared shared;
         std::vector<Client> all;
         for (std::size_t n = 0; n < clients; ++n) all.emplace_back(begin, shared, mix(seed, n));
-        sim::DeterministicRandom random(mix(seed, clients));
+        sim::detail::DeterministicRandom random(mix(seed, clients));
         for (int step = 0; step < 60; ++step) all[random.below(clients)].step();
         History history;
         for (auto& client : all) {
@@ -33,7 +33,7 @@ std::string interleave(S& store, const Begin& begin, std::uint64_t runs) {
             conflicts += client.conflicts();
         }
         committed += history.size();
-        const std::string violation = sim::check_serializability(history);
+        const std::string violation = sim::detail::check_serializability(history);
         if (!violation.empty()) return violation + "; replay: KVILT_SEED=" + std::to_string(seed);
     }
     MESSAGE(committed << " transactions, " << conflicts << " conflicts");

@@ -1,10 +1,10 @@
-// Runs random transactions on a few keys and records their reads and writes for sim::check_serializability().
+// Runs random transactions on a few keys and records their reads and writes for sim::detail::check_serializability().
 #pragma once
 
 #include <kvilt/kvilt.hpp>
-#include <kvilt/testing/checkers/serializability.hpp>
+#include <kvilt/testing/detail/checkers/serializability.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 #include <kvilt/testing/memory_world.hpp>
-#include <kvilt/testing/sim/random.hpp>
 #include <kvilt/transaction.hpp>
 
 #include "../../from_environment.hpp"
@@ -20,8 +20,9 @@
 namespace transactions {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using Version = std::uint64_t;
-using History = std::vector<sim::CommittedTransaction>;
+using History = std::vector<sim::detail::CommittedTransaction>;
 
 inline constexpr std::uint64_t key_count = 6;
 
@@ -91,7 +92,7 @@ public:
     std::map<std::uint64_t, Version> scan(std::uint64_t from, std::uint64_t to) override {
         std::map<std::uint64_t, Version> found;
         for (std::uint64_t key = from; key < to; ++key) {
-            const engine::ReadSet before = reads_;
+            const detail::engine::ReadSet before = reads_;
             if (const auto version = get(key))
                 found.emplace(key, *version);
             else
@@ -107,8 +108,8 @@ public:
 private:
     S& store_;
     Anomaly planted_;
-    typename collections::BackendOf<S>::Committer commit_;
-    engine::ReadSet reads_{};
+    typename detail::collections::BackendOf<S>::Committer commit_;
+    detail::engine::ReadSet reads_{};
     Batch batch_{};
     std::map<std::uint64_t, Version> own_{};
 };
@@ -207,12 +208,12 @@ private:
 
     const Begin& begin_;
     Shared& shared_;
-    sim::DeterministicRandom random_;
+    sim::detail::DeterministicRandom random_;
     std::unique_ptr<AnyTransaction> transaction_{};
     std::uint64_t steps_left_ = 0;
     std::map<std::uint64_t, Version> seen_{}; // from others
     std::map<std::uint64_t, Version> written_{};
-    sim::CommittedTransaction record_{};
+    sim::detail::CommittedTransaction record_{};
     History history_{};
     std::uint64_t conflicts_ = 0;
 };

@@ -23,7 +23,7 @@ std::string play(S& store, const Begin& begin, std::uint64_t runs) {
         for (std::size_t n = 0; n < threads_of_a_run; ++n) clients.emplace_back(begin, shared, mix(seed, n));
         std::atomic<std::size_t> ready = 0;
         const auto work = [&](std::size_t n) {
-            sim::DeterministicRandom random(mix(seed, n + threads_of_a_run));
+            sim::detail::DeterministicRandom random(mix(seed, n + threads_of_a_run));
             for (++ready; ready < threads_of_a_run;) std::this_thread::yield();
             for (int step = 0; step < 60 || !clients[n].idle(); ++step) {
                 clients[n].step();
@@ -40,7 +40,8 @@ std::string play(S& store, const Begin& begin, std::uint64_t runs) {
             conflicts += client.conflicts();
         }
         committed += history.size();
-        if (const std::string violation = sim::check_serializability(history); !violation.empty()) return violation;
+        if (const std::string violation = sim::detail::check_serializability(history); !violation.empty())
+            return violation;
     }
     MESSAGE(committed << " transactions, " << conflicts << " conflicts");
     return {};

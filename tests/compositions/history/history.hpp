@@ -23,8 +23,8 @@ enum class World : std::uint8_t { memory, posix };
 // The store in a MemoryWorld uses real threads.
 template <class Store>
 void play(const typename Store::Options& options, World where, std::uint64_t seed) {
-    kvilt::MemoryWorld world({.file_bytes_max = kvilt::operator""_MiB(64)});
-    kvilt::ThreadExecutor threads;
+    kvilt::testing::MemoryWorld world({.file_bytes_max = kvilt::operator""_MiB(64)});
+    kvilt::ext::ThreadExecutor threads;
     kvilt::Environment environment = world.environment();
     environment.executor = &threads;
     const kvilt::TemporaryDirectory directory;

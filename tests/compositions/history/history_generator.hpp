@@ -17,7 +17,7 @@ class RandomNumbers {
 public:
     explicit RandomNumbers(std::uint64_t seed) noexcept : seed_(seed) {}
 
-    std::uint64_t next() noexcept { return kvilt::mix(seed_, ++count_); }
+    std::uint64_t next() noexcept { return kvilt::ext::mix(seed_, ++count_); }
     std::size_t below(std::size_t bound) noexcept { return static_cast<std::size_t>(next() % bound); }
     std::size_t from_to(std::size_t least, std::size_t most) noexcept { return least + below(most - least + 1); }
     bool one_in(std::size_t n) noexcept { return below(n) == 0; }
@@ -43,7 +43,7 @@ inline std::vector<std::string> make_keys(std::uint64_t seed) {
         keys.push_back(head + static_cast<char>(n));
         keys.push_back(head + std::string(n, '\0') + "tail");
     }
-    RandomNumbers draw(kvilt::mix(seed, 1));
+    RandomNumbers draw(kvilt::ext::mix(seed, 1));
     constexpr Bytes alphabet("\x00\x01 aAz\x7f\x80\xfe\xff", 10);
     while (keys.size() < 280) {
         std::string key;

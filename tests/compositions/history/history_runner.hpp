@@ -21,7 +21,7 @@ public:
 
     void play(std::size_t operations) {
         for (std::size_t n = 0; n < operations; ++n) {
-            RandomNumbers draw(kvilt::mix(seed_, 1'000 + ++operation_));
+            RandomNumbers draw(kvilt::ext::mix(seed_, 1'000 + ++operation_));
             step(draw);
         }
         name_ = "the final check";
@@ -331,7 +331,7 @@ private:
                 return pairs.size() == stop_at ? kvilt::Visit::stop : kvilt::Visit::more;
             }));
             for (const auto& [key, value] : pairs)
-                scans_digest_ = kvilt::mix(scans_digest_, kvilt::hash_key(key) + kvilt::hash_key(value));
+                scans_digest_ = kvilt::ext::mix(scans_digest_, kvilt::hash_key(key) + kvilt::hash_key(value));
             expect(std::equal(pairs.begin(), pairs.end(), expected.begin(), expected.end(), same_pair), scan.range.from,
                    "walks from here over other pairs: " + std::to_string(pairs.size()) + " in place of " +
                        std::to_string(expected.size()));
@@ -346,8 +346,8 @@ private:
         return a.first == b.first && a.second == b.second;
     }
 
-    void note(bool answer) noexcept { digest_ = kvilt::mix(digest_, answer); }
-    void note(const Value& value) noexcept { digest_ = kvilt::mix(digest_, value ? kvilt::hash_key(*value) : 2); }
+    void note(bool answer) noexcept { digest_ = kvilt::ext::mix(digest_, answer); }
+    void note(const Value& value) noexcept { digest_ = kvilt::ext::mix(digest_, value ? kvilt::hash_key(*value) : 2); }
 
     void count_work() {
         const kvilt::Stats stats = store_.stats();

@@ -72,7 +72,8 @@ template <class Store>
 class Stress {
     static constexpr bool ordered =
         Store::template has<Capability::ordered_keys> && Store::template has<Capability::ordered_placement>;
-    static constexpr bool on_disk = Store::template has<Capability::durable> || Store::template has<Capability::tables>;
+    static constexpr bool on_disk =
+        Store::template has<Capability::durable> || Store::template has<Capability::sstables>;
     static constexpr std::size_t writers = 3;
     static constexpr std::size_t pairs = 12;
     static constexpr std::size_t churn_keys = 300;
@@ -120,7 +121,7 @@ private:
     void write(std::size_t writer, std::size_t writes) {
         const std::string mine = name("count ", writer);
         for (std::size_t n = 1; n <= writes && failures_.good(); ++n) {
-            const std::uint64_t draw = kvilt::mix(seed_ + writer, n);
+            const std::uint64_t draw = kvilt::ext::mix(seed_ + writer, n);
             failures_.must(store_.put(mine, value_of(n)));
             if (n % 8 == 0) failures_.check(got(mine, store_.get(mine)) == n, "a writer does not see its own write");
             write_pair(draw % pairs);
@@ -298,7 +299,7 @@ private:
         const kvilt::Stats stats = store_.stats();
         failures_.check(stats.writable && stats.last_error.empty(), "stats report an error: " + stats.last_error);
         forwards("the sequence", memory.counts[0], stats.sequence);
-        if constexpr (Store::template has<Capability::tables>)
+        if constexpr (Store::template has<Capability::sstables>)
             if (memory.round % 5 == 1) failures_.must(store_.flush());
         if (memory.round % 7 == 2) failures_.must(store_.compact());
         if constexpr (Store::template has<Capability::durable>)

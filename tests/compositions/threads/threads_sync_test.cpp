@@ -10,6 +10,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 TEST_CASE("group commit shares syncs among eight writers and loses no synced put on power loss") {
     using Ledger = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;

@@ -1,4 +1,4 @@
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/etcd.hpp>
 #include <kvilt/map.hpp>
 
@@ -17,7 +17,8 @@ TEST_CASE("a change feed subscriber on etcd") {
     using Config = remote::Etcd;
     EtcdServers servers({.members = 1});
     const auto open = [&](std::string prefix) {
-        return Config::open({.endpoints = servers.endpoints(), .prefix = std::move(prefix), .call_time_max = patience})
+        return Config::open(
+                   {.endpoints = servers.endpoints(), .prefix = std::move(prefix), .request_timeout = patience})
             .value();
     };
     Config config = open("shop/");
@@ -92,14 +93,14 @@ TEST_CASE("a change feed subscriber on etcd") {
     }
 
     SUBCASE("gets a gap error for a position from another cluster or from the future") {
-        using remote::etcd::ChangeFeed;
+        using remote::etcd::detail::ChangeFeed;
         auto foreign = ChangeFeed::decode(feed.position()).value();
         auto future = foreign;
         foreign.cluster += 1;
         future.revision += 100;
         for (const auto& position : {foreign, future}) {
             const Error refused = subscribe(config, ChangeFeed::encode(position)).error();
-            CHECK(refused == Errc::gap);
+            CHECK(refused == Errc::history_unavailable);
             CHECK(refused.subject.starts_with("the position belongs to another cluster"));
         }
     }
@@ -109,9 +110,9 @@ TEST_CASE("a change feed subscriber on etcd") {
         const std::string position = subscribe(config).value().position();
         config.erase("a").value();
         config.put("b", "1").value();
-        const auto seen = remote::etcd::ChangeFeed::decode(position).value().revision;
+        const auto seen = remote::etcd::detail::ChangeFeed::decode(position).value().revision;
         servers.etcdctl({"compact", std::to_string(seen + 1)});
-        CHECK(subscribe(config, position).error() == Errc::gap);
+        CHECK(subscribe(config, position).error() == Errc::history_unavailable);
     }
 
     SUBCASE("gets a gap error when etcd has compacted the next changes") {
@@ -120,9 +121,10 @@ TEST_CASE("a change feed subscriber on etcd") {
         const auto old = config.snapshot();
         for (const char* value : {"4", "5", "6"}) config.put("a", value).value();
         CHECK(old.get("a").value() == "3");
-        servers.etcdctl({"compact", std::to_string(remote::etcd::ChangeFeed::decode(position).value().revision + 5)});
-        CHECK(subscribe(config, position).error() == Errc::gap);
-        CHECK(old.get("a").error() == Errc::gap);
+        servers.etcdctl(
+            {"compact", std::to_string(remote::etcd::detail::ChangeFeed::decode(position).value().revision + 5)});
+        CHECK(subscribe(config, position).error() == Errc::history_unavailable);
+        CHECK(old.get("a").error() == Errc::history_unavailable);
         CHECK(config.get("a").value() == "6");
         CHECK(subscribe(config, "nonsense").error() == Errc::invalid_argument);
     }

@@ -16,8 +16,9 @@ using Config = remote::Etcd;
 TEST_CASE("a store on a three-member etcd cluster") {
     if (!EtcdServers::installed()) return;
     EtcdServers servers;
-    const auto open = [&](std::chrono::milliseconds call_time_max) {
-        return Config::open({.endpoints = servers.endpoints(), .prefix = "a/", .call_time_max = call_time_max}).value();
+    const auto open = [&](std::chrono::milliseconds request_timeout) {
+        return Config::open({.endpoints = servers.endpoints(), .prefix = "a/", .request_timeout = request_timeout})
+            .value();
     };
     Config config = open(patience);
     until_answered([&] { return config.put("a", "1"); });
@@ -31,7 +32,7 @@ TEST_CASE("a store on a three-member etcd cluster") {
         servers.kill(killed);
         const auto written = config.put("a", "2");
         // The client may not have noticed yet that its connection is closed, or this was the leader.
-        CHECK((written || written.error() == Errc::unknown));
+        CHECK((written || written.error() == Errc::outcome_unknown));
         until_answered([&] { return config.put("a", "3"); });
         CHECK(config.get("a").value() == "3");
         CHECK(member_of(config) != killed);
@@ -39,10 +40,10 @@ TEST_CASE("a store on a three-member etcd cluster") {
 
     SUBCASE("discovers the other members and continues when its only endpoint is killed") {
         remote::etcd::Options options{
-            .endpoints = {servers.address(0).text()}, .prefix = "a/", .call_time_max = patience};
+            .endpoints = {servers.address(0).text()}, .prefix = "a/", .request_timeout = patience};
         Config discovering = Config::open(options).value();
         options.discover_members = false;
-        options.call_time_max = 2s;
+        options.request_timeout = 2s;
         Config pinned = until_answered([&] { return Config::open(options); });
         servers.kill(0);
         CHECK(discovering.get("a").value() == "1");
@@ -53,7 +54,7 @@ TEST_CASE("a store on a three-member etcd cluster") {
     SUBCASE("continues when the leader is killed and reports unknown outcomes") {
         servers.kill(servers.wait_for_leader());
         const auto written = config.put("a", "2");
-        CHECK((written || written.error() == Errc::unknown)); // until they notice, the others send writes to it
+        CHECK((written || written.error() == Errc::outcome_unknown)); // until they notice, the others send writes to it
         until_answered([&] { return config.put("a", "3"); });
         CHECK(config.get("a").value() == "3");
     }
@@ -93,7 +94,7 @@ TEST_CASE("a store on a three-member etcd cluster") {
         Config hurried = open(2s);
         until_answered([&] { return hurried.get("a"); });
         servers.pause(member_of(hurried));
-        CHECK(hurried.put("a", "3").error() == Errc::unknown);
+        CHECK(hurried.put("a", "3").error() == Errc::outcome_unknown);
         const auto value = config.get("a").value();
         CHECK((value == "2" || value == "3"));
     }
@@ -124,14 +125,14 @@ TEST_CASE("etcd rejects a wrong password and an unencrypted connection; no error
     EtcdServers servers({.members = 1, .tls = true, .client_certificates = true, .root_password = "sesame"});
     const std::string& file = servers.certificate().certificate_file;
     remote::etcd::Options options{
-        .endpoints = servers.endpoints(), .credentials = {"root", "sesame"}, .call_time_max = 1s};
+        .endpoints = servers.endpoints(), .credentials = {"root", "sesame"}, .request_timeout = 1s};
     CHECK(Config::open(options).error() == Errc::unavailable);
     options.tls = {.enabled = true, .ca_file = file};
     CHECK(Config::open(options).error() == Errc::unavailable);
     options.tls.certificate_file = file;
     CHECK(Config::open(options).error() == Errc::invalid_option);
     options.tls.key_file = servers.certificate().key_file;
-    options.call_time_max = patience;
+    options.request_timeout = patience;
     Config config = Config::open(options).value();
     config.put("a", "1").value();
     CHECK(config.get("a").value() == "1");
@@ -140,7 +141,7 @@ TEST_CASE("etcd rejects a wrong password and an unencrypted connection; no error
     named.tls.server_name = "localhost";
     CHECK(Config::open(named).value().get("a").value() == "1");
     named.tls.server_name = "elsewhere.example.org";
-    named.call_time_max = 1s;
+    named.request_timeout = 1s;
     CHECK(Config::open(named).error() == Errc::unavailable);
 
     options.credentials.password = "secret";
@@ -162,7 +163,7 @@ TEST_CASE("a store may be given a password before etcd requires one") {
     if (!EtcdServers::installed()) return;
     EtcdServers servers({.members = 1});
     Config config =
-        Config::open({.endpoints = servers.endpoints(), .credentials = {"root", "sesame"}, .call_time_max = patience})
+        Config::open({.endpoints = servers.endpoints(), .credentials = {"root", "sesame"}, .request_timeout = patience})
             .value();
     config.put("a", "1").value();
     servers.etcdctl({"user", "add", "root:sesame"});
@@ -175,7 +176,7 @@ TEST_CASE("a store may be given a password before etcd requires one") {
 TEST_CASE("a full etcd returns Errc::full only for writes it did not apply and still serves reads") {
     if (!EtcdServers::installed()) return;
     EtcdServers servers({.members = 1, .quota_bytes = 4 << 20});
-    Config config = Config::open({.endpoints = servers.endpoints(), .call_time_max = patience}).value();
+    Config config = Config::open({.endpoints = servers.endpoints(), .request_timeout = patience}).value();
     const std::string value(50'000, 'x');
     config.put("key 0", value).value();
     // etcd executes the writes that are under way when it reaches its quota, and then reports that they have failed.
@@ -184,7 +185,7 @@ TEST_CASE("a full etcd returns Errc::full only for writes it did not apply and s
             const std::string key = std::to_string(thread) + " " + std::to_string(n);
             const Result<void> put = config.put(key, value);
             if (put) continue;
-            CHECK((put.error() == Errc::unknown || (put.error() == Errc::full && !config.get(key).value())));
+            CHECK((put.error() == Errc::outcome_unknown || (put.error() == Errc::full && !config.get(key).value())));
             CHECK(put.error().message().find("--quota-backend-bytes") != std::string::npos);
             return;
         }

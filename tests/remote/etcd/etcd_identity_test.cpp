@@ -16,10 +16,10 @@ using namespace std::chrono_literals;
 namespace {
 
 using Config = remote::Etcd;
-using Feed = remote::Subscription<remote::etcd::Driver>;
+using Feed = remote::Subscription<remote::etcd::detail::Driver>;
 
 Config::Options options_for(std::vector<std::string> endpoints, std::string prefix = "app/") {
-    return {.endpoints = std::move(endpoints), .prefix = std::move(prefix), .call_time_max = patience};
+    return {.endpoints = std::move(endpoints), .prefix = std::move(prefix), .request_timeout = patience};
 }
 
 // Returns the error that ends a feed, or nothing if it delivers a commit.
@@ -60,14 +60,15 @@ TEST_CASE("after a restore with the same cluster ID only subscribers that saw lo
     write(true);
     for (Config& store : stores) store.put("later", "1").value();
 
-    for (const std::size_t n : {0U, 1U, 2U}) CHECK(subscribe(stores[n], positions[n]).error() == Errc::gap);
-    for (const std::size_t n : {0U, 1U, 0U}) CHECK(fate_of(feeds[n]) == Errc::gap);
+    for (const std::size_t n : {0U, 1U, 2U})
+        CHECK(subscribe(stores[n], positions[n]).error() == Errc::history_unavailable);
+    for (const std::size_t n : {0U, 1U, 0U}) CHECK(fate_of(feeds[n]) == Errc::history_unavailable);
     CHECK(subscribe(stores[3], positions[3]).value().next(patience).value()->begin()->key == "later");
     CHECK(feeds[3].next(patience).value()->begin()->key == "later");
 
-    auto of_0_6 = remote::etcd::ChangeFeed::decode(positions[3]).value();
+    auto of_0_6 = remote::etcd::detail::ChangeFeed::decode(positions[3]).value();
     of_0_6.digest.reset();
-    CHECK(subscribe(stores[3], remote::etcd::ChangeFeed::encode(of_0_6)).value().position() == positions[3]);
+    CHECK(subscribe(stores[3], remote::etcd::detail::ChangeFeed::encode(of_0_6)).value().position() == positions[3]);
 }
 
 TEST_CASE("the feed position after each kind of commit matches the store's contents") {
@@ -102,7 +103,7 @@ TEST_CASE("a store never writes to another etcd cluster") {
 
     theirs.kill(0); // so open() cannot notice it
     Config::Options options = options_for(both);
-    options.call_time_max = 1s;
+    options.request_timeout = 1s;
     Config hurried = until_answered([&] { return Config::open(options); });
     Config store = Config::open(options_for(ours.endpoints())).value();
     auto feed = subscribe(store).value();
@@ -117,12 +118,13 @@ TEST_CASE("a store never writes to another etcd cluster") {
 
     ours.restore_backup("another token"); // a new cluster at the same address
     CHECK(wait_until([&] { return store.put("a", "1").error() == Errc::incompatible; }));
-    CHECK(fate_of(feed) == Errc::gap);
+    CHECK(fate_of(feed) == Errc::history_unavailable);
     CHECK(!Config::open(options_for(ours.endpoints())).value().get("a").value());
 }
 
 TEST_CASE("a member list yields only addresses that can lead to other voting members") {
-    using namespace remote::etcd;
+    using namespace kvilt::remote::etcd;
+    using namespace kvilt::remote::etcd::detail;
     const MemberList list{.header = {.member = 1},
                           .members = {{1, {"http://a:1"}},
                                       {2, {"http://b:1/", "https://b:2", "unix://b:3", "http://0.0.0.0:4", "http://"}},

@@ -68,7 +68,7 @@ TEST_CASE("a store migrates to etcd and back intact under concurrent writes") {
     auto local = Local::open(directory / "local").value();
     for (int n = 0; n < 500; ++n) local.put(std::to_string(n), "old").value();
     auto remote =
-        Remote::open({.endpoints = servers.endpoints(), .prefix = "shop/", .call_time_max = patience}).value();
+        Remote::open({.endpoints = servers.endpoints(), .prefix = "shop/", .request_timeout = patience}).value();
     move_busy_store(local, remote);
     auto back = Local::open(directory / "back").value();
     move_busy_store(remote, back);
@@ -81,7 +81,7 @@ TEST_CASE("a copy to etcd names the key whose value is too large") {
     auto local = Local::open(directory / "local").value();
     for (const char* key : {"a", "c"}) local.put(key, "small").value();
     local.put("b\n", std::string(3'000'000, 'x')).value();
-    auto remote = Remote::open({.endpoints = servers.endpoints(), .call_time_max = patience}).value();
+    auto remote = Remote::open({.endpoints = servers.endpoints(), .request_timeout = patience}).value();
     const auto refused = copy(local, remote);
     CHECK(refused.error() == Errc::invalid_argument);
     CHECK(refused.error().message().find("key \"b.\": the request exceeds the servers' limit") != std::string::npos);
@@ -96,7 +96,7 @@ TEST_CASE("a copy to a Database on etcd respects the transaction size limit") {
     auto local = Local::open(directory / "local").value();
     for (int n = 0; n < 300; ++n) local.put(std::to_string(n), "value").value();
     Map<int, std::string>::open(local, "names").value().put(1, "ann", {.expires_in = 1h}).value();
-    Database db = Remote::open({.endpoints = servers.endpoints(), .call_time_max = patience}).value();
+    Database db = Remote::open({.endpoints = servers.endpoints(), .request_timeout = patience}).value();
     CHECK(copy(local, db).value().entries == 301);
     CHECK(content(local) == content(db));
 

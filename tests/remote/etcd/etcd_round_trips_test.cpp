@@ -12,8 +12,9 @@ TEST_CASE("work on many rows takes few requests to etcd") {
     if (!EtcdServers::installed()) return;
     const EtcdServers servers({.members = 1});
     const auto open = [&](const std::string& name) {
-        return remote::Etcd::open(
-                   {.endpoints = servers.endpoints(), .prefix = name + "/", .call_time_max = std::chrono::seconds(60)})
+        return remote::Etcd::open({.endpoints = servers.endpoints(),
+                                   .prefix = name + "/",
+                                   .request_timeout = std::chrono::seconds(60)})
             .value();
     };
     check_round_trips(open, [](const auto& backend) { return backend.stats().requests; });

@@ -1,8 +1,8 @@
-#include <kvilt/env/manual_clock.hpp>
 #include <kvilt/etcd.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/laws/cursor.hpp>
+#include <kvilt/testing/memory_world/manual_clock.hpp>
 
 #include <doctest/doctest.h>
 
@@ -15,6 +15,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -38,7 +39,7 @@ TEST_CASE("an address that lacks a port or is a URL is rejected immediately") {
 TEST_CASE("etcd options that cannot work are rejected immediately") {
     const std::vector<std::string> endpoints{"127.0.0.1:1"};
     CHECK(Config::open({.endpoints = {}}).error() == Errc::invalid_option);
-    CHECK(Config::open({.endpoints = endpoints, .call_time_max = std::chrono::seconds(0)}).error() ==
+    CHECK(Config::open({.endpoints = endpoints, .request_timeout = std::chrono::seconds(0)}).error() ==
           Errc::invalid_option);
     const Error unreadable =
         Config::open({.endpoints = endpoints, .tls = {.enabled = true, .ca_file = "/nowhere"}}).error();
@@ -47,7 +48,7 @@ TEST_CASE("etcd options that cannot work are rejected immediately") {
 }
 
 TEST_CASE("an unfamiliar etcd error is a rejection only if its status rules out that the request ran") {
-    using namespace remote::etcd;
+    using namespace kvilt::remote::etcd::detail;
     for (const auto status : {GRPC_STATUS_INVALID_ARGUMENT, GRPC_STATUS_PERMISSION_DENIED, GRPC_STATUS_UNIMPLEMENTED})
         CHECK(outcome_of(status, "unfamiliar") == Outcome::refused);
     for (const auto status : {GRPC_STATUS_UNAVAILABLE, GRPC_STATUS_DEADLINE_EXCEEDED, GRPC_STATUS_INTERNAL})
@@ -60,7 +61,8 @@ TEST_CASE("a store on etcd") {
     using namespace std::chrono_literals;
     EtcdServers servers({.members = 1});
     const auto open = [&](std::string prefix) {
-        return Config::open({.endpoints = servers.endpoints(), .prefix = std::move(prefix), .call_time_max = patience})
+        return Config::open(
+                   {.endpoints = servers.endpoints(), .prefix = std::move(prefix), .request_timeout = patience})
             .value();
     };
     Config config = open("shop/");
@@ -80,7 +82,7 @@ TEST_CASE("a store on etcd") {
         for (const char* key : {"a", "b", "c", "d", "e", "f"}) config.put(key, "old").value();
         Batch batch;
         batch.put("c", "erased");
-        batch.add({.key = "b", .cell = {.kind = Kind::range_tombstone, .value = "f"}});
+        batch.add({.key = "b", .cell = {.kind = RecordKind::range_tombstone, .value = "f"}});
         for (const char* key : {"b", "d"}) batch.put(key, "new");
         detail::BackendAccess::backend(config).commit(batch, Always(), WriteOptions()).value();
         std::string found;
@@ -157,13 +159,13 @@ TEST_CASE("a store on etcd") {
         } clock;
         Config leased =
             Config::open(
-                {.endpoints = servers.endpoints(), .prefix = "leased/", .call_time_max = patience, .clock = &clock})
+                {.endpoints = servers.endpoints(), .prefix = "leased/", .request_timeout = patience, .clock = &clock})
                 .value();
         Batch batch;
         batch.in(leased).put("a", "1", {.expires_in = 1h}).value();
         batch.in(leased).put("b", "2", {.expires_in = 2h}).value(); // reads the clock while the first lease exists
         char lease[20];
-        const auto number = remote::etcd::lease_of(to_us(clock.wall_time()) + 3'600'000'000);
+        const auto number = remote::etcd::detail::lease_of(kvilt::detail::to_us(clock.wall_time()) + 3'600'000'000);
         *std::to_chars(lease, std::end(lease), number, 16).ptr = '\0';
         int calls = 0;
         clock.meanwhile = [&] {
@@ -240,7 +242,7 @@ TEST_CASE("a store on etcd") {
         ManualClock clock; // hours, because the servers have clocks of their own
         Config timed =
             Config::open(
-                {.endpoints = servers.endpoints(), .prefix = "timed/", .call_time_max = patience, .clock = &clock})
+                {.endpoints = servers.endpoints(), .prefix = "timed/", .request_timeout = patience, .clock = &clock})
                 .value();
         timed.put("a", "1", {.expires_in = 10h}).value();
         timed.put("b", "1").value();

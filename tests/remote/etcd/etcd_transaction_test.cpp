@@ -1,6 +1,6 @@
-#include <kvilt/env/manual_clock.hpp>
 #include <kvilt/etcd.hpp>
 #include <kvilt/map.hpp>
+#include <kvilt/testing/memory_world/manual_clock.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
@@ -13,6 +13,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 TEST_CASE("a transaction on etcd") {
     if (!EtcdServers::installed()) return;
@@ -20,7 +21,8 @@ TEST_CASE("a transaction on etcd") {
     EtcdServers servers({.members = 1});
     ManualClock clock;
     Config bank =
-        Config::open({.endpoints = servers.endpoints(), .prefix = "bank/", .call_time_max = patience, .clock = &clock})
+        Config::open(
+            {.endpoints = servers.endpoints(), .prefix = "bank/", .request_timeout = patience, .clock = &clock})
             .value();
     auto accounts = Map<int, int>::open(bank, "accounts").value();
 
@@ -126,6 +128,6 @@ TEST_CASE("a transaction on etcd") {
 TEST_CASE("concurrent transactions on etcd are serializable") {
     if (!EtcdServers::installed()) return;
     EtcdServers servers({.members = 1});
-    auto store = remote::Etcd::open({.endpoints = servers.endpoints(), .call_time_max = patience}).value();
+    auto store = remote::Etcd::open({.endpoints = servers.endpoints(), .request_timeout = patience}).value();
     CHECK(transactions::play(std::move(store), transactions::run_count(5)) == "");
 }

@@ -12,8 +12,9 @@ namespace {
 
 auto clients_of(const EtcdServers& servers) {
     return [&servers](const std::string& name) {
-        return remote::Etcd::open(
-                   {.endpoints = servers.endpoints(), .prefix = name + "/", .call_time_max = std::chrono::seconds(60)})
+        return remote::Etcd::open({.endpoints = servers.endpoints(),
+                                   .prefix = name + "/",
+                                   .request_timeout = std::chrono::seconds(60)})
             .value();
     };
 }

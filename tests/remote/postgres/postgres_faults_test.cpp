@@ -15,7 +15,7 @@ using Fate = FaultyProxy::Fate;
 namespace {
 
 Postgres::Options store_at(const std::vector<ServerAddress>& hosts, const std::string& table = new_table()) {
-    return {.uri = PostgresServers::uri_of(hosts), .table = table, .call_time_max = patience, .sweep_interval = 0s};
+    return {.uri = PostgresServers::uri_of(hosts), .table = table, .request_timeout = patience, .sweep_interval = 0s};
 }
 
 Result<void> append(Postgres& store, const char* text) {
@@ -64,13 +64,13 @@ TEST_CASE("a PostgreSQL commit whose connection is cut") {
         CHECK(!store.get("lock").value());
     }
     SUBCASE("has an unknown outcome if the server stays away, and can land after a read has missed it") {
-        options.call_time_max = 2s;
+        options.request_timeout = 2s;
         Postgres hurried = until_answered([&] { return Postgres::open(options); });
         until_answered([&] { return hurried.put("other", ""); });
         proxy.set_filter([&](bool, std::string& bytes) {
             return proxy.faults() != 0 ? Fate::cut : bytes.contains("delayed") ? Fate::hold : Fate::pass;
         });
-        CHECK(hurried.put("log", "delayed").error() == Errc::unknown);
+        CHECK(hurried.put("log", "delayed").error() == Errc::outcome_unknown);
         CHECK(hurried.put("log", "not sent").error() == Errc::unavailable);
         proxy.set_filter({});
         CHECK(store.get("log").value() == "first");
@@ -81,12 +81,12 @@ TEST_CASE("a PostgreSQL commit whose connection is cut") {
         const auto once = [](auto& t) {
             if (t.put_if_absent("request 7", "").value()) t.put("log", t.get("log").value().value() + ", delayed");
         };
-        options.call_time_max = 2s;
+        options.request_timeout = 2s;
         Postgres hurried = until_answered([&] { return Postgres::open(options); });
         proxy.set_filter([&](bool, std::string& bytes) {
             return proxy.faults() != 0 ? Fate::cut : bytes.contains("delayed") ? Fate::hold : Fate::pass;
         });
-        CHECK(wait_until([&] { return transact(hurried, once).error() == Errc::unknown; }));
+        CHECK(wait_until([&] { return transact(hurried, once).error() == Errc::outcome_unknown; }));
         proxy.set_filter({});
         transact(store, once).value();
         proxy.deliver_held();
@@ -114,7 +114,7 @@ TEST_CASE("calls on a PostgreSQL connection that has gone silent time out, and t
     FaultyProxy proxy(shared_postgres().address());
     proxy.start();
     Postgres::Options options = store_at({proxy.address()});
-    options.call_time_max = 500ms;
+    options.request_timeout = 500ms;
     Postgres store = until_answered([&] { return Postgres::open(options); });
     until_answered([&] { return store.put("a", "1"); });
     proxy.set_filter([](bool, std::string& bytes) { return bytes.clear(), Fate::pass; });
@@ -146,7 +146,7 @@ TEST_CASE("a PostgreSQL host that never answers does not hide the next one") {
     const Postgres store = Postgres::open(store_at({silent.address(), shared_postgres().address()})).value();
     CHECK(store.stats().endpoint == shared_postgres().address().text());
     Postgres::Options alone = store_at({silent.address()});
-    alone.call_time_max = 100ms;
+    alone.request_timeout = 100ms;
     CHECK(Postgres::open(alone).error() == Errc::unavailable);
 }
 
@@ -207,7 +207,7 @@ TEST_CASE("a store on PostgreSQL verifies the server's certificate, and survives
 
     server.sql("ALTER DATABASE postgres SET synchronous_commit = off"); // the store must override this
     Postgres store =
-        Postgres::open({.uri = uri + server.certificate().certificate_file, .call_time_max = patience}).value();
+        Postgres::open({.uri = uri + server.certificate().certificate_file, .request_timeout = patience}).value();
     CHECK(server.sql(
               "SELECT ssl FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE application_name = 'kvilt'") == "t");
     const std::string large(3_MiB, 'v');

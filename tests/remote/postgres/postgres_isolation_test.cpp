@@ -11,6 +11,7 @@
 #include <future>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using remote::Postgres;
 
 namespace {
@@ -43,7 +44,7 @@ auto in_background(Run run) {
 // This is the read-only anomaly of https://wiki.postgresql.org/wiki/SSI#Read_Only_Transactions
 TEST_CASE("on PostgreSQL, a write waits for a commit that has read its key or range") {
     if (!PostgresServers::installed()) return;
-    const Postgres::Options options{.uri = shared_postgres().uri(), .table = new_table(), .call_time_max = patience};
+    const Postgres::Options options{.uri = shared_postgres().uri(), .table = new_table(), .request_timeout = patience};
     Postgres store = Postgres::open(options).value();
     auto read = Map<int, int>::open(store, "read").value();
     auto other = Map<int, int>::open(store, "other").value();
@@ -62,7 +63,7 @@ TEST_CASE("on PostgreSQL, a write waits for a commit that has read its key or ra
     SUBCASE("a range") {
         look = [&](auto& t) { (void)t.in(read).count().value(); };
     }
-    SUBCASE("a fence") {
+    SUBCASE("a schema_check") {
         look = [&](auto& t) { t.in(read).put(3, 0).value(); };
         change = [&]() -> Result<void> {
             Postgres second = Postgres::open(options).value();
@@ -84,9 +85,9 @@ TEST_CASE("on PostgreSQL, a write waits for a commit that has read its key or ra
 
 TEST_CASE("a commit that is stuck behind another program's lock in PostgreSQL fails with a known outcome") {
     if (!PostgresServers::installed()) return;
-    Postgres::Options options{.uri = shared_postgres().uri(), .table = new_table(), .call_time_max = patience};
+    Postgres::Options options{.uri = shared_postgres().uri(), .table = new_table(), .request_timeout = patience};
     Postgres::open(options).value().put("\xff\xff", "old").value();
-    options.call_time_max = 6s;
+    options.request_timeout = 6s;
     Postgres store = Postgres::open(options).value();
     const Roadblock block(options.table);
     const Error error = store.put("\xff\xff", "new").error();
@@ -104,8 +105,8 @@ TEST_CASE("the statements for CockroachDB have no write skew or phantom on Postg
     const auto new_store = [] {
         return Postgres::Options{.uri = shared_postgres().uri() + "?options=-csearch_path%3Ddisguise,pg_catalog",
                                  .table = new_table(),
-                                 .call_time_max = patience};
+                                 .request_timeout = patience};
     };
     const laws::DriverTest test{.races = from_environment("KVILT_RACES", 20), .commit_order = false};
-    CHECK(laws::check_driver<remote::postgres::Driver>(new_store, test) == "");
+    CHECK(laws::check_driver<remote::postgres::detail::Driver>(new_store, test) == "");
 }

@@ -1,14 +1,14 @@
 // Options, limits, the pool and the sweeper of remote::Postgres. URLs name public reports of the same fault elsewhere.
 #include <kvilt/backup.hpp>
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/copy.hpp>
 #include <kvilt/database.hpp>
 #include <kvilt/dual_store.hpp>
-#include <kvilt/env/manual_clock.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/monitoring.hpp>
 #include <kvilt/postgres.hpp>
 #include <kvilt/table.hpp>
+#include <kvilt/testing/memory_world/manual_clock.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
@@ -21,12 +21,13 @@
 #include <random>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using remote::Postgres;
 
 namespace {
 
 Postgres::Options new_store() {
-    return {.uri = shared_postgres().uri(), .table = new_table(), .call_time_max = patience};
+    return {.uri = shared_postgres().uri(), .table = new_table(), .request_timeout = patience};
 }
 
 std::string noise(std::size_t size) {
@@ -54,7 +55,7 @@ using IndexedPages = Table<Page, PrimaryKey<&Page::id>, Index<&Page::url>>;
 
 TEST_CASE("PostgreSQL options that cannot work are rejected immediately") {
     CHECK(Postgres::open({.connections_max = 1}).error() == Errc::invalid_option);
-    CHECK(Postgres::open({.call_time_max = 0s}).error() == Errc::invalid_option);
+    CHECK(Postgres::open({.request_timeout = 0s}).error() == Errc::invalid_option);
     for (const char* table : {"", "Orders", "a.b.c", ".a", "a\"; DROP TABLE b; --", "a$commits"})
         CHECK(Postgres::open({.table = table}).error() == Errc::invalid_option);
     for (const char* uri : {"localhost:5432", "postgresql://a/b?unknown=1", "host=a,b,c port=1,2"})
@@ -80,7 +81,7 @@ TEST_CASE("PostgreSQL's errors about users say what is missing") {
     if (!PostgresServers::installed()) return;
     const PostgresServers& server = shared_postgres();
     server.sql("CREATE USER clerk PASSWORD 'p@ss/%word'; CREATE SCHEMA office; GRANT USAGE ON SCHEMA office TO clerk");
-    const Postgres::Options owner{.uri = server.uri(), .table = "office.files", .call_time_max = patience};
+    const Postgres::Options owner{.uri = server.uri(), .table = "office.files", .request_timeout = patience};
     Postgres::Options options = owner;
     const auto is_denied = [](const Error& error, const char* advice) {
         return error == Errc::io && error.os_code == EACCES && error.subject.contains(advice);
@@ -113,7 +114,7 @@ TEST_CASE("open() refuses PostgreSQL tables that are not its own, postgres_fdw a
     const std::string uri = server.uri() + "?dbname=others";
     const SqlSession sql(uri);
     const auto refusal = [&](const char* table) {
-        const Error error = Postgres::open({.uri = uri, .table = table, .call_time_max = patience}).error();
+        const Error error = Postgres::open({.uri = uri, .table = table, .request_timeout = patience}).error();
         CHECK(error == Errc::incompatible);
         return error.subject;
     };
@@ -122,7 +123,7 @@ TEST_CASE("open() refuses PostgreSQL tables that are not its own, postgres_fdw a
     CHECK(sql.run("SELECT to_regclass('invoices$commits')") == "");
 
     for (const char* table : {"spread", "newer", "dropped"})
-        Postgres::open({.uri = uri, .table = table, .call_time_max = patience}).value().close().value();
+        Postgres::open({.uri = uri, .table = table, .request_timeout = patience}).value().close().value();
     sql.run("UPDATE newer$commits SET n = 2 WHERE id = -1; DROP TABLE dropped, spread");
     CHECK(refusal("newer").contains("format"));
     CHECK(refusal("dropped").contains("was dropped"));
@@ -220,7 +221,7 @@ TEST_CASE("snapshots that exhaust the PostgreSQL pool get an error, and other ca
     if (!PostgresServers::installed()) return;
     Postgres::Options options = new_store();
     options.connections_max = 2;
-    options.call_time_max = 2s;
+    options.request_timeout = 2s;
     Postgres store = until_answered([&] { return Postgres::open(options); });
     {
         const auto held = store.snapshot();

@@ -13,7 +13,8 @@ namespace {
 
 auto new_clients() {
     return [prefix = new_table()](const std::string& name) {
-        return remote::Postgres::open({.uri = postgres_uri(), .table = prefix + "_" + name, .call_time_max = patience})
+        return remote::Postgres::open(
+                   {.uri = postgres_uri(), .table = prefix + "_" + name, .request_timeout = patience})
             .value();
     };
 }

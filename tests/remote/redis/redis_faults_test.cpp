@@ -94,7 +94,7 @@ void move_slot(const RedisServers& servers, std::size_t from, std::size_t to, co
         const std::string answer = servers.ask(server, command);
         REQUIRE_MESSAGE(answer.starts_with("OK"), command, answer);
     };
-    const std::string slot = std::to_string(remote::redis::slot_of("{moving}"));
+    const std::string slot = std::to_string(remote::redis::detail::slot_of("{moving}"));
     const std::string from_id = servers.ask(from, "CLUSTER MYID").substr(0, 40);
     const std::string to_id = servers.ask(to, "CLUSTER MYID").substr(0, 40);
     ask(to, "CLUSTER SETSLOT " + slot + " IMPORTING " + from_id);
@@ -123,10 +123,10 @@ void move_slot(const RedisServers& servers, std::size_t from, std::size_t to, co
 TEST_CASE("no call fails and no write is lost or duplicated while a slot migrates") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.replicas = 0});
-    auto sessions = Sessions::open({.endpoints = servers.endpoints(), .call_time_max = patience}).value();
+    auto sessions = Sessions::open({.endpoints = servers.endpoints(), .request_timeout = patience}).value();
     Counters counters(sessions);
     counters.wait_for(100);
-    const std::size_t first = remote::redis::slot_of("{moving}") * 3 / remote::redis::slot_count;
+    const std::size_t first = remote::redis::detail::slot_of("{moving}") * 3 / remote::redis::detail::slot_count;
     move_slot(servers, first, (first + 1) % 3, counters);
     move_slot(servers, (first + 1) % 3, (first + 2) % 3, counters);
     counters.stop();
@@ -143,7 +143,7 @@ TEST_CASE("a replica takes over from a killed primary with every write it acknow
     if (!RedisServers::installed()) return;
     RedisServers servers({.node_timeout_ms = 1'000});
     auto sessions =
-        Sessions::open({.endpoints = {servers.address(0).text()}, .call_time_max = patience, .replicas_min = 1})
+        Sessions::open({.endpoints = {servers.address(0).text()}, .request_timeout = patience, .replicas_min = 1})
             .value();
     std::vector<int> confirmed(8);
     std::vector<std::thread> threads;
@@ -157,7 +157,7 @@ TEST_CASE("a replica takes over from a killed primary with every write it acknow
                 if (written) {
                     confirmed[thread] = n;
                     ++writes;
-                } else if (written.error() != Errc::unknown) {
+                } else if (written.error() != Errc::outcome_unknown) {
                     ++surprises;
                 }
             }
@@ -176,10 +176,10 @@ TEST_CASE("a replica takes over from a killed primary with every write it acknow
 TEST_CASE("an unanswered write has an unknown outcome and an unsent write is unavailable") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
-    auto sessions = open_hurried({.endpoints = servers.endpoints(), .call_time_max = 300ms});
+    auto sessions = open_hurried({.endpoints = servers.endpoints(), .request_timeout = 300ms});
     until_answered([&] { return sessions.put("a", "1"); });
     servers.pause(0);
-    CHECK(sessions.put("a", "2").error() == Errc::unknown);
+    CHECK(sessions.put("a", "2").error() == Errc::outcome_unknown);
     CHECK(sessions.get("a").error() == Errc::unavailable);
     servers.resume(0);
     until_answered([&] { return sessions.get("a"); });
@@ -194,9 +194,9 @@ TEST_CASE("an unanswered write has an unknown outcome and an unsent write is una
 TEST_CASE("with level::one a replica serves reads while its primary is unresponsive") {
     if (!RedisServers::installed()) return;
     RedisServers servers; // no replica takes over
-    auto sessions = open_hurried({.endpoints = servers.endpoints(), .call_time_max = 1s, .replicas_min = 1});
+    auto sessions = open_hurried({.endpoints = servers.endpoints(), .request_timeout = 1s, .replicas_min = 1});
     const std::string key = "{a}"; // in the slots of the last primary
-    REQUIRE(remote::redis::slot_of(key) * 3 / remote::redis::slot_count == 2);
+    REQUIRE(remote::redis::detail::slot_of(key) * 3 / remote::redis::detail::slot_count == 2);
     until_answered([&] { return sessions.put(key, "1"); });
     servers.pause(2);
     // Servers tell of a new replica only after a while.
@@ -211,7 +211,7 @@ TEST_CASE("the client supports passwords and TLS and no error leaks the password
     remote::Redis::Options options{.endpoints = servers.tls_endpoints(),
                                    .credentials = {.password = "hush"},
                                    .tls = {.enabled = true, .ca_file = servers.certificate().certificate_file},
-                                   .call_time_max = patience};
+                                   .request_timeout = patience};
     auto sessions = Sessions::open(options).value();
     const std::string large(3'000'000, 'x');
     sessions.put("a", large).value();
@@ -255,12 +255,12 @@ TEST_CASE("the client presents its certificate and replaces a TLS connection tha
         {.masters = 1, .replicas = 0, .cluster = false, .tls = true, .settings = {"tls-auth-clients yes"}});
     const std::string& file = servers.certificate().certificate_file;
     remote::Redis::Options options{
-        .endpoints = servers.tls_endpoints(), .tls = {.enabled = true, .ca_file = file}, .call_time_max = 300ms};
+        .endpoints = servers.tls_endpoints(), .tls = {.enabled = true, .ca_file = file}, .request_timeout = 300ms};
     CHECK(Sessions::open(options).error() == Errc::unavailable);
     options.tls.certificate_file = file;
     CHECK(Sessions::open(options).error() == Errc::invalid_option); // that file contains no key
     options.tls.key_file = servers.certificate().key_file;
-    options.call_time_max = patience;
+    options.request_timeout = patience;
     auto sessions = Sessions::open(options).value();
     const std::string large(20'000'000, 'x'); // more than the socket buffers hold
     sessions.put("a", large).value();
@@ -274,13 +274,13 @@ TEST_CASE("a server with too many clients is reported as unavailable rather than
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 1, .replicas = 0, .cluster = false, .password = "hush"});
     remote::Redis::Options options{
-        .endpoints = servers.endpoints(), .credentials = {.password = "hush"}, .call_time_max = patience};
+        .endpoints = servers.endpoints(), .credentials = {.password = "hush"}, .request_timeout = patience};
     CHECK(servers.ask(0, "CONFIG SET maxclients 1").starts_with("OK"));
     auto first = Sessions::open(options).value();
-    options.call_time_max = 200ms;
+    options.request_timeout = 200ms;
     CHECK(Sessions::open(options).error() == Errc::unavailable);
     first.close().value();
-    options.call_time_max = patience;
+    options.request_timeout = patience;
     CHECK(Sessions::open(options));
 }
 
@@ -289,7 +289,7 @@ TEST_CASE("a stale error in OpenSSL's error queue does not close a connection") 
     RedisServers servers({.masters = 1, .replicas = 0, .cluster = false, .tls = true});
     auto sessions = open_hurried({.endpoints = servers.tls_endpoints(),
                                   .tls = {.enabled = true, .ca_file = servers.certificate().certificate_file},
-                                  .call_time_max = 1s});
+                                  .request_timeout = 1s});
     CHECK(::BIO_new_file("/nowhere", "r") == nullptr);
     servers.pause(0);
     CHECK(sessions.put("a", "1").error().os_code == ETIMEDOUT); // so it has waited
@@ -303,7 +303,7 @@ TEST_CASE("server errors map to the error codes of a local store") {
                           .cluster = false,
                           .settings = {"proto-max-bulk-len 1mb", "maxmemory 20mb", "maxmemory-policy noeviction"}});
     auto sessions =
-        Sessions::open({.endpoints = servers.endpoints(), .prefix = "p:", .call_time_max = patience}).value();
+        Sessions::open({.endpoints = servers.endpoints(), .prefix = "p:", .request_timeout = patience}).value();
     CHECK(sessions.put("a", std::string(30'000'000, 'x')).error() == Errc::invalid_argument);
     CHECK(sessions.put(std::string(100'000, 'x'), "a").error() == Errc::invalid_argument);
     const std::string large(1'000'000, 'x');
@@ -326,7 +326,7 @@ TEST_CASE("server errors map to the error codes of a local store") {
     const auto synced = sessions.put("a", "1", {.sync = true}); // Redis 7.0 cannot tell
     CHECK((synced || synced.error() == Errc::invalid_argument));
     CHECK(sessions.get("a").value().has_value() == synced.has_value());
-    CHECK(Sessions::open({.call_time_max = 0s}).error() == Errc::invalid_option);
+    CHECK(Sessions::open({.request_timeout = 0s}).error() == Errc::invalid_option);
     CHECK(Sessions::open({.prefix = "{"}).error() == Errc::invalid_option);
     CHECK(Sessions::open({.endpoints = {"localhost"}}).error() == Errc::invalid_option);
 }

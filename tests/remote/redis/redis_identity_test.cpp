@@ -20,7 +20,7 @@ using remote::redis::IdentityCheck;
 Sessions open_hurried(std::vector<std::string> endpoints, IdentityCheck check = IdentityCheck::standard) {
     return until_answered([&] {
         return Sessions::open(
-            {.endpoints = endpoints, .call_time_max = 500ms, .identity_check = check, .refresh_interval = 0s});
+            {.endpoints = endpoints, .request_timeout = 500ms, .identity_check = check, .refresh_interval = 0s});
     });
 }
 
@@ -54,7 +54,7 @@ TEST_CASE("writes reach the cluster when an unrelated server takes over the addr
         until_answered([&] { return (cluster ? second : first).put("key", value); });
         CHECK(servers.ask(1, "GET key").starts_with(value));
         CHECK(servers.ask(0, "DBSIZE").starts_with("0"));
-        CHECK(Sessions::open({.endpoints = servers.endpoints(), .call_time_max = patience}).error() ==
+        CHECK(Sessions::open({.endpoints = servers.endpoints(), .request_timeout = patience}).error() ==
               Errc::invalid_option);
     }
 }
@@ -88,7 +88,7 @@ TEST_CASE("a store does not open on a replica outside a cluster") {
     const RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
     REQUIRE(servers.ask(0, "REPLICAOF 127.0.0.1 1").starts_with("OK"));
     CHECK(wait_until([&] {
-        const Error error = Sessions::open({.endpoints = servers.endpoints(), .call_time_max = 100ms}).error();
+        const Error error = Sessions::open({.endpoints = servers.endpoints(), .request_timeout = 100ms}).error();
         return error == Errc::unavailable && error.subject.contains("is a replica");
     }));
 }
@@ -105,7 +105,7 @@ TEST_CASE("a server that evicts keys is refused unless the store is a cache") {
         const auto open = [](const std::vector<std::string>& endpoints, bool is_cache) {
             return Sessions::open({.endpoints = endpoints,
                                    .credentials = {"shop", "word"},
-                                   .call_time_max = patience,
+                                   .request_timeout = patience,
                                    .refresh_interval = 0s,
                                    .allow_eviction = is_cache});
         };
@@ -133,7 +133,8 @@ TEST_CASE("an idle client learns of a failover") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 1});
     Sessions sessions =
-        Sessions::open({.endpoints = {servers.address(0).text()}, .call_time_max = patience, .refresh_interval = 20ms})
+        Sessions::open(
+            {.endpoints = {servers.address(0).text()}, .request_timeout = patience, .refresh_interval = 20ms})
             .value();
     const auto slot_maps_from = [&](std::size_t n) {
         const std::string stats = servers.ask(n, "INFO commandstats");
@@ -159,7 +160,7 @@ TEST_CASE("a Redis user needs no dangerous commands and is told which permission
             return Sessions::open({.endpoints = servers.endpoints(),
                                    .prefix = "shop",
                                    .credentials = {"shop", "word"},
-                                   .call_time_max = patience});
+                                   .request_timeout = patience});
         };
         CHECK(open_with("+@all -@dangerous").value().put("a", "1"));
         const auto without_cluster = open_with("+@read +@write -@dangerous");
@@ -169,7 +170,7 @@ TEST_CASE("a Redis user needs no dangerous commands and is told which permission
         remote::TaggedBatch batch("ann");
         batch.put("written", "1");
         batch.erase("refused");
-        CHECK(sessions.apply(batch).error() == Errc::unknown);
+        CHECK(sessions.apply(batch).error() == Errc::outcome_unknown);
         CHECK(sessions.get("{ann}written").value() == "1");
     }
 }

@@ -14,6 +14,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using namespace std::chrono_literals;
 
 namespace {
@@ -59,7 +60,7 @@ private:
 };
 
 // Redis tells how much time is left, so a thread that waits for the processor sees a later deadline.
-bool are_equal(const collections::CurrentValue& a, const collections::CurrentValue& b) {
+bool are_equal(const detail::collections::CurrentValue& a, const detail::collections::CurrentValue& b) {
     constexpr Deadline minute_us = 60'000'000;
     const auto [first, last] = std::minmax(a.deadline, b.deadline);
     return a.value == b.value && (!a.value || last - first < 10 * minute_us);
@@ -77,8 +78,8 @@ std::size_t count_differences(A& a, B& b, std::uint64_t pairs) {
             keys.push_back(std::to_string(key));
             different += key % 50 == 0 && a_names.get(key).value() != b_names.get(key).value();
         }
-        const auto in_a = collections::read_current(a, keys).value();
-        const auto in_b = collections::read_current(b, keys).value();
+        const auto in_a = detail::collections::read_current(a, keys).value();
+        const auto in_b = detail::collections::read_current(b, keys).value();
         for (std::size_t n = 0; n < keys.size(); ++n) different += !are_equal(in_a[n], in_b[n]);
     }
     return different;
@@ -94,7 +95,7 @@ TEST_CASE("a store migrates to a Redis Cluster and back intact under two concurr
     auto local = Local::open(directory.path() + "/local").value();
     for (std::uint64_t n = 0; n < pairs; ++n) local.put(std::to_string(n), "0." + std::to_string(n)).value();
     auto remote =
-        Remote::open({.endpoints = servers.endpoints(), .prefix = "shop/", .call_time_max = patience}).value();
+        Remote::open({.endpoints = servers.endpoints(), .prefix = "shop/", .request_timeout = patience}).value();
     {
         Writers writers(local, pairs, 1);
         LiveCopy move(local, remote);

@@ -14,7 +14,9 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using namespace kvilt::remote::redis;
+using namespace kvilt::remote::redis::detail;
 using namespace std::chrono_literals;
 
 namespace {
@@ -102,7 +104,7 @@ TEST_CASE("a write that is on the primary's disk but on no replica is not acknow
     auto store = remote::Redis::open({.endpoints = {server.endpoint}, .replicas_min = 1}).value();
     const auto written = store.put("a", "1", {.sync = true});
     REQUIRE(!written);
-    CHECK(written.error() == Errc::unknown);
+    CHECK(written.error() == Errc::outcome_unknown);
 }
 
 TEST_CASE("a write has an unknown outcome when its confirmation is lost or malformed") {
@@ -110,9 +112,10 @@ TEST_CASE("a write has an unknown outcome when its confirmation is lost or malfo
         PretendedServer server(
             [&](const std::string& command) { return command == "WAIT" ? confirmation : "+OK\r\n"; });
         auto store =
-            remote::Redis::open({.endpoints = {server.endpoint}, .call_time_max = patience, .replicas_min = 1}).value();
+            remote::Redis::open({.endpoints = {server.endpoint}, .request_timeout = patience, .replicas_min = 1})
+                .value();
         const Error error = store.put("a", "1").error();
-        CHECK(error == Errc::unknown);
+        CHECK(error == Errc::outcome_unknown);
         CHECK(error.subject.contains("the connection was lost") == confirmation.empty());
     }
 }
@@ -123,12 +126,12 @@ TEST_CASE("a copy waits for replicas to acknowledge its puts and erases") {
         return command == "SET" ? "+OK\r\n" : command == "WAIT" && !replicated ? ":0\r\n" : ":1\r\n";
     });
     auto store =
-        remote::Redis::open({.endpoints = {server.endpoint}, .call_time_max = patience, .replicas_min = 1}).value();
+        remote::Redis::open({.endpoints = {server.endpoint}, .request_timeout = patience, .replicas_min = 1}).value();
     auto& node = kvilt::detail::BackendAccess::backend(store);
     Batch writes[2];
     writes[0].put("a", "1");
     writes[1].erase("a");
-    for (const Batch& batch : writes) CHECK(node.write_each(batch).error() == Errc::unknown);
+    for (const Batch& batch : writes) CHECK(node.write_each(batch).error() == Errc::outcome_unknown);
     replicated = true;
     for (const Batch& batch : writes) CHECK(node.write_each(batch));
 }
@@ -144,7 +147,7 @@ TEST_CASE("a store opens only if it knows its key layout") {
             return n < layouts.size() ? layouts[n] : "$-1\r\n";
         });
         const auto store =
-            remote::Redis::open({.endpoints = {server.endpoint}, .prefix = prefix, .call_time_max = patience});
+            remote::Redis::open({.endpoints = {server.endpoint}, .prefix = prefix, .request_timeout = patience});
         return store ? Result<void>() : std::unexpected(store.error());
     };
     const std::string no_keys = "*2\r\n$1\r\n0\r\n*0\r\n";
@@ -166,7 +169,7 @@ TEST_CASE("a store opens only if it knows its key layout") {
 TEST_CASE("a failure to connect to Redis is reported as unavailable and names its cause") {
     PretendedServer server([](const std::string&) { return ""; });
     const auto fails_with = [](remote::Redis::Options options, const std::string& cause) {
-        options.call_time_max = 100ms;
+        options.request_timeout = 100ms;
         return wait_until([&] { // on a busy machine, the time may run out at an earlier step
             const Error error = remote::Redis::open(options).error();
             return error == Errc::unavailable && error.message().contains(cause);
@@ -189,7 +192,8 @@ TEST_CASE("a write that Redis cannot accept is rejected before it is sent") {
         return "+OK\r\n";
     });
     auto store =
-        remote::Redis::open({.endpoints = {server.endpoint}, .call_time_max = patience, .value_bytes_max = 3}).value();
+        remote::Redis::open({.endpoints = {server.endpoint}, .request_timeout = patience, .value_bytes_max = 3})
+            .value();
     CHECK(store.put("a", "1234").error().subject == "the value has 4 bytes; the limit is 3");
     CHECK(store.put("a", "1", {.sync = true}).error() == Errc::invalid_argument);
     CHECK(writes == 0);
@@ -227,7 +231,7 @@ TEST_CASE("a reply of the wrong type is an error for every command and an unknow
         const std::lock_guard lock(mutex);
         return next;
     });
-    auto store = remote::Redis::open({.endpoints = {server.endpoint}, .call_time_max = 120s}).value();
+    auto store = remote::Redis::open({.endpoints = {server.endpoint}, .request_timeout = 120s}).value();
     auto& node = kvilt::detail::BackendAccess::backend(store);
     remote::TaggedBatch batch("tag");
     batch.put("a", "1");
@@ -246,11 +250,11 @@ TEST_CASE("a reply of the wrong type is an error for every command and an unknow
         {"one seven", Errc::corruption, [&] { return code(store.ttl("a")); }},
         {"", Errc::corruption, [&] { return code(node.read_each(keys, [](std::size_t, const Record&) {})); }},
         {"", Errc::corruption, [&] { return code(node.for_each_key([](Bytes) { return Visit::more; })); }},
-        {"ok", Errc::unknown, [&] { return code(store.put("a", "1")); }},
-        {"ok nil", Errc::unknown, [&] { return code(store.put_if_absent("a", "1")); }},
-        {"one", Errc::unknown, [&] { return code(store.erase("a")); }},
-        {"one", Errc::unknown, [&] { return code(store.compare_and_set("a", "1", "2")); }},
-        {"one", Errc::unknown, [&] { return code(store.apply(batch)); }},
+        {"ok", Errc::outcome_unknown, [&] { return code(store.put("a", "1")); }},
+        {"ok nil", Errc::outcome_unknown, [&] { return code(store.put_if_absent("a", "1")); }},
+        {"one", Errc::outcome_unknown, [&] { return code(store.erase("a")); }},
+        {"one", Errc::outcome_unknown, [&] { return code(store.compare_and_set("a", "1", "2")); }},
+        {"one", Errc::outcome_unknown, [&] { return code(store.apply(batch)); }},
     };
     const std::map<std::string, std::string> replies{
         {"text", "$2\r\nOK\r\n"}, {"nil", "$-1\r\n"},  {"ok", "+OK\r\n"},    {"queued", "+QUEUED\r\n"},
@@ -280,8 +284,8 @@ TEST_CASE("an endless reply does not block a call forever") {
         return "$100000000\r\n";
     });
     auto store =
-        until_answered([&] { return remote::Redis::open({.endpoints = {server.endpoint}, .call_time_max = 300ms}); });
-    CHECK(store.put("a", "1").error() == Errc::unknown);
+        until_answered([&] { return remote::Redis::open({.endpoints = {server.endpoint}, .request_timeout = 300ms}); });
+    CHECK(store.put("a", "1").error() == Errc::outcome_unknown);
     CHECK(store.get("a").error() == Errc::unavailable);
 }
 
@@ -316,7 +320,7 @@ TEST_CASE("malformed slot maps and redirections are rejected") {
         CHECK(!slots("*1\r\n" + wrong));
     CHECK(!slots("*1\r\n*3\r\n:0\r\n:5\r\n*1\r\n$1\r\nh\r\n")); // a node without a port
     const auto target = [](const char* text) { return parse_redirection({.type = Reply::Type::error, .text = text}); };
-    CHECK(target("MOVED 1 ::1:6379") == remote::Endpoint{"::1", "6379"});
+    CHECK(target("MOVED 1 ::1:6379") == remote::detail::Endpoint{"::1", "6379"});
     for (const char* wrong : {"MOVED", "MOVED 1 host", "ASK 1 host:0", "ASK 1 host:12x"}) CHECK(!target(wrong));
 }
 
@@ -388,7 +392,7 @@ TEST_CASE("rows with the same partition key share a slot and distinct keys get d
 }
 
 TEST_CASE("an endpoint has a host and a port") {
-    using remote::Endpoint;
+    using remote::detail::Endpoint;
     CHECK(Endpoint::parse("db.example.org:6379").value() == Endpoint{"db.example.org", "6379"});
     CHECK(Endpoint::parse("[::1]:6379").value() == Endpoint{"::1", "6379"});
     CHECK(Endpoint::parse("[::1]:6379").value().text() == "[::1]:6379");

@@ -10,6 +10,7 @@
 #include <set>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using namespace std::chrono_literals;
 
 namespace {
@@ -122,15 +123,15 @@ TEST_CASE("a Redis store behaves like a local store on a cluster and on a single
         CAPTURE(cluster);
         RedisServers servers({.masters = cluster ? 3u : 1u, .replicas = 0, .cluster = cluster});
         auto sessions =
-            Sessions::open({.endpoints = {servers.address(0).text()}, .prefix = "shop/", .call_time_max = patience})
+            Sessions::open({.endpoints = {servers.address(0).text()}, .prefix = "shop/", .request_timeout = patience})
                 .value();
         check_all_calls(sessions);
         check_expiry(sessions);
         check_collections(sessions);
         auto other =
-            Sessions::open({.endpoints = servers.endpoints(), .prefix = "other/", .call_time_max = patience}).value();
+            Sessions::open({.endpoints = servers.endpoints(), .prefix = "other/", .request_timeout = patience}).value();
         check_list_of_keys(sessions, other);
-        check_fork(sessions, {.endpoints = servers.endpoints(), .prefix = "shop/", .call_time_max = patience});
+        check_fork(sessions, {.endpoints = servers.endpoints(), .prefix = "shop/", .request_timeout = patience});
         CHECK(sessions.stats().redirections == 0);
         CHECK(sessions.stats().errors == 0);
         sessions.close().value();
@@ -141,16 +142,18 @@ TEST_CASE("a Redis store behaves like a local store on a cluster and on a single
 TEST_CASE("maps on Redis stay separate after the catalogue is evicted; older programs keep unknown fields") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
-    const Sessions::Options options{.endpoints = {servers.address(0).text()}, .call_time_max = patience};
+    const Sessions::Options options{.endpoints = {servers.address(0).text()}, .request_timeout = patience};
     auto first = Sessions::open(options).value();
     auto second = Sessions::open(options).value();
     using Texts = Map<std::string, std::string>;
     Texts::open(first, "tokens").value().put("admin", "secret").value();
     Texts::open(first, "pages").value().put("home", "text").value();
     auto& node = kvilt::detail::BackendAccess::backend(first);
-    node.write(map_catalogue_key, std::nullopt, Always(), {}).value();
+    node.write(detail::map_catalogue_key, std::nullopt, Always(), {}).value();
     for (const char* name : {"tokens", "pages"})
-        node.write(collections::catalogue_key(collections::entry_key_prefix, name), std::nullopt, Always(), {}).value();
+        node.write(detail::collections::catalogue_key(detail::collections::entry_key_prefix, name), std::nullopt,
+                   Always(), {})
+            .value();
     const auto pages = Texts::open(second, "pages").value();
     CHECK(!pages.get("admin").value());
     CHECK(pages.get("home").value() == "text");
@@ -176,7 +179,7 @@ TEST_CASE("a BasicDatabase wraps a Redis store with its maps and TTLs") {
     if (!RedisServers::installed()) return;
     RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
     BasicDatabase<Capability::conditional_writes, Capability::expires, Capability::threads_many> db =
-        Sessions::open({.endpoints = {servers.address(0).text()}, .call_time_max = patience}).value();
+        Sessions::open({.endpoints = {servers.address(0).text()}, .request_timeout = patience}).value();
     auto links = Map<std::string, std::string>::open(db, "links").value();
     links.put("k", "target", {.expires_in = 1h}).value();
     CHECK(links.update("k", [](std::string& target) { target += "!"; }).value());

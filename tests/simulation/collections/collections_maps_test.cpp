@@ -10,6 +10,7 @@
 #include <map>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace kvilt::test_stores;
 
 namespace {
@@ -31,26 +32,27 @@ public:
     explicit Workload(const typename S::Options& options) : options_(options) {}
 
     std::string run() {
-        const auto check_after = [this](const sim::CrashState& crash) { return check(crash); };
-        return crash_during<S>(options_, check_after, [this](S& store, sim::CrashTester& crashes, MemoryWorld& world) {
-            crashes.watch(world);
-            for (std::uint64_t creation = 0; creation < creations; ++creation) {
-                const std::string name = name_of_map(creation);
-                whole_.erase(name);
-                drop_map(store, name).value();
-                if (creation % 2 == 0)
-                    fill(Map<std::uint64_t, std::uint64_t>::open(store, name).value(), creation, crashes, world);
-                else
-                    fill(Map<std::string, std::string>::open(store, name).value(), creation, crashes, world);
-                store.sync().value();
-                whole_[name] = creation;
-            }
-        });
+        const auto check_after = [this](const sim::detail::CrashState& crash) { return check(crash); };
+        return crash_during<S>(
+            options_, check_after, [this](S& store, sim::detail::CrashTester& crashes, MemoryWorld& world) {
+                crashes.watch(world);
+                for (std::uint64_t creation = 0; creation < creations; ++creation) {
+                    const std::string name = name_of_map(creation);
+                    whole_.erase(name);
+                    drop_map(store, name).value();
+                    if (creation % 2 == 0)
+                        fill(Map<std::uint64_t, std::uint64_t>::open(store, name).value(), creation, crashes, world);
+                    else
+                        fill(Map<std::string, std::string>::open(store, name).value(), creation, crashes, world);
+                    store.sync().value();
+                    whole_[name] = creation;
+                }
+            });
     }
 
 private:
     template <class M>
-    static void fill(M map, std::uint64_t creation, sim::CrashTester& crashes, const MemoryWorld& world) {
+    static void fill(M map, std::uint64_t creation, sim::detail::CrashTester& crashes, const MemoryWorld& world) {
         for (std::uint64_t n = 0; n < pairs_of_each; ++n) {
             if constexpr (std::same_as<M, Numbers<S>>)
                 map.put(n, creation).value();
@@ -60,7 +62,7 @@ private:
         }
     }
 
-    std::string check(const sim::CrashState& crash) const {
+    std::string check(const sim::detail::CrashState& crash) const {
         const auto world = crash.world();
         auto store = S::open("store", options_, world->environment());
         if (!store) return store.error().message();
@@ -81,9 +83,9 @@ private:
         if (!first.has_value() || *first) return "a new map has pairs";
         names->emplace_back("new");
         for (const std::string& name : *names) drop_map(*store, name).value();
-        auto rows = detail::BackendAccess::backend(*store).cursor(prefix(row_marker), {}, KeySpace::all);
+        auto rows = detail::BackendAccess::backend(*store).cursor(prefix(detail::row_marker), {}, KeySpace::all);
         while (rows.next())
-            if (!collections::is_catalogue_key(rows.key())) return "a pair is left without a map";
+            if (!detail::collections::is_catalogue_key(rows.key())) return "a pair is left without a map";
         return {};
     }
 

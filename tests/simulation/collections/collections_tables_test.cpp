@@ -9,6 +9,7 @@
 #include "../crash_during.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace kvilt::test_stores;
 
 namespace {
@@ -30,20 +31,21 @@ public:
     explicit Workload(const typename S::Options& options) : options_(options) {}
 
     std::string run() {
-        const auto check_after = [this](const sim::CrashState& crash) { return check(crash); };
-        return crash_during<S>(options_, check_after, [](S& store, sim::CrashTester& crashes, MemoryWorld& world) {
-            crashes.watch(world);
-            for (std::uint32_t round = 0; round < 3; ++round) {
-                change(Orders::open(store, "orders").value(), 40 * round, crashes, world);
-                change(Bills::open(store, "orders").value(), 40 * round + 20, crashes, world);
-                store.sync().value();
-            }
-        });
+        const auto check_after = [this](const sim::detail::CrashState& crash) { return check(crash); };
+        return crash_during<S>(options_, check_after,
+                               [](S& store, sim::detail::CrashTester& crashes, MemoryWorld& world) {
+                                   crashes.watch(world);
+                                   for (std::uint32_t round = 0; round < 3; ++round) {
+                                       change(Orders::open(store, "orders").value(), 40 * round, crashes, world);
+                                       change(Bills::open(store, "orders").value(), 40 * round + 20, crashes, world);
+                                       store.sync().value();
+                                   }
+                               });
     }
 
 private:
     template <class T>
-    static void change(T orders, std::uint32_t first, sim::CrashTester& crashes, const MemoryWorld& world) {
+    static void change(T orders, std::uint32_t first, sim::detail::CrashTester& crashes, const MemoryWorld& world) {
         for (std::uint32_t bill = first; bill < first + 20; ++bill) {
             const auto user = static_cast<std::uint8_t>(bill % 3);
             const auto id = static_cast<std::uint8_t>(bill % 5);
@@ -60,7 +62,7 @@ private:
         }
     }
 
-    std::string check(const sim::CrashState& crash) const {
+    std::string check(const sim::detail::CrashState& crash) const {
         const auto world = crash.world();
         auto store = S::open("store", options_, world->environment());
         if (!store) return store.error().message();
@@ -93,14 +95,14 @@ template <class S>
 std::string reuses_ids(const typename S::Options& options) {
     std::uint32_t acknowledged = 0;
     std::uint32_t synced = 0;
-    const auto check = [&](const sim::CrashState& crash) -> std::string {
+    const auto check = [&](const sim::detail::CrashState& crash) -> std::string {
         const auto world = crash.world();
         auto store = S::open("store", options, world->environment());
         if (!store) return store.error().message();
         const std::uint32_t id = Receipts::open(*store, "receipts").value().insert({}).value();
         return id > (crash.power_lost ? synced : acknowledged) ? "" : "id " + std::to_string(id) + " was reused";
     };
-    return crash_during<S>(options, check, [&](S& store, sim::CrashTester& crashes, MemoryWorld& world) {
+    return crash_during<S>(options, check, [&](S& store, sim::detail::CrashTester& crashes, MemoryWorld& world) {
         crashes.watch(world);
         auto receipts = Receipts::open(store, "receipts").value();
         for (int n = 0; n < 40; ++n) {

@@ -2,7 +2,7 @@
 // recovered atomically, together with every transaction whose writes it read.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
-#include <kvilt/testing/sim/random.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
@@ -13,6 +13,7 @@
 #include <map>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace kvilt::test_stores;
 
 namespace {
@@ -38,47 +39,49 @@ public:
     explicit Workload(const typename S::Options& options) : options_(options) {}
 
     std::string run() {
-        const auto check_after = [this](const sim::CrashState& crash) { return check(crash); };
-        return crash_during<S>(options_, check_after, [this](S& store, sim::CrashTester& crashes, MemoryWorld& world) {
-            const auto accounts = Map<std::uint64_t, Account>::open(store, "accounts").value();
-            const auto transfers = Map<std::uint64_t, Transfer>::open(store, "transfers").value();
-            store.sync().value();
-            sim::DeterministicRandom random(from_environment("KVILT_SEED", 1));
-            crashes.watch(world);
-            for (std::uint64_t number = 1; number <= transfer_count; ++number) {
-                const bool sync = random.below(10) == 0;
-                const auto run_transfer = [&](Transaction<S>& t) {
-                    Transfer transfer{random.below(account_count), random.below(account_count), 0, {}};
-                    const auto read = [&](std::uint64_t name) {
-                        const Account account = t.in(accounts).get(name).value().value_or(Account{});
-                        if (account.changed_by != 0) transfer.seen.push_back(account.changed_by);
-                        return account;
+        const auto check_after = [this](const sim::detail::CrashState& crash) { return check(crash); };
+        return crash_during<S>(
+            options_, check_after, [this](S& store, sim::detail::CrashTester& crashes, MemoryWorld& world) {
+                const auto accounts = Map<std::uint64_t, Account>::open(store, "accounts").value();
+                const auto transfers = Map<std::uint64_t, Transfer>::open(store, "transfers").value();
+                store.sync().value();
+                sim::detail::DeterministicRandom random(from_environment("KVILT_SEED", 1));
+                crashes.watch(world);
+                for (std::uint64_t number = 1; number <= transfer_count; ++number) {
+                    const bool sync = random.below(10) == 0;
+                    const auto run_transfer = [&](Transaction<S>& t) {
+                        Transfer transfer{random.below(account_count), random.below(account_count), 0, {}};
+                        const auto read = [&](std::uint64_t name) {
+                            const Account account = t.in(accounts).get(name).value().value_or(Account{});
+                            if (account.changed_by != 0) transfer.seen.push_back(account.changed_by);
+                            return account;
+                        };
+                        const std::int64_t other = read(random.below(account_count)).cents;
+                        if (random.below(2) == 0) {
+                            transfer.cents = 1 + std::abs(other % 7);
+                            t.in(accounts).put(transfer.from,
+                                               Account{read(transfer.from).cents - transfer.cents, number});
+                            t.in(accounts).put(transfer.to, Account{read(transfer.to).cents + transfer.cents, number});
+                        }
+                        t.in(transfers).put(number, transfer);
                     };
-                    const std::int64_t other = read(random.below(account_count)).cents;
-                    if (random.below(2) == 0) {
-                        transfer.cents = 1 + std::abs(other % 7);
-                        t.in(accounts).put(transfer.from, Account{read(transfer.from).cents - transfer.cents, number});
-                        t.in(accounts).put(transfer.to, Account{read(transfer.to).cents + transfer.cents, number});
+                    auto uncommitted = begin_transaction(store).value(); // no crash may reveal its write
+                    uncommitted.in(accounts).put(0, Account{1'000, number});
+                    if (number % 2 == 0) {
+                        transact(store, run_transfer, {.sync = sync}).value();
+                    } else {
+                        auto t = begin_transaction(store).value();
+                        run_transfer(t);
+                        t.commit({.sync = sync}).value();
                     }
-                    t.in(transfers).put(number, transfer);
-                };
-                auto uncommitted = begin_transaction(store).value(); // no crash may reveal its write
-                uncommitted.in(accounts).put(0, Account{1'000, number});
-                if (number % 2 == 0) {
-                    transact(store, run_transfer, {.sync = sync}).value();
-                } else {
-                    auto t = begin_transaction(store).value();
-                    run_transfer(t);
-                    t.commit({.sync = sync}).value();
+                    if (sync) synced_ = number;
+                    crashes.point(world, "after a transfer");
                 }
-                if (sync) synced_ = number;
-                crashes.point(world, "after a transfer");
-            }
-        });
+            });
     }
 
 private:
-    std::string check(const sim::CrashState& crash) const {
+    std::string check(const sim::detail::CrashState& crash) const {
         const auto world = crash.world();
         auto store = S::open("store", options_, world->environment());
         if (!store) return store.error().message();

@@ -10,6 +10,7 @@
 #include "../../upgrade_stories.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace kvilt::test_stores;
 
 namespace {

@@ -3,7 +3,7 @@
 // first violation. KVILT_STORM multiplies the length of the long runs with many faults.
 #pragma once
 
-#include <kvilt/testing/sim/ring/ring_tester.hpp>
+#include <kvilt/testing/sim/ring_tester.hpp>
 
 #include <doctest/doctest.h>
 
@@ -17,13 +17,14 @@
 namespace ring {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using sim::RingVerdict;
 
 // In this folder, the template parameter `Ring` is a composition from ring_types.hpp: ring::Of or ring::Exactly.
 template <class Ring>
 using Options = sim::RingOptions<typename Ring::Parts>;
 template <class Ring>
-using State = sim::RingState<typename Ring::Parts>;
+using State = sim::detail::RingState<typename Ring::Parts>;
 template <class Ring>
 using Simulation = sim::RingSimulation<typename Ring::Parts>;
 
@@ -85,7 +86,7 @@ Options<Ring> with_faults(std::uint64_t seed, std::size_t nodes = 4) {
     options.faults = sim::ring_faults(seed, nodes, seed % 2 == 0 ? 1 : 0);
     options.slow_disks = {.requests_max = 2 + seed % 11, .power_lost_percent = 10};
     options.background_catch_up = seed % 7 < 4;
-    if (seed % 5 == 0) options.gossip = cluster::SwimOptions::every(5ms);
+    if (seed % 5 == 0) options.gossip = detail::ring::SwimOptions::every(5ms);
     return options;
 }
 

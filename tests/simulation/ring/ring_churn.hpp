@@ -2,13 +2,14 @@
 #pragma once
 
 #include <kvilt/partition/slots.hpp>
-#include <kvilt/testing/sim/ring/churn.hpp>
+#include <kvilt/testing/detail/ring/churn.hpp>
 
 #include "ring_campaign.hpp"
 
 namespace churn {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 template <class Conflict, class Replication, class Partition = partition::Slots<12>>
 using Of = ring::Of<Conflict, Replication, Partition>;
@@ -50,15 +51,15 @@ ring::Options<Ring> with_faults(std::uint64_t seed, const Shape& shape = {}) {
                                    .down_max = 2,
                                    .lost_disks_max = seed % 2 == 0 ? 2u : 0u})
                          .schedule();
-    const sim::Faults changes = sim::churn({.seed = seed,
-                                            .nodes = shape.nodes,
-                                            .duration = duration * 3 / 4,
-                                            .changes = 4,
-                                            .joins_max = joins,
-                                            .replacements = seed % 2,
-                                            .moves = 1,
-                                            .splits = shape.splits,
-                                            .keys = shape.keys});
+    const sim::Faults changes = sim::detail::churn({.seed = seed,
+                                                    .nodes = shape.nodes,
+                                                    .duration = duration * 3 / 4,
+                                                    .changes = 4,
+                                                    .joins_max = joins,
+                                                    .replacements = seed % 2,
+                                                    .moves = 1,
+                                                    .splits = shape.splits,
+                                                    .keys = shape.keys});
     options.faults.insert(options.faults.end(), changes.begin(), changes.end());
     return options;
 }

@@ -10,15 +10,15 @@
 
 namespace churn {
 
-using cluster::MemberTable;
-using Fate = sim::RingNetwork::Fate;
+using detail::ring::MemberTable;
+using Fate = sim::detail::RingNetwork::Fate;
 
 // ---- messages that are changed on their way
 
 // Calls change(MemberTable&, NodeId receiver) for each table that a node is to adopt.
 template <class Change>
-sim::RingNetwork::Tamper changed_tables(Change change) {
-    return [change](sim::OwnedMessage& sent) mutable {
+sim::detail::RingNetwork::Tamper changed_tables(Change change) {
+    return [change](sim::detail::OwnedMessage& sent) mutable {
         if (sent.message().kind != MessageKind::adopt_members) return Fate::send;
         MemberTable table = *MemberTable::decode(sent.message().payload);
         change(table, sent.message().to);
@@ -33,7 +33,7 @@ class MatchingVersions {
 public:
     explicit MatchingVersions(PlacementVersion first) : first_(first) {}
 
-    sim::RingNetwork::Fate operator()(sim::OwnedMessage& sent) {
+    sim::detail::RingNetwork::Fate operator()(sim::detail::OwnedMessage& sent) {
         Message& message = sent.message();
         if (message.kind == MessageKind::adopt_members) told_[message.operation] = message.new_fence_epoch;
         if (message.kind == MessageKind::adopt_members || message.kind == MessageKind::read_members) return Fate::send;
@@ -72,11 +72,11 @@ void for_each_serving(State& state, Act act) {
 
 // In a ring with leaders: the node forgets which writes it has of the present groups from `first` on.
 template <class State>
-void forget_order(State& state, typename State::Node& node, cluster::GroupId first = 0) {
+void forget_order(State& state, typename State::Node& node, detail::ring::GroupId first = 0) {
     const auto& placement = node.placement();
     auto& metadata = node.member().metadata();
     for (auto group = std::max(first, placement.begin_group()); group < placement.end_group(); ++group)
-        for (const std::string& name : {cluster::position_record(group), cluster::terms_record(group)})
+        for (const std::string& name : {detail::ring::position_record(group), detail::ring::terms_record(group)})
             state.require_success(metadata.write_own(name, {}), "forgetting");
     state.require_success(metadata.make_durable(), "forgetting");
     restart_soon(state, node);

@@ -9,7 +9,8 @@
 #include <vector>
 
 using namespace kvilt;
-using cluster::MemberTable;
+using namespace kvilt::testing;
+using detail::ring::MemberTable;
 
 namespace {
 
@@ -78,7 +79,7 @@ TEST_CASE("planted bug: a move commits before the new replica has the data") {
 TEST_CASE("planted bug: the source drops a group before its move commits") {
     expect_bug_found(500, [](Options& options) {
         options.tamper = churn::changed_tables([](MemberTable& table, NodeId receiver) {
-            std::erase_if(table.moves, [&](const cluster::ShardMove& move) { return move.from == receiver; });
+            std::erase_if(table.moves, [&](const detail::ring::ShardMove& move) { return move.from == receiver; });
         });
     });
 }

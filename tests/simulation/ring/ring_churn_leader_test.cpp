@@ -5,6 +5,7 @@
 #include "ring_churn.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 

@@ -11,15 +11,16 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using churn::changed_tables;
 using churn::Fate;
 using churn::for_each_serving;
 using churn::restart_soon;
-using cluster::MemberTable;
+using detail::ring::MemberTable;
 
 namespace {
 
-using Ring = churn::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>;
+using Ring = churn::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, QuorumMode::linearizable>>;
 using Options = ring::Options<Ring>;
 using State = ring::State<Ring>;
 
@@ -73,7 +74,7 @@ TEST_CASE("planted bug: a node acknowledges a member table without persisting it
     expect_bug_found(
         100,
         [](Options& options) {
-            options.tamper = [](sim::OwnedMessage& sent) {
+            options.tamper = [](sim::detail::OwnedMessage& sent) {
                 const Message& message = sent.message();
                 const bool lies = message.kind == MessageKind::adopt_members && message.to == NodeId{2} &&
                                   mix(message.operation) % 2 == 0;
@@ -113,7 +114,7 @@ TEST_CASE("planted bug: a new replica fetches from only one replica when the sou
 TEST_CASE("planted bug: the source drops a moving shard immediately") {
     expect_bug_found(500, [](Options& options) {
         options.tamper = changed_tables([](MemberTable& table, NodeId receiver) {
-            std::erase_if(table.moves, [&](const cluster::ShardMove& move) { return move.from == receiver; });
+            std::erase_if(table.moves, [&](const detail::ring::ShardMove& move) { return move.from == receiver; });
         });
     });
 }
@@ -121,7 +122,8 @@ TEST_CASE("planted bug: the source drops a moving shard immediately") {
 TEST_CASE("planted bug: a batch of moves starts before the previous batch ends") {
     expect_bug_found(500, [](Options& options) {
         // Each node reports that it has received everything.
-        options.tamper = [moves_version = std::uint64_t{0}, asked = std::uint64_t{0}](sim::OwnedMessage& sent) mutable {
+        options.tamper = [moves_version = std::uint64_t{0},
+                          asked = std::uint64_t{0}](sim::detail::OwnedMessage& sent) mutable {
             Message& message = sent.message();
             if (message.kind == MessageKind::adopt_members)
                 moves_version = MemberTable::decode(message.payload)->moves_version;
@@ -178,7 +180,8 @@ TEST_CASE("planted bug: stale data survives when a shard leaves a node and retur
                         continue;
                     }
                     for (const auto& [key, cell] : std::exchange(cells, {}))
-                        (void)store.write(shard, key, {Kind::put, cell.first, cell.second}, false, ~std::uint64_t{0});
+                        (void)store.write(shard, key, {RecordKind::put, cell.first, cell.second}, false,
+                                          ~std::uint64_t{0});
                 }
             });
         };
@@ -190,13 +193,13 @@ TEST_CASE("planted bug: a tombstone purge overlooks a move") {
         shards_come_and_go(options);
         options.link.loss_ppm = 50'000;
         options.moves_max = 2;
-        options.tamper = [receives = std::vector<NodeId>()](sim::OwnedMessage& sent) mutable {
+        options.tamper = [receives = std::vector<NodeId>()](sim::detail::OwnedMessage& sent) mutable {
             Message& message = sent.message();
             if (message.kind == MessageKind::adopt_members) {
                 MemberTable table = *MemberTable::decode(message.payload);
                 receives.clear();
                 bool takes_part = false;
-                for (const cluster::ShardMove& move : table.moves) {
+                for (const detail::ring::ShardMove& move : table.moves) {
                     receives.push_back(move.to);
                     takes_part = takes_part || move.from == message.to || move.to == message.to;
                 }
@@ -226,7 +229,7 @@ TEST_CASE("planted bug: a removed node returns and is treated as a member") {
 
 // Two of three replicas are down, and the third one often misses a write: then hints are the only copies.
 TEST_CASE("planted bug: hints are dropped on a membership change") {
-    using Sloppy = churn::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2, Mode::sloppy>>;
+    using Sloppy = churn::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2, QuorumMode::sloppy>>;
     const auto make = [](bool drops) {
         return [drops](std::uint64_t seed) {
             auto options = churn::with_faults<Sloppy>(seed);

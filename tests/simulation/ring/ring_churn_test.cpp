@@ -6,6 +6,7 @@
 #include "ring_churn.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -26,7 +27,7 @@ void expect_no_violation(std::uint64_t seeds, std::string (*promise)(const sim::
 } // namespace
 
 TEST_CASE("single keys are linearizable during membership changes") {
-    using Ring = churn::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>;
+    using Ring = churn::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, QuorumMode::linearizable>>;
     expect_no_violation<Ring>(200, ring::linearizable);
 }
 
@@ -41,6 +42,7 @@ TEST_CASE("no sibling is lost during membership changes") {
 }
 
 TEST_CASE("sloppy quorums converge during membership changes") {
-    using Ring = churn::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::sloppy>, partition::Ring<3>>;
+    using Ring =
+        churn::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, QuorumMode::sloppy>, partition::Ring<3>>;
     expect_no_violation<Ring>(200, ring::converges);
 }

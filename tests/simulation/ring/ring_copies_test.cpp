@@ -6,10 +6,11 @@
 #include "ring_churn_bugs.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
-template <std::size_t N, class Conflict = conflict::LastWriteWins<>, Mode mode = Mode::linearizable>
+template <std::size_t N, class Conflict = conflict::LastWriteWins<>, QuorumMode mode = QuorumMode::linearizable>
 using Copies = churn::Of<Conflict, replication::Quorum<N, N / 2 + 1, N / 2 + 1, mode>>;
 
 template <class Ring, std::size_t former>
@@ -47,12 +48,12 @@ TEST_CASE("single keys are linearizable after the replication factor drops from 
 TEST_CASE("planted bug: nodes serve added replicas they have not fetched") {
     using Ring = Copies<3>;
     planted::change_fetched = [](planted::Legs& legs) {
-        for (cluster::RepairLeg& leg : legs) leg.shards.clear();
+        for (detail::ring::RepairLeg& leg : legs) leg.shards.clear();
     };
     ring::expect_violation<Ring>({.make = with_faults<Ring, 1>, .promise = ring::safe, .seeds = 200});
     planted::change_fetched = nullptr;
 }
 
 TEST_CASE("no sibling is lost while the replication factor grows from one to three") {
-    expect_no_violation<Copies<3, conflict::VectorClock<>, Mode::strict>, 1>(ring::keeps_siblings);
+    expect_no_violation<Copies<3, conflict::VectorClock<>, QuorumMode::strict>, 1>(ring::keeps_siblings);
 }

@@ -6,13 +6,14 @@
 #include "ring_campaign.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using Conflict = conflict::LastWriteWins<>;
-using Linear = ring::Of<Conflict, replication::Quorum<3, 2, 2, Mode::linearizable>>;
+using Linear = ring::Of<Conflict, replication::Quorum<3, 2, 2, QuorumMode::linearizable>>;
 using Strict = ring::Of<Conflict, replication::Quorum<3, 2, 2>>;
 using Siblings = ring::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2>>;
 using Leaders = ring::Of<conflict::Overwrite, replication::LeaderFollower<3>>;
 using Versioned = ring::Exactly<conflict::Version, replication::LeaderFollower<3>>;
-using Fate = sim::RingNetwork::Fate;
+using Fate = sim::detail::RingNetwork::Fate;
 
 namespace {
 
@@ -51,14 +52,14 @@ ring::Options<Ring> with_failovers(std::uint64_t seed) {
 
 // A read's write-back is acknowledged, but never reaches the replica.
 Fate drop_write_back(const Message& message) {
-    const bool by_read = message.kind == MessageKind::write && message.operation % cluster::Operation::phases == 1;
+    const bool by_read = message.kind == MessageKind::write && message.operation % detail::ring::Operation::phases == 1;
     return by_read ? Fate::acknowledge : Fate::send;
 }
 
 void expect_bug_found(std::uint64_t seeds, Fate (*tamper)(const Message&)) {
     const auto make = [tamper](std::uint64_t seed) {
         auto options = with_many_purges(seed);
-        options.tamper = [tamper](sim::OwnedMessage& sent) { return tamper(sent.message()); };
+        options.tamper = [tamper](sim::detail::OwnedMessage& sent) { return tamper(sent.message()); };
         return options;
     };
     const auto promise = [](const ring::RingVerdict& verdict) { return verdict.resurrected; };
@@ -118,7 +119,7 @@ TEST_CASE("planted bug: a read hides an expired sibling without telling the repl
         auto options = ring::without_faults<Siblings>(seed);
         options.clients.ttl_max = 10ms;
         options.skew_max = 200ms;
-        options.tamper = [](sim::OwnedMessage& sent) { return drop_write_back(sent.message()); };
+        options.tamper = [](sim::detail::OwnedMessage& sent) { return drop_write_back(sent.message()); };
         return options;
     };
     const auto promise = [](const ring::RingVerdict& verdict) { return verdict.resurrected; };

@@ -4,10 +4,11 @@
 #include "ring_campaign.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
-using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<5, 2, 4, Mode::linearizable>>;
+using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<5, 2, 4, QuorumMode::linearizable>>;
 
 ring::Options<Ring> without_faults(std::uint64_t seed) { return ring::without_faults<Ring>(seed, 5); }
 

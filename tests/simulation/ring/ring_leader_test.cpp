@@ -6,7 +6,8 @@
 #include "ring_campaign.hpp"
 
 using namespace kvilt;
-using Fate = sim::RingNetwork::Fate;
+using namespace kvilt::testing;
+using Fate = sim::detail::RingNetwork::Fate;
 
 namespace {
 
@@ -101,11 +102,11 @@ TEST_CASE("planted bug: a read does not check the leader's term") {
 }
 
 TEST_CASE("planted bug: nodes vote for a candidate that lacks writes") {
-    const auto careless = [](sim::OwnedMessage& sent) {
+    const auto careless = [](sim::detail::OwnedMessage& sent) {
         const Message& message = sent.message();
         if (message.kind != MessageKind::request_vote || message.to == message.leader) return Fate::send;
         std::string beyond_all;
-        cluster::Position{~std::uint64_t{0}, ~std::uint64_t{0}}.append_to(beyond_all);
+        detail::ring::Position{~std::uint64_t{0}, ~std::uint64_t{0}}.append_to(beyond_all);
         sent.set_context(beyond_all);
         return Fate::send;
     };

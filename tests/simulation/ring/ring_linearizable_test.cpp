@@ -4,7 +4,8 @@
 #include "ring_campaign.hpp"
 
 using namespace kvilt;
-using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>;
+using namespace kvilt::testing;
+using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, QuorumMode::linearizable>>;
 
 TEST_CASE("single keys are linearizable under all faults") {
     const auto tally =
@@ -23,18 +24,17 @@ TEST_CASE("single keys are linearizable under all faults") {
 }
 
 TEST_CASE("single keys are linearizable even if gossip often declares live nodes dead") {
-    const auto tally =
-        ring::expect_no_violation<Ring>({.make =
-                                             [](std::uint64_t seed) {
-                                                 auto options = ring::with_faults<Ring>(seed);
-                                                 options.gossip =
-                                                     cluster::SwimOptions::every(2ms); // many round trips take longer
-                                                 options.gossip->helpers = options.gossip->suspicion_periods = 0;
-                                                 options.gossip->health_max = 1;
-                                                 return options;
-                                             },
-                                         .promise = ring::linearizable,
-                                         .seeds = 500});
+    const auto tally = ring::expect_no_violation<Ring>(
+        {.make =
+             [](std::uint64_t seed) {
+                 auto options = ring::with_faults<Ring>(seed);
+                 options.gossip = detail::ring::SwimOptions::every(2ms); // many round trips take longer
+                 options.gossip->helpers = options.gossip->suspicion_periods = 0;
+                 options.gossip->health_max = 1;
+                 return options;
+             },
+         .promise = ring::linearizable,
+         .seeds = 500});
     CHECK(tally.answered > tally.runs);
     const auto told =
         ring::expect_no_violation<Ring>({.make = [](std::uint64_t seed) { return ring::with_faults<Ring>(seed); },
@@ -48,7 +48,7 @@ TEST_CASE("single keys are linearizable with gossip-based failure detection") {
     const auto tally = ring::expect_no_violation<Ring>({.make =
                                                             [](std::uint64_t seed) {
                                                                 auto options = ring::with_faults<Ring>(seed);
-                                                                options.gossip = cluster::SwimOptions::every(2ms);
+                                                                options.gossip = detail::ring::SwimOptions::every(2ms);
                                                                 return options;
                                                             },
                                                         .promise = ring::linearizable,
@@ -58,7 +58,7 @@ TEST_CASE("single keys are linearizable with gossip-based failure detection") {
 
 TEST_CASE("gossip spreads that a node is down and that it is back") {
     ring::Options<Ring> options = ring::without_faults<Ring>(1, 3);
-    options.gossip = cluster::SwimOptions::every(2ms);
+    options.gossip = detail::ring::SwimOptions::every(2ms);
     options.faults = {{.kind = sim::Fault::Kind::crash, .start_us = 20'000, .end_us = 200'000, .node = {1}},
                       {.kind = sim::Fault::Kind::clock_skew, .start_us = 380'000, .end_us = 400'000, .node = {0}}};
     ring::Simulation<Ring> simulation(options);

@@ -15,6 +15,7 @@
 namespace planted {
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 enum class Bug : std::uint8_t {
     none,
@@ -113,16 +114,16 @@ inline ReadPlan changed_read_plan(ReadPlan plan) {
 // ---- receivers that do not fetch everything
 
 // A node that receives shards fetches them as if change_fetched(Legs&) had been called, if it is set.
-using Legs = std::vector<cluster::RepairLeg>;
+using Legs = std::vector<detail::ring::RepairLeg>;
 inline void (*change_fetched)(Legs&) = nullptr;
 
 template <class P, class Coordinator>
-class Repair : public cluster::RepairOperation<P, Coordinator> {
+class Repair : public detail::ring::RepairOperation<P, Coordinator> {
 public:
-    using Base = cluster::RepairOperation<P, Coordinator>;
+    using Base = detail::ring::RepairOperation<P, Coordinator>;
     using Base::Base;
-    Repair(Coordinator& coordinator, cluster::ReplicaStore<P>& replica_store, cluster::ReplicaComparer<P>& comparer,
-           Legs legs, std::uint64_t moves_version)
+    Repair(Coordinator& coordinator, detail::ring::ReplicaStore<P>& replica_store,
+           detail::ring::ReplicaComparer<P>& comparer, Legs legs, std::uint64_t moves_version)
         : Base(coordinator, replica_store, comparer, changed(std::move(legs)), moves_version) {}
 
 private:
@@ -151,9 +152,9 @@ private:
 };
 
 template <class P, class Coordinator>
-class LeaderRequestHandler : public cluster::LeaderRequestHandler<P, Coordinator> {
+class LeaderRequestHandler : public detail::ring::LeaderRequestHandler<P, Coordinator> {
 public:
-    using Base = cluster::LeaderRequestHandler<P, Coordinator>;
+    using Base = detail::ring::LeaderRequestHandler<P, Coordinator>;
     using Base::Base;
     void handle(const Message& request, ReplySink& sink) {
         if (bug == Bug::expires_locally && request.kind == MessageKind::read) {
@@ -165,9 +166,9 @@ public:
 };
 
 template <class Coordinator>
-class FollowerRepair : public cluster::FollowerRepair<Coordinator> {
+class FollowerRepair : public detail::ring::FollowerRepair<Coordinator> {
 public:
-    using Base = cluster::FollowerRepair<Coordinator>;
+    using Base = detail::ring::FollowerRepair<Coordinator>;
     explicit FollowerRepair(Coordinator& coordinator) : Base(coordinator) {}
     FollowerRepair(Coordinator& coordinator, NodeId node, typename Base::LocalHandler handler, std::vector<NodeId> lost,
                    std::uint64_t moves_version)
@@ -184,7 +185,7 @@ private:
 
 // Runs the operation `Real`, which is final and so cannot be a base class.
 template <class Real>
-class Forwarding : public cluster::Operation {
+class Forwarding : public detail::ring::Operation {
 public:
     explicit Forwarding(std::unique_ptr<Real> real) : Operation(real->number()), real_(std::move(real)) {}
 
@@ -219,10 +220,10 @@ private:
 };
 
 template <class Coordinator>
-class Write final : public Forwarding<cluster::WriteOperation<Coordinator>> {
+class Write final : public Forwarding<detail::ring::WriteOperation<Coordinator>> {
 public:
-    using Real = cluster::WriteOperation<Coordinator>;
-    Write(Coordinator& coordinator, const cluster::WriteRequest& request)
+    using Real = detail::ring::WriteOperation<Coordinator>;
+    Write(Coordinator& coordinator, const detail::ring::WriteRequest& request)
         : Forwarding<Real>(std::make_unique<Real>(coordinator, request)) {}
 
     void expire() override {
@@ -232,9 +233,9 @@ public:
 };
 
 template <class Coordinator>
-class Read final : public Forwarding<cluster::ReadOperation<Coordinator>> {
+class Read final : public Forwarding<detail::ring::ReadOperation<Coordinator>> {
 public:
-    using Real = cluster::ReadOperation<Coordinator>;
+    using Real = detail::ring::ReadOperation<Coordinator>;
     Read(Coordinator& coordinator, Bytes key, ConsistencyLevel level)
         : Forwarding<Real>(std::make_unique<Real>(coordinator, key, level)), nodes_(coordinator.placement().nodes()) {}
 
@@ -255,7 +256,7 @@ private:
     bool is_hedged_ = false;
 };
 
-// `Correct` is a cluster::RingParts.
+// `Correct` is a detail::ring::RingParts.
 template <class Correct>
 struct WithBugs : Correct {
     using Repair = planted::Repair<typename Correct::P, typename Correct::CoordinatorBase>;

@@ -3,9 +3,10 @@
 #include <cstdio>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using planted::Bug;
-using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>;
-using Fate = sim::RingNetwork::Fate;
+using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, QuorumMode::linearizable>>;
+using Fate = sim::detail::RingNetwork::Fate;
 
 namespace {
 
@@ -95,7 +96,7 @@ TEST_CASE("planted bug: the WAL acknowledges before syncing") {
 
 TEST_CASE("planted bug: a replica acknowledges without writing") {
     expect_bug_found(Bug::none, 200, [](Options& options) {
-        options.tamper = [](sim::OwnedMessage& sent) {
+        options.tamper = [](sim::detail::OwnedMessage& sent) {
             const Message& message = sent.message();
             const bool lies = message.kind == MessageKind::write && mix(message.operation) % 8 == 0;
             return lies ? Fate::acknowledge : Fate::send;
@@ -105,13 +106,13 @@ TEST_CASE("planted bug: a replica acknowledges without writing") {
 
 TEST_CASE("planted bug: a hint gets a new stamp") {
     expect_bug_found(Bug::none, 300, [](Options& options) {
-        options.tamper = [](sim::OwnedMessage& sent) {
+        options.tamper = [](sim::detail::OwnedMessage& sent) {
             const Message& message = sent.message();
             if (message.kind != MessageKind::write || message.hinted_for == no_node) return Fate::send;
             const Cell cell = *message.cell;
             std::string stamp(cell.stamp);
             const std::uint64_t later = planted::LastWriteWins::time(cell) + (std::uint64_t{30'000} << 12);
-            coding::store(stamp.data(), later);
+            detail::coding::store(stamp.data(), later);
             sent.set_cell({cell.kind, stamp, cell.value});
             return Fate::send;
         };
@@ -134,7 +135,7 @@ TEST_CASE("planted bug: a node serves requests right after losing its disk") {
 TEST_CASE("planted bug: a tombstone purge does not fence") {
     expect_bug_found(Bug::none, 400, [](Options& options) {
         many_tombstones(options);
-        options.tamper = [](sim::OwnedMessage& sent) {
+        options.tamper = [](sim::detail::OwnedMessage& sent) {
             const bool of_purge = sent.message().kind == MessageKind::fence && !sent.message().context.empty();
             return of_purge ? Fate::acknowledge : Fate::send;
         };
@@ -144,7 +145,7 @@ TEST_CASE("planted bug: a tombstone purge does not fence") {
 TEST_CASE("planted bug: a tombstone purge does not ask all replicas") {
     expect_bug_found(Bug::none, 1'000, [](Options& options) {
         many_tombstones(options);
-        options.tamper = [](sim::OwnedMessage& sent) {
+        options.tamper = [](sim::detail::OwnedMessage& sent) {
             const Message& message = sent.message();
             const bool unasked = message.kind == MessageKind::confirm_tombstones && message.to.number % 2 == 1;
             return unasked ? Fate::acknowledge : Fate::send;
@@ -155,7 +156,7 @@ TEST_CASE("planted bug: a tombstone purge does not ask all replicas") {
 TEST_CASE("planted bug: nodes accept requests sent before a fence") {
     expect_bug_found(Bug::none, 400, [](Options& options) {
         many_tombstones(options);
-        options.tamper = [](sim::OwnedMessage& sent) {
+        options.tamper = [](sim::detail::OwnedMessage& sent) {
             if (sent.message().kind != MessageKind::reply) sent.message().fence_epoch = ~std::uint64_t{0};
             return Fate::send;
         };

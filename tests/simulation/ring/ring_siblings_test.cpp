@@ -2,9 +2,10 @@
 #include "ring_campaign.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using planted::Bug;
 using Ring = ring::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2>>;
-using Fate = sim::RingNetwork::Fate;
+using Fate = sim::detail::RingNetwork::Fate;
 
 namespace {
 
@@ -39,7 +40,7 @@ TEST_CASE("planted bug: the network duplicates updates") {
                                       [](std::uint64_t seed) {
                                           auto options = with_faults(seed);
                                           options.link.tail_delay = 8ms;
-                                          options.tamper = [](sim::OwnedMessage& sent) {
+                                          options.tamper = [](sim::detail::OwnedMessage& sent) {
                                               const bool update = sent.message().kind == MessageKind::update;
                                               return update ? Fate::duplicate : Fate::send;
                                           };

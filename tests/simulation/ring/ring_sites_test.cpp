@@ -5,6 +5,7 @@
 #include "disk_errors/ring_disk_errors.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -28,7 +29,7 @@ Options cut_off(std::uint64_t seed) {
     options.clients.operations = 15;
     options.clients.think_time_max = 20ms;
     options.clients.every_site_percent = 20;
-    if (seed % 4 == 3) options.gossip = cluster::SwimOptions::every(5ms);
+    if (seed % 4 == 3) options.gossip = detail::ring::SwimOptions::every(5ms);
     options.faults.push_back({.kind = sim::Fault::Kind::split, .start_us = 10'000, .end_us = 160'000, .group = 0b111});
     return options;
 }
@@ -83,14 +84,14 @@ TEST_CASE("planted bug: a write counts acknowledgements from the other site") {
         options.bit_flips = 0;
         options.clients = {.clients = 6, .keys = 1};
         options.link = {.tail_ppm = 300'000, .tail_delay = 4ms};
-        options.tamper = [](sim::OwnedMessage& sent) {
+        options.tamper = [](sim::detail::OwnedMessage& sent) {
             Message& reply = sent.message();
             const bool to_first = reply.to.number < 3;
             const bool acknowledges =
                 reply.kind == MessageKind::reply && !reply.key.empty() && !reply.cell && reply.payload.empty();
             if (acknowledges && to_first != (reply.from.number < 3)) // as if a neighbour of the receiver had sent it
                 reply.from.number = to_first ? (reply.to.number + 1) % 3 : 3 + (reply.to.number - 2) % 4;
-            return sim::RingNetwork::Fate::send;
+            return sim::detail::RingNetwork::Fate::send;
         };
         return options;
     };

@@ -4,7 +4,8 @@
 #include "ring_campaign.hpp"
 
 using namespace kvilt;
-using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::sloppy>>;
+using namespace kvilt::testing;
+using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, QuorumMode::sloppy>>;
 
 namespace {
 

@@ -7,12 +7,13 @@
 #include "ring_campaign.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using planted::Bug;
-using Fate = sim::RingNetwork::Fate;
+using Fate = sim::detail::RingNetwork::Fate;
 
 namespace {
 
-using Linear = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>;
+using Linear = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, QuorumMode::linearizable>>;
 using Siblings = ring::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2>>;
 using SiblingsOnOne = ring::Of<conflict::VectorClock<>, replication::Quorum<3, 3, 1>>;
 using Led = ring::Of<conflict::Overwrite, replication::LeaderFollower<3, Ack::majority>>;
@@ -26,7 +27,7 @@ ring::Options<Ring> with_slow_disks(std::uint64_t seed) {
     options.clients = {.operations = 12, .keys = 2, .think_time_max = 10ms};
     options.slow_disks = {.requests_max = 2 + seed % 11, .power_lost_percent = 20, .unsynced_kept_percent = 0};
     options.background_catch_up = seed % 2 == 0;
-    if (seed % 3 == 0) options.gossip = cluster::SwimOptions::every(5ms);
+    if (seed % 3 == 0) options.gossip = detail::ring::SwimOptions::every(5ms);
     options.faults = sim::Nemesis({.seed = seed,
                                    .duration = 150ms,
                                    .faults = 5,
@@ -88,7 +89,7 @@ template <class Ring>
 void expect_bug_found(ring::Campaign<Ring> campaign, const Planted& planted_bug) {
     campaign.make = [make = campaign.make, change = planted_bug.change](std::uint64_t seed) {
         auto options = make(seed);
-        options.tamper = [change](sim::OwnedMessage& sent) {
+        options.tamper = [change](sim::detail::OwnedMessage& sent) {
             change(sent.message());
             return Fate::send;
         };
@@ -100,7 +101,7 @@ void expect_bug_found(ring::Campaign<Ring> campaign, const Planted& planted_bug)
 }
 
 bool is_reply_in_phase(const Message& message, unsigned phase) {
-    return message.kind == MessageKind::reply && message.operation % cluster::Operation::phases == phase;
+    return message.kind == MessageKind::reply && message.operation % detail::ring::Operation::phases == phase;
 }
 
 void claim_durable(Message& message) {
@@ -132,7 +133,7 @@ TEST_CASE("gossip spreads that a disk hangs and that it has recovered while no r
     auto options = ring::without_faults<Linear>(1);
     options.link = {.tail_ppm = 0};
     options.clients = {.operations = 30, .think_time_max = 20ms};
-    options.gossip = cluster::SwimOptions::every(2ms);
+    options.gossip = detail::ring::SwimOptions::every(2ms);
     options.faults = {{.kind = sim::Fault::Kind::hung_disk, .start_us = 20'000, .end_us = 150'000, .node = {1}}};
     ring::Simulation<Linear> simulation(options);
     std::vector<Liveness> seen;

@@ -12,13 +12,14 @@
 #include <utility>
 
 using namespace kvilt;
-using Fate = sim::RingNetwork::Fate;
+using namespace kvilt::testing;
+using Fate = sim::detail::RingNetwork::Fate;
 
 namespace {
 
 template <class Conflict, class Replication>
 using Of = churn::Of<Conflict, Replication, partition::Range>;
-using Linearizable = Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>;
+using Linearizable = Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, QuorumMode::linearizable>>;
 using Led = Of<conflict::Overwrite, replication::LeaderFollower<3>>;
 
 // The rings begin with one, two or three shards.
@@ -27,7 +28,8 @@ ring::Options<Ring> with_splits(std::uint64_t seed) {
     auto options = churn::with_faults<Ring>(seed, {.splits = 4, .keys = 6});
     options.clients.operations = 25;
     for (std::uint64_t split = 0; split < seed % 3; ++split)
-        options.setting.partition.splits.push_back(sim::RingClients<typename Ring::Parts>::key_of(2 + 2 * split));
+        options.setting.partition.splits.push_back(
+            sim::detail::RingClients<typename Ring::Parts>::key_of(2 + 2 * split));
     return options;
 }
 
@@ -74,15 +76,16 @@ TEST_CASE("no sibling is lost during splits and membership changes") {
 }
 
 TEST_CASE("sloppy quorums converge during splits and membership changes") {
-    expect_no_violation<Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::sloppy>>>(ring::converges);
+    expect_no_violation<Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, QuorumMode::sloppy>>>(
+        ring::converges);
 }
 
 TEST_CASE("planted bug: a node splits a shard at a different key") {
     expect_bug_found([](Options& options) {
-        options.tamper = [](sim::OwnedMessage& sent) {
+        options.tamper = [](sim::detail::OwnedMessage& sent) {
             if (sent.message().kind != MessageKind::adopt_members || sent.message().to != NodeId{2}) return Fate::send;
-            auto table = *cluster::MemberTable::decode(sent.message().payload);
-            for (cluster::ShardSplit& split : table.splits) split.key.push_back('~');
+            auto table = *detail::ring::MemberTable::decode(sent.message().payload);
+            for (detail::shards::ShardSplit& split : table.splits) split.key.push_back('~');
             sent.set_payload(table.encode());
             return Fate::send;
         };
@@ -91,7 +94,7 @@ TEST_CASE("planted bug: a node splits a shard at a different key") {
 
 TEST_CASE("planted bug: a node serves the new half of a shard without fetching it") {
     planted::change_fetched = [](planted::Legs& legs) {
-        for (cluster::RepairLeg& leg : legs) std::erase_if(leg.shards, [](ShardId shard) { return shard != 0; });
+        for (detail::ring::RepairLeg& leg : legs) std::erase_if(leg.shards, [](ShardId shard) { return shard != 0; });
     };
     expect_bug_found([](Options& options) {
         options.setting.partition.splits.clear();
@@ -108,7 +111,8 @@ TEST_CASE("planted bug: nodes serve requests that use a shard number from before
         std::erase_if(options.faults, [](const sim::Fault& fault) {
             return fault.changes_members() && fault.kind != sim::Fault::Kind::split_shard;
         });
-        options.tamper = [versions = churn::MatchingVersions<Linearizable>(1)](sim::OwnedMessage& sent) mutable {
+        options.tamper = [versions =
+                              churn::MatchingVersions<Linearizable>(1)](sim::detail::OwnedMessage& sent) mutable {
             using enum MessageKind; // two nodes that compare their replicas must know the same shards
             const MessageKind kind = sent.message().kind;
             return kind == digests || kind == keys || kind == exchange ? Fate::send : versions(sent);
@@ -118,11 +122,12 @@ TEST_CASE("planted bug: nodes serve requests that use a shard number from before
 
 TEST_CASE("planted bug: a new shard does not inherit the write order from its leader") {
     expect_bug_found<Led>([](auto& options) {
-        options.before_member_step = [known = std::map<NodeId, cluster::GroupId>()](ring::State<Led>& state) mutable {
+        options.before_member_step = [known =
+                                          std::map<NodeId, detail::ring::GroupId>()](ring::State<Led>& state) mutable {
             churn::for_each_serving(state, [&](auto& node) {
                 const auto& placement = node.placement();
-                const cluster::GroupId end = placement.end_group();
-                const auto first = static_cast<cluster::GroupId>(end - placement.splits().size());
+                const detail::ring::GroupId end = placement.end_group();
+                const auto first = static_cast<detail::ring::GroupId>(end - placement.splits().size());
                 if (!placement.splits().empty() && std::exchange(known[node.self()], end) != end)
                     churn::forget_order(state, node, first);
             });

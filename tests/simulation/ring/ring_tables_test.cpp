@@ -5,7 +5,7 @@
 #include "ring_campaign.hpp"
 
 using namespace kvilt;
-using Ring = ring::Exactly<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>,
+using Ring = ring::Exactly<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, QuorumMode::linearizable>,
                            partition::Ring<1>, table::Lsm<>>;
 
 namespace {

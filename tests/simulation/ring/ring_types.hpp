@@ -1,5 +1,5 @@
-// The ring types used by the simulations. Each distinct cluster::RingParts takes about eight seconds to compile, so
-// compositions that differ only in run-time settings share one type whose policies delegate to the real ones. For a
+// The ring types used by the simulations. Each distinct detail::ring::RingParts takes about eight seconds to compile,
+// so compositions that differ only in run-time settings share one type whose policies delegate to the real ones. For a
 // given seed, that type sends exactly the messages that the real composition would send.
 #pragma once
 
@@ -11,7 +11,7 @@
 #include <kvilt/replication/leader_follower.hpp>
 #include <kvilt/replication/quorum.hpp>
 #include <kvilt/table/none.hpp>
-#include <kvilt/testing/sim/ring/ring_node.hpp>
+#include <kvilt/testing/detail/ring/ring_node.hpp>
 
 #include "ring_planted.hpp"
 #include <bit>
@@ -24,6 +24,7 @@
 namespace ring {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 // ---- policies that are chosen at run time
 
@@ -34,7 +35,7 @@ struct AnyPartition : partition::Range {
     struct Options : Range::Options {
         AnyMap (*make)(const Options&, std::size_t replication_factor) = nullptr;
     };
-    static constexpr std::size_t default_units = 256; // as in cluster::GroupedShardPlacement
+    static constexpr std::size_t default_units = 256; // as in detail::ring::GroupedShardPlacement
     static inline std::size_t units = default_units;
 
     class Map {
@@ -139,7 +140,7 @@ struct StandIn<conflict::LastWriteWins<Clock>> : std::type_identity<planted::Las
 template <class Merge>
     requires std::is_void_v<Merge>
 struct StandIn<conflict::VectorClock<Merge>> : std::type_identity<planted::VectorClock> {};
-template <std::size_t N, std::size_t R, std::size_t W, Mode mode>
+template <std::size_t N, std::size_t R, std::size_t W, QuorumMode mode>
 struct StandIn<replication::Quorum<N, R, W, mode>>
     : std::type_identity<AnyPlans<replication::Quorum<N, N / 2 + 1, N / 2 + 1>>> {};
 template <std::size_t N, Ack ack>
@@ -149,15 +150,16 @@ struct StandIn<replication::LeaderFollower<N, ack>> : std::type_identity<AnyPlan
 // Each has the ring type that is simulated as `Parts`, and a function that prepares the setting of a new ring.
 
 template <class Conflict, class Replication, class Partition, class Table = table::None>
-using PartsOf = cluster::RingParts<
-    engine::EnginePolicies<memtable::Art<>, log::Written, Table, cluster::StoredConflictPolicy<Conflict, Replication>>,
-    Partition, Replication>;
+using PartsOf =
+    detail::ring::RingParts<detail::engine::EnginePolicies<memtable::Art<>, log::Written, Table,
+                                                           detail::ring::StoredConflictPolicy<Conflict, Replication>>,
+                            Partition, Replication>;
 
 // Compiled from the real policies alone, as a store is. Each use with other arguments is a new ring type.
 template <class Conflict, class Replication, class Partition = partition::Ring<1>, class Table = table::None>
 struct Exactly {
     using Parts = PartsOf<Conflict, Replication, Partition, Table>;
-    static void prepare(sim::RingSetting<Parts>&) {}
+    static void prepare(sim::detail::RingSetting<Parts>&) {}
 };
 
 // Shares its ring type with all compositions of the same conflict policy and replication factor, and has the bugs of
@@ -168,19 +170,19 @@ struct Of {
     static constexpr bool has_leader = Replication::kind == ReplicationKind::leader;
     // With leaders, partition::Ring<1> stands for rings whose members never change. Sites have another
     // placement.
-    static constexpr bool keeps_partition = sites_of<Replication> > 1 ||
+    static constexpr bool keeps_partition = detail::sites_of<Replication> > 1 ||
                                             (has_leader && std::is_same_v<Partition, partition::Ring<1>>);
     using Plans = typename StandIn<Replication>::type;
     using Parts = planted::WithBugs<
         PartsOf<typename StandIn<Conflict>::type, Plans, std::conditional_t<keeps_partition, Partition, AnyPartition>>>;
 
     // Also sets the switches that are not options, so call it right before each simulation.
-    static void prepare(sim::RingSetting<Parts>& setting) {
+    static void prepare(sim::detail::RingSetting<Parts>& setting) {
         static_assert(!has_leader || keeps_partition || Replication::provides.has(Capability::reads_see_writes),
                       "with Ack::async the members cannot change");
         if constexpr (!keeps_partition) AnyPartition::choose<Partition>(setting.partition);
         if constexpr (!std::is_same_v<Plans, Replication>) Plans::template choose<Replication>(setting.replication);
-        planted::Clock::shared = cluster::ClockOf<Conflict>::type::shared;
+        planted::Clock::shared = detail::ring::ClockOf<Conflict>::type::shared;
         planted::VectorClock::prunes_eagerly = false;
     }
 };

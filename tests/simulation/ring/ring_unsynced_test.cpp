@@ -4,7 +4,8 @@
 #include "ring_campaign.hpp"
 
 using namespace kvilt;
-using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>>;
+using namespace kvilt::testing;
+using Ring = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, QuorumMode::linearizable>>;
 
 namespace {
 
@@ -14,11 +15,11 @@ auto on_two_replicas(bool shows_unsynced) {
         auto options = ring::without_faults<Ring>(seed);
         options.clients = {.clients = 5, .operations = 12, .write_percent = 30};
         options.reads_during_sync = {.reads_percent = 60, .power_lost_percent = 40, .unsynced_kept_percent = 0};
-        options.tamper = [shows_unsynced](sim::OwnedMessage& sent) {
+        options.tamper = [shows_unsynced](sim::detail::OwnedMessage& sent) {
             Message& message = sent.message();
             if (message.kind == MessageKind::read && shows_unsynced) message.sync = false;
             const bool lost = message.kind == MessageKind::write && message.to == NodeId{2};
-            return lost ? sim::RingNetwork::Fate::drop : sim::RingNetwork::Fate::send;
+            return lost ? sim::detail::RingNetwork::Fate::drop : sim::detail::RingNetwork::Fate::send;
         };
         return options;
     };

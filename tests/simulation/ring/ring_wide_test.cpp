@@ -9,12 +9,13 @@
 #include "ring_campaign.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
 template <std::size_t N, std::size_t R, std::size_t W>
-using Linear = ring::Of<conflict::LastWriteWins<>, replication::Quorum<N, R, W, Mode::linearizable>>;
-using OverTables = ring::Exactly<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, Mode::linearizable>,
+using Linear = ring::Of<conflict::LastWriteWins<>, replication::Quorum<N, R, W, QuorumMode::linearizable>>;
+using OverTables = ring::Exactly<conflict::LastWriteWins<>, replication::Quorum<3, 2, 2, QuorumMode::linearizable>,
                                  partition::Ring<1>, table::Lsm<>>;
 using LedFive = ring::Exactly<conflict::Overwrite, replication::LeaderFollower<5>, partition::Slots<12>>;
 using Siblings = ring::Exactly<conflict::VectorClock<>, replication::Quorum<5, 3, 3>>;

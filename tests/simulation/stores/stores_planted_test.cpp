@@ -4,6 +4,7 @@
 #include "../campaign.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 

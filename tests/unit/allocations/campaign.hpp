@@ -1,7 +1,7 @@
 // Fails each allocation of every store call in turn, and then keeps using the store. See docs/design/testing.md.
 #pragma once
 
-#include <kvilt/testing/sim/store_harness.hpp>
+#include <kvilt/testing/detail/sim/store_harness.hpp>
 
 #include <doctest/doctest.h>
 
@@ -15,6 +15,7 @@
 namespace allocation_campaign {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 // Uses one store for the whole run. Repeats each call and lets a later allocation fail each time, alone or with all
 // later ones, until the call no longer reaches the failure. After each failure the store must contain everything
@@ -56,7 +57,7 @@ public:
     std::uint64_t refusals() const noexcept { return refusals_; }
 
 private:
-    using Harness = sim::StoreHarness<Store>;
+    using Harness = sim::detail::StoreHarness<Store>;
     static constexpr std::size_t value_bytes_max = 6000;
     static constexpr std::size_t attempts_max = 1000; // because background work may allocate without end
 
@@ -203,7 +204,7 @@ private:
     std::string check(MemoryWorld& world, bool power_lost) {
         auto store = harness_.reopen(world);
         if (!store) return "open fails: " + store.error().message();
-        sim::CommitCounts commits;
+        sim::detail::CommitCounts commits;
         return harness_.check(*store, power_lost, commits);
     }
 
@@ -223,7 +224,7 @@ private:
 template <class Store>
 typename Store::Options small_options() {
     typename Store::Options options{};
-    options.memtable.entries_max = Store::template has<Capability::tables> ? 24 : 0;
+    options.memtable.entries_max = Store::template has<Capability::sstables> ? 24 : 0;
     options.log.segment_bytes_min = 4_KiB;
     options.log.segment_bytes_max = 32_KiB;
     if constexpr (requires { options.table.file_bytes_max; }) {

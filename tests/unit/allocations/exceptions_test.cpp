@@ -8,6 +8,7 @@
 #include <new>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -74,7 +75,7 @@ TEST_CASE("a compaction that runs out of memory loses no record and is retried")
         REQUIRE(thrown);
         store.compact().value();
         CHECK(store.stats().runs == 1);
-        CHECK(store.stats().table_entries == keys);
+        CHECK(store.stats().sstable_entries == keys);
         check_all(store);
     }
 }

@@ -8,8 +8,9 @@
 #include <optional>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using Clock = conflict::VectorClock<>;
-using laws::OwnedCell;
+using laws::detail::OwnedCell;
 
 namespace {
 
@@ -18,7 +19,7 @@ OwnedCell written(const std::optional<OwnedCell>& copy, std::uint32_t node, Byte
     std::string room;
     const Cell there = copy ? copy->cell() : Cell{};
     return OwnedCell(
-        Clock::write(copy ? &there : nullptr, context, {.node = {node}, .incarnation = 1}, Kind::put, value, room)
+        Clock::write(copy ? &there : nullptr, context, {.node = {node}, .incarnation = 1}, RecordKind::put, value, room)
             .value());
 }
 

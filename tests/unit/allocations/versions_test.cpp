@@ -9,6 +9,7 @@
 #include <string>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 TEST_CASE("an open snapshot still sees the old value after any failed allocation in a write") {
     constexpr int keys = 20;

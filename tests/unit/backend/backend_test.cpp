@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 namespace {
 
@@ -23,29 +24,29 @@ struct Minimal {
 };
 
 template <Capability... each>
-constexpr bool each_is_refused = (!kvilt::Backend<Minimal<each>> && ...);
+constexpr bool each_is_refused = (!kvilt::ext::Backend<Minimal<each>> && ...);
 
 } // namespace
 
 TEST_CASE("a type that declares a capability without implementing it is not a backend") {
     using enum Capability;
-    CHECK(kvilt::Backend<Minimal<>>);
-    CHECK(each_is_refused<conditional_writes, fences, batches, conditional_batches, range_erase, multi_get, snapshots,
-                          consistency_levels, replicated, expires, deadlines, transactions, syncs, tables, embedded,
-                          files, checkpoints, monitored, type_erased, lists_keys, pipelining, schema_guard>);
-    CHECK(!kvilt::Backend<Minimal<ordered_keys, ordered_placement>>);
-    CHECK(!kvilt::Backend<Minimal<ordered_keys, sharded>>);
+    CHECK(kvilt::ext::Backend<Minimal<>>);
+    CHECK(each_is_refused<conditional_writes, schema_checks, batches, conditional_batches, range_erase, multi_get,
+                          snapshots, consistency_levels, replicated, expires, deadlines, transactions, syncs, sstables,
+                          embedded, files, checkpoints, monitored, type_erased, lists_keys, pipelining, schema_guard>);
+    CHECK(!kvilt::ext::Backend<Minimal<ordered_keys, ordered_placement>>);
+    CHECK(!kvilt::ext::Backend<Minimal<ordered_keys, sharded>>);
 }
 
-TEST_CASE("an engine rejects every form of write once its fence is broken") {
+TEST_CASE("an engine rejects every form of write once its schema_check is broken") {
     Store<> store;
     auto& engine = kvilt::detail::BackendAccess::backend(store);
     std::atomic<std::uint64_t> newest{0};
-    const kvilt::detail::Fence fence{.newest = &newest};
-    engine.write("key", "old", Always(), {}, fence).value();
+    const kvilt::detail::SchemaCheck schema_check{.newest = &newest};
+    engine.write("key", "old", Always(), {}, schema_check).value();
     newest = 1;
-    CHECK(engine.write("key", "new", Always(), {}, fence).error() == Errc::conflict);
-    CHECK(engine.write("key", std::nullopt, Always(), {}, fence).error() == Errc::conflict);
-    CHECK(engine.write("key", "new", Equals{"old"}, {}, fence).error() == Errc::conflict);
+    CHECK(engine.write("key", "new", Always(), {}, schema_check).error() == Errc::conflict);
+    CHECK(engine.write("key", std::nullopt, Always(), {}, schema_check).error() == Errc::conflict);
+    CHECK(engine.write("key", "new", Equals{"old"}, {}, schema_check).error() == Errc::conflict);
     CHECK(store.get("key").value() == "old");
 }

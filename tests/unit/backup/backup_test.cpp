@@ -13,6 +13,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -141,7 +142,7 @@ TEST_CASE_TEMPLATE("a backup is a consistent snapshot despite concurrent writes"
     change(store, content, keys, 0);
     backups.add(store).value();
     change(store, content, keys, 1);
-    if constexpr (S::template has<Capability::tables>) {
+    if constexpr (S::template has<Capability::sstables>) {
         store.erase_range({.from = "2", .to = "3"}).value(); // it is only in the log
         std::erase_if(content, [](const auto& pair) { return std::to_string(pair.first).starts_with('2'); });
     }
@@ -384,8 +385,8 @@ TEST_CASE("keep_last() removes nothing if all remaining backups would be corrupt
     world.flip(newest, 500, 1).value();
     SUBCASE("corrupted after they were made") {}
     SUBCASE("corrupt from the start as version 0.6.0 allowed") {
-        auto list = engine::BackupList::read(world.environment(), "backups/000003");
-        for (engine::BackupFile& file : list.files)
+        auto list = detail::engine::BackupList::read(world.environment(), "backups/000003");
+        for (detail::engine::BackupFile& file : list.files)
             if (newest.ends_with(file.path)) file.hash = hash_key(world.contents(newest).value());
         world.replace("backups/000003/FILES", list.encode()).value();
     }
@@ -510,7 +511,7 @@ TEST_CASE("an SSTable that still has its temporary name is backed up") {
     change(store, content, keys, 0);
     world.inject({.kind = CallKind::rename, .for_ever = true, .path = "store/table-"});
     store.flush().value();
-    REQUIRE(paths_in(world, "store", "table-").front().ends_with(table_file::new_table_suffix));
+    REQUIRE(paths_in(world, "store", "table-").front().ends_with(detail::sstable::new_table_suffix));
     Backups backups("backups", world.environment());
     backups.add(store).value();
     CHECK(restored<Tree>(backups, world, 0) == content);

@@ -17,8 +17,8 @@ using namespace kvilt;
 
 namespace {
 
-using typed::Alternative;
-using Matcher = typed::AlternativeMatcher;
+using detail::codec::Alternative;
+using Matcher = detail::codec::AlternativeMatcher;
 using Places = std::vector<std::size_t>;
 
 Places match(const std::vector<Alternative>& old, const std::vector<Alternative>& now) {
@@ -137,18 +137,19 @@ TEST_CASE("an alternative without a recorded name must have exactly one candidat
 }
 
 TEST_CASE("the schema of a variant uses the unqualified names of structs and enums") {
-    CHECK(typed::shape_of<std::variant<std::monostate, int, Coin, Tagged<Tagged<Coin>>, Tagged<int>::Inner>>() ==
+    CHECK(detail::codec::schema_text_of<
+              std::variant<std::monostate, int, Coin, Tagged<Tagged<Coin>>, Tagged<int>::Inner>>() ==
           "variant(()|i32|Coin=enum i32|Tagged={}|Inner={}|)");
 }
 
 TEST_CASE("alternatives with the same name are told apart by their template arguments or their scope") {
     using first::Deposit;
     using first::Withdrawal;
-    CHECK(typed::shape_of<std::variant<Amount<In>, Amount<Out>, Order<Side::buy>, Order<Side::sell>>>() ==
+    CHECK(detail::codec::schema_text_of<std::variant<Amount<In>, Amount<Out>, Order<Side::buy>, Order<Side::sell>>>() ==
           "variant(Amount.In={cents:i64,}|Amount.Out={cents:i64,}|Order.0={cents:i64,}|Order.1={cents:i64,}|)");
-    CHECK(typed::shape_of<std::variant<opened::Event, closed::Event>>() ==
+    CHECK(detail::codec::schema_text_of<std::variant<opened::Event, closed::Event>>() ==
           "variant(Event.opened={time:i64,}|Event.closed={time:i64,}|)");
-    CHECK(typed::shape_of<std::variant<std::array<Deposit, 2>, std::array<int, 2>>>() ==
+    CHECK(detail::codec::schema_text_of<std::variant<std::array<Deposit, 2>, std::array<int, 2>>>() ==
           "variant(array.Deposit=array({cents:i64,} 2)|array(i32 2)|)");
 
     using Old = std::variant<Amount<In>, Amount<Out>, std::vector<Deposit>, std::vector<Withdrawal>>;
@@ -190,10 +191,10 @@ TEST_CASE("a deposit in a nested variant is never read as a withdrawal") {
 TEST_CASE("a variant stored without names by kvilt 0.6 can still be read and compared") {
     using Change = std::variant<first::Deposit, first::Withdrawal>;
     const std::string shape = "variant({cents:i64,}|{cents:i64,}|)";
-    typed::SchemaHash hash;
+    detail::codec::SchemaHash hash;
     hash += shape;
-    std::string stored(Bytes{ValueBytes<Change>(first::Withdrawal{7})});
-    coding::store(stored.data(), hash.value());
+    std::string stored(Bytes{detail::ValueBytes<Change>(first::Withdrawal{7})});
+    detail::coding::store(stored.data(), hash.value());
 
     Store<> store;
     store.put("k", stored).value();
@@ -201,8 +202,9 @@ TEST_CASE("a variant stored without names by kvilt 0.6 can still be read and com
     CHECK(!store.compare_and_set("k", Change(first::Deposit{7}), "new").value());
     CHECK(store.compare_and_set("k", Change(first::Withdrawal{7}), "new").value());
 
-    const auto now = typed::SchemaTree::parse(typed::shape_of<Change>()).value();
-    const auto translation = typed::SchemaResolver().resolve(typed::SchemaTree::parse(shape).value(), now).value();
+    const auto now = detail::codec::SchemaTree::parse(detail::codec::schema_text_of<Change>()).value();
+    const auto translation =
+        detail::codec::SchemaResolver().resolve(detail::codec::SchemaTree::parse(shape).value(), now).value();
     std::string body;
     REQUIRE(translation.run(Bytes(stored).substr(4), body));
     CHECK(body == stored.substr(4));

@@ -79,11 +79,11 @@ private:
 
 // ---- the format
 
-inline std::string shape_of(const Type& type) {
+inline std::string schema_text_of(const Type& type) {
     const auto all = [&](const char* begin, const char* behind, const char* end) {
         std::string text = begin;
         for (std::size_t n = 0; n < type.parts.size(); ++n)
-            text += (type.names.empty() ? "" : type.names[n] + ":") + shape_of(type.parts[n]) + behind;
+            text += (type.names.empty() ? "" : type.names[n] + ":") + schema_text_of(type.parts[n]) + behind;
         return text + end;
     };
     const std::string digits = std::to_string(8 * type.bytes);
@@ -108,11 +108,11 @@ inline std::string shape_of(const Type& type) {
     case Kind::set:
         return all("set(", "", ")");
     case Kind::map:
-        return "map(" + shape_of(type.parts[0]) + " " + shape_of(type.parts[1]) + ")";
+        return "map(" + schema_text_of(type.parts[0]) + " " + schema_text_of(type.parts[1]) + ")";
     case Kind::variant:
         return all("variant(", "|", ")");
     case Kind::array:
-        return "array(" + shape_of(type.parts[0]) + " " + std::to_string(type.count) + ")";
+        return "array(" + schema_text_of(type.parts[0]) + " " + std::to_string(type.count) + ")";
     case Kind::tuple:
         return all("(", ",", ")");
     case Kind::structure:
@@ -175,9 +175,10 @@ inline bool is_empty(const Type& type) {
 }
 
 // The alternatives of a variant, which have no names here. `shapes` keeps their texts.
-inline std::vector<kvilt::typed::Alternative> alternatives_of(const Type& variant, std::vector<std::string>& shapes) {
-    for (const Type& part : variant.parts) shapes.push_back(shape_of(part));
-    std::vector<kvilt::typed::Alternative> all;
+inline std::vector<kvilt::detail::codec::Alternative> alternatives_of(const Type& variant,
+                                                                      std::vector<std::string>& shapes) {
+    for (const Type& part : variant.parts) shapes.push_back(schema_text_of(part));
+    std::vector<kvilt::detail::codec::Alternative> all;
     for (const std::string& shape : shapes) all.push_back({{}, shape});
     return all;
 }
@@ -187,7 +188,7 @@ inline std::vector<std::size_t> alternatives(const Type& old, const Type& now) {
     std::vector<std::string> before;
     std::vector<std::string> after;
     const auto places =
-        kvilt::typed::AlternativeMatcher::match(alternatives_of(old, before), alternatives_of(now, after));
+        kvilt::detail::codec::AlternativeMatcher::match(alternatives_of(old, before), alternatives_of(now, after));
     if (*std::max_element(places.begin(), places.end()) >= after.size()) return {};
     return {places.begin(), places.end()};
 }
@@ -199,8 +200,8 @@ inline std::size_t place_of(const Type& now, const std::string& name) {
 // The alternative with exactly this type, or the number of alternatives.
 inline std::size_t alternative_for(const Place& old, const Type& now) {
     std::vector<std::string> shapes;
-    const std::string shape = shape_of(old.written());
-    return std::min(kvilt::typed::AlternativeMatcher::find({{}, shape}, alternatives_of(now, shapes)),
+    const std::string shape = schema_text_of(old.written());
+    return std::min(kvilt::detail::codec::AlternativeMatcher::find({{}, shape}, alternatives_of(now, shapes)),
                     now.parts.size());
 }
 
@@ -209,7 +210,7 @@ class Rules {
 public:
     bool allow(const Place& old, const Place& now, bool key = false) {
         if (!asked_.emplace(old.type(), now.type(), key).second) return true; // the answer is being found
-        if (is_empty(old.written()) && shape_of(old.written()) == shape_of(now.written())) return true;
+        if (is_empty(old.written()) && schema_text_of(old.written()) == schema_text_of(now.written())) return true;
         const auto all = [&] {
             if (old->parts.size() != now->parts.size()) return false;
             for (std::size_t n = 0; n < old->parts.size(); ++n)

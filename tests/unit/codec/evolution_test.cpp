@@ -212,8 +212,9 @@ void describe(Random& random, Type& type, std::vector<const Type*> around,
     for (Type& part : type.parts) describe(random, part, around, defaults);
 }
 
-typed::SchemaTree tree_of(const std::string& shape, kvilt::detail::LeanVector<std::vector<std::string>> defaults = {}) {
-    auto tree = typed::SchemaTree::parse(shape);
+detail::codec::SchemaTree tree_of(const std::string& shape,
+                                  kvilt::detail::LeanVector<std::vector<std::string>> defaults = {}) {
+    auto tree = detail::codec::SchemaTree::parse(shape);
     REQUIRE_MESSAGE(tree.has_value(), shape);
     tree->set_defaults(std::move(defaults));
     return std::move(*tree);
@@ -234,10 +235,10 @@ struct Counts {
 // Reads values of one generation of a type as another.
 void compare(Random& random, const Type& old, const Type& now,
              const kvilt::detail::LeanVector<std::vector<std::string>>& defaults, Counts& counts) {
-    CAPTURE(model::shape_of(old));
-    CAPTURE(model::shape_of(now));
-    const auto translation =
-        typed::SchemaResolver().resolve(tree_of(model::shape_of(old)), tree_of(model::shape_of(now), defaults));
+    CAPTURE(model::schema_text_of(old));
+    CAPTURE(model::schema_text_of(now));
+    const auto translation = detail::codec::SchemaResolver().resolve(tree_of(model::schema_text_of(old)),
+                                                                     tree_of(model::schema_text_of(now), defaults));
     const bool allowed = model::Rules().allow(Place(old), Place(now));
     REQUIRE_MESSAGE(translation.has_value() == allowed, (allowed ? translation.error().message() : "was not refused"));
     ++(allowed ? counts.allowed : counts.refused);
@@ -284,13 +285,14 @@ namespace {
 // What a value of one C++ type is as another, or the reason why it cannot be read.
 template <class Now, class Old>
 Result<Now> read_as(const Old& old) {
-    const auto from = typed::describe_value_type<Old>();
-    const auto to = typed::describe_value_type<Now>();
-    KVILT_TRY_ASSIGN(translation, typed::SchemaResolver().resolve(tree_of(from.text), tree_of(to.text, to.defaults)));
+    const auto from = detail::codec::describe_value_type<Old>();
+    const auto to = detail::codec::describe_value_type<Now>();
+    KVILT_TRY_ASSIGN(translation,
+                     detail::codec::SchemaResolver().resolve(tree_of(from.text), tree_of(to.text, to.defaults)));
     std::string stored;
     ValueCodec<Old>::append(stored, old);
     std::string upgraded;
-    coding::append(upgraded, ValueCodec<Now>::schema);
+    detail::coding::append(upgraded, ValueCodec<Now>::schema);
     REQUIRE(translation.run(Bytes(stored).substr(sizeof(std::uint32_t)), upgraded));
     return ValueCodec<Now>::decode(upgraded);
 }
@@ -359,7 +361,7 @@ TEST_CASE("corrupt schemas and values are rejected or read safely") {
         Type type = make_type(random, 4, {});
         kvilt::detail::LeanVector<std::vector<std::string>> defaults;
         describe(random, type, {}, defaults);
-        std::string shape = model::shape_of(type);
+        std::string shape = model::schema_text_of(type);
         const std::string bytes = encoded(type, make_value(random, Place(type), 0));
         for (std::size_t changes = 1 + random.below(3); changes > 0; --changes) {
             const std::size_t at = random.below(shape.size());
@@ -369,13 +371,14 @@ TEST_CASE("corrupt schemas and values are rejected or read safely") {
             else
                 shape.insert(at, shape.substr(other, random.below(12)));
         }
-        const auto damaged = typed::SchemaTree::parse(shape);
+        const auto damaged = detail::codec::SchemaTree::parse(shape);
         if (!damaged) continue;
         ++read;
         std::string to;
-        const auto same = typed::SchemaResolver().resolve(*damaged, *damaged);
+        const auto same = detail::codec::SchemaResolver().resolve(*damaged, *damaged);
         if (same && same->run(bytes, to)) CHECK(to == bytes);
-        const auto translation = typed::SchemaResolver().resolve(*damaged, tree_of(model::shape_of(type), defaults));
+        const auto translation =
+            detail::codec::SchemaResolver().resolve(*damaged, tree_of(model::schema_text_of(type), defaults));
         if (translation) (void)translation->run(bytes, to);
     }
     CHECK(read > 0);

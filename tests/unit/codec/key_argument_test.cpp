@@ -23,7 +23,7 @@ struct Entry {
 template <class T, class Argument>
 std::optional<std::string> bytes_as(const Argument& argument) {
     std::string bytes;
-    return typed::append_key_as<T>(bytes, argument) ? std::optional(bytes) : std::nullopt;
+    return detail::codec::append_key_as<T>(bytes, argument) ? std::optional(bytes) : std::nullopt;
 }
 template <class T>
 std::string bytes_of(const T& key) {
@@ -67,17 +67,17 @@ TEST_CASE("a type with a user-defined codec is encoded by that codec") {
 }
 
 TEST_CASE("the schema of a key names the types of its parts") {
-    CHECK(typed::key_shape_of<std::string>() == "string");
-    CHECK(typed::key_shape_of<Entry>() == "{kind:enum u8,text:string,}");
-    CHECK(typed::key_shape_of<std::tuple<Inverted, std::optional<std::int32_t>>>() ==
+    CHECK(detail::codec::key_schema_text_of<std::string>() == "string");
+    CHECK(detail::codec::key_schema_text_of<Entry>() == "{kind:enum u8,text:string,}");
+    CHECK(detail::codec::key_schema_text_of<std::tuple<Inverted, std::optional<std::int32_t>>>() ==
           "(user(descending),optional(i32),)");
-    CHECK(typed::key_shape_of<std::pair<std::vector<bool>, std::array<double, 12>>>() ==
+    CHECK(detail::codec::key_schema_text_of<std::pair<std::vector<bool>, std::array<double, 12>>>() ==
           "(sequence(bool),array(f64 12),)");
-    CHECK(typed::value_shape_of<Entry>() == typed::shape_of<Entry>());
+    CHECK(detail::codec::value_schema_text_of<Entry>() == detail::codec::schema_text_of<Entry>());
 }
 
 TEST_CASE("a user-defined codec takes precedence over conversion to string_view") {
     CHECK(key<Shouted>(Shouted{"a"}) == "a!");
-    CHECK(Bytes(ValueBytes<Shouted>(Shouted{"a"})) == "a!");
+    CHECK(Bytes(detail::ValueBytes<Shouted>(Shouted{"a"})) == "a!");
     CHECK(bytes_as<Shouted>(Shouted{"a"}) == "a!");
 }

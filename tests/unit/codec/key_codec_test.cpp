@@ -10,6 +10,7 @@
 #include <cmath>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using bank::Backward;
 
 namespace {
@@ -127,10 +128,11 @@ TEST_CASE("the laws catch a codec that loses part of a key") {
 }
 
 TEST_CASE("types without a codec cannot be keys") {
-    static_assert(CodableKey<const char*> && CodableKey<std::string_view> && CodableKey<char[4]>);
-    static_assert(CodableKey<char> && CodableKey<bank::Currency> && !CodableKey<bank::Loose>);
-    static_assert(!CodableKey<bank::Unknown> && !CodableKey<std::tuple<int, bank::Unknown>>);
-    static_assert(!CodableKey<long double> && !CodableKey<wchar_t> && !CodableKey<int*>);
+    static_assert(detail::CodableKey<const char*> && detail::CodableKey<std::string_view> &&
+                  detail::CodableKey<char[4]>);
+    static_assert(detail::CodableKey<char> && detail::CodableKey<bank::Currency> && !detail::CodableKey<bank::Loose>);
+    static_assert(!detail::CodableKey<bank::Unknown> && !detail::CodableKey<std::tuple<int, bank::Unknown>>);
+    static_assert(!detail::CodableKey<long double> && !detail::CodableKey<wchar_t> && !detail::CodableKey<int*>);
     const auto refused = KeyCodec<std::uint32_t>::decode("abc");
     REQUIRE_FALSE(refused);
     CHECK(refused.error().message() == "decode key: incompatible: 3 bytes are not a valid key of the requested type: "

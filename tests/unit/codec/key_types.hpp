@@ -92,9 +92,9 @@ struct kvilt::KeyCodec<bank::Version> {
 
 template <>
 struct kvilt::KeyCodec<bank::Backward> {
-    static void append(std::string& to, const bank::Backward& key) { coding::append(to, key.number); }
+    static void append(std::string& to, const bank::Backward& key) { detail::coding::append(to, key.number); }
     static Result<bank::Backward> decode(Bytes bytes) {
-        coding::Reader from(bytes);
+        detail::coding::Reader from(bytes);
         const bank::Backward key{from.fixed<std::uint16_t>()};
         if (from.done()) return key;
         return failure(Errc::corruption, "decode key");

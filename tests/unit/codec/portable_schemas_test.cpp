@@ -11,7 +11,7 @@ namespace {
 
 template <class Enum>
 std::string enumerators_of() {
-    const auto type = typed::describe_value_type<Enum>();
+    const auto type = detail::codec::describe_value_type<Enum>();
     std::string text;
     for (const auto& one : type.enums.front().enumerators)
         text += one.name + '=' + std::to_string(static_cast<std::int64_t>(one.number)) + ' ';
@@ -41,20 +41,22 @@ TEST_CASE("enumerators are found within the documented range") {
     CHECK(enumerators_of<Huge>() == "top=-9223372036854775808 ");
     CHECK(enumerators_of<Outer<std::pair<int, int>, '>'>::Inner>() == "two=2 minus=-1 ");
     CHECK(enumerators_of<std::errc>() == "");
-    CHECK(typed::describe_value_type<Ranged>().enums.front().name.ends_with("Ranged"));
+    CHECK(detail::codec::describe_value_type<Ranged>().enums.front().name.ends_with("Ranged"));
 }
 
 TEST_CASE("types that differ between platforms have one schema or cannot be stored") {
-    CHECK(typed::shape_of<std::tuple<long, long long, char, std::chrono::minutes, std::chrono::hours>>() ==
-          "(i64,i64,char,duration(60/1:i64),duration(3600/1:i64),)");
-    CHECK(typed::shape_of<std::variant<std::string, std::byte, std::vector<Letter>, std::vector<std::string>>>() ==
+    CHECK(
+        detail::codec::schema_text_of<std::tuple<long, long long, char, std::chrono::minutes, std::chrono::hours>>() ==
+        "(i64,i64,char,duration(60/1:i64),duration(3600/1:i64),)");
+    CHECK(detail::codec::schema_text_of<
+              std::variant<std::string, std::byte, std::vector<Letter>, std::vector<std::string>>>() ==
           "variant(string|byte=enum u8|vector.Letter=sequence(enum char)|sequence(string)|)");
     CHECK(ValueCodec<std::chrono::system_clock::time_point>::has_library_ticks);
     CHECK(ValueCodec<std::chrono::sys_days>::has_library_ticks);
     CHECK(ValueCodec<std::chrono::years>::has_library_ticks);
-    CHECK(!typed::PartOfValue<wchar_t>);
-    CHECK(!typed::PartOfValue<std::wstring>);
-    CHECK(!typed::PartOfValue<long double>);
-    CHECK(!typed::PartOfValue<Unfixed>);
-    CHECK(!typed::PartOfValue<std::chrono::file_clock::time_point>);
+    CHECK(!detail::codec::PartOfValue<wchar_t>);
+    CHECK(!detail::codec::PartOfValue<std::wstring>);
+    CHECK(!detail::codec::PartOfValue<long double>);
+    CHECK(!detail::codec::PartOfValue<Unfixed>);
+    CHECK(!detail::codec::PartOfValue<std::chrono::file_clock::time_point>);
 }

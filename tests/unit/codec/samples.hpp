@@ -23,20 +23,20 @@ inline std::uint64_t seed() { return from_environment("KVILT_SEED", 7'041'776); 
 class Random {
 public:
     explicit Random(std::uint64_t seed) : seed_(seed) {}
-    std::uint64_t next() { return kvilt::mix(seed_, ++count_); }
+    std::uint64_t next() { return kvilt::ext::mix(seed_, ++count_); }
     std::size_t below(std::size_t bound) { return next() % bound; }
 
-    template <kvilt::typed::Scalar T>
+    template <kvilt::detail::codec::Scalar T>
     void make(T& value) {
         using Limits = std::numeric_limits<T>;
         const T awkward[] = {T{}, static_cast<T>(1), Limits::min(), Limits::max(), Limits::lowest()};
-        if constexpr (kvilt::typed::is_bool<T>)
+        if constexpr (kvilt::detail::codec::is_bool<T>)
             value = static_cast<T>(next() % 2 == 1);
         else if (below(3) == 0)
             value = awkward[below(5)];
         else if (below(2) == 0)
             value = static_cast<T>(next() % 300);
-        else if constexpr (kvilt::typed::Float<T>)
+        else if constexpr (kvilt::detail::codec::Float<T>)
             value = (static_cast<T>(next()) / 1e9F - T{5e9}) * (below(2) == 0 ? T{1} : Limits::denorm_min());
         else
             value = static_cast<T>(next());
@@ -88,9 +88,9 @@ public:
         std::size_t at = 0;
         ((at++ == index ? void(value = one<Ts>()) : void()), ...);
     }
-    template <kvilt::typed::StructWithMembers T>
+    template <kvilt::detail::codec::StructWithMembers T>
     void make(T& value) {
-        kvilt::typed::for_each_member(value, [this](auto& member) { this->make(member); });
+        kvilt::detail::codec::for_each_member(value, [this](auto& member) { this->make(member); });
     }
 
     template <class T>

@@ -8,7 +8,7 @@
 #include <set>
 
 using namespace kvilt;
-using typed::SchemaTree;
+using detail::codec::SchemaTree;
 
 namespace {
 
@@ -27,11 +27,11 @@ struct Everything {
 
 template <class T>
 void check_read() {
-    const std::string shape = typed::shape_of<T>();
+    const std::string shape = detail::codec::schema_text_of<T>();
     const auto tree = SchemaTree::parse(shape);
     REQUIRE_MESSAGE(tree.has_value(), shape);
     CHECK(tree->root().text == shape);
-    CHECK(tree->root().bytes_min() == typed::Part<T>::bytes_min);
+    CHECK(tree->root().bytes_min() == detail::codec::Part<T>::bytes_min);
 }
 
 std::string repeated(const std::string& text, std::size_t count) {
@@ -120,7 +120,7 @@ TEST_CASE("hostile schemas and values cause errors rather than endless loops or 
     const auto run = [](const std::string& shape, const std::string& value) {
         const SchemaTree tree = SchemaTree::parse(shape).value();
         std::string to;
-        const auto translation = typed::SchemaResolver().resolve(tree, tree);
+        const auto translation = detail::codec::SchemaResolver().resolve(tree, tree);
         return translation && translation->run(value, to);
     };
     const std::string huge = " 4611686018427387904)";
@@ -134,6 +134,6 @@ TEST_CASE("hostile schemas and values cause errors rather than endless loops or 
 
     const SchemaTree old = SchemaTree::parse(circle(31)).value();
     const SchemaTree now = SchemaTree::parse(circle(30)).value();
-    CHECK(typed::SchemaResolver().resolve(old, now).error() == Errc::incompatible);
-    CHECK(typed::SchemaResolver().resolve(now, SchemaTree::parse(circle(3)).value()).has_value());
+    CHECK(detail::codec::SchemaResolver().resolve(old, now).error() == Errc::incompatible);
+    CHECK(detail::codec::SchemaResolver().resolve(now, SchemaTree::parse(circle(3)).value()).has_value());
 }

@@ -9,6 +9,7 @@
 #include <limits>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using namespace std::chrono_literals;
 using std::chrono::sys_seconds;
 
@@ -51,13 +52,14 @@ TEST_CASE("chrono keys sort and encode like their tick counts") {
 }
 
 TEST_CASE("the schema of a chrono type records its kind and unit") {
-    CHECK(typed::shape_of<std::chrono::milliseconds>() == "duration(1/1000:i64)");
-    CHECK(typed::shape_of<std::chrono::duration<double>>() == "duration(1/1:f64)");
-    CHECK(typed::shape_of<std::chrono::duration<std::uint16_t, std::ratio<604'800>>>() == "duration(604800/1:u16)");
-    CHECK(typed::shape_of<sys_seconds>() == "time(1/1:i64)");
-    CHECK(typed::key_shape_of<sys_seconds>() == "time(1/1:i64)");
-    CHECK(!typed::PartOfValue<std::chrono::steady_clock::time_point>);
-    CHECK(!typed::PartOfKey<std::chrono::steady_clock::time_point>);
+    CHECK(detail::codec::schema_text_of<std::chrono::milliseconds>() == "duration(1/1000:i64)");
+    CHECK(detail::codec::schema_text_of<std::chrono::duration<double>>() == "duration(1/1:f64)");
+    CHECK(detail::codec::schema_text_of<std::chrono::duration<std::uint16_t, std::ratio<604'800>>>() ==
+          "duration(604800/1:u16)");
+    CHECK(detail::codec::schema_text_of<sys_seconds>() == "time(1/1:i64)");
+    CHECK(detail::codec::key_schema_text_of<sys_seconds>() == "time(1/1:i64)");
+    CHECK(!detail::codec::PartOfValue<std::chrono::steady_clock::time_point>);
+    CHECK(!detail::codec::PartOfKey<std::chrono::steady_clock::time_point>);
 }
 
 TEST_CASE("chrono types work in table keys and in indexed rows") {

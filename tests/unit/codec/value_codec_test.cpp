@@ -11,12 +11,13 @@
 #include <unordered_map>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
 template <class T>
 std::string value_of(const T& value) {
-    return std::string(Bytes(ValueBytes<T>(value)));
+    return std::string(Bytes(detail::ValueBytes<T>(value)));
 }
 
 template <class T>
@@ -92,7 +93,7 @@ TEST_CASE("a struct can be renamed but its fields cannot") {
 
 TEST_CASE("a plain struct needs no macro") {
     CHECK(laws::check_value_codec(samples::of<shop::Plain>(shortened(200))) == "");
-    CHECK(typed::shape_of<shop::Plain>() ==
+    CHECK(detail::codec::schema_text_of<shop::Plain>() ==
           "{text_:string,note:optional(string),either:variant(Nothing={}|string|Item={name:string,cents:i64,}|),"
           "counts:map(string i32),bytes:array(u8 3),both:(i32,string,),state:(bool,enum u8,),size:u64,"
           "lines:sequence(sequence(string)),items:map(i32 {name:string,cents:i64,}),nothing:{},a:char,b:char,"
@@ -100,18 +101,18 @@ TEST_CASE("a plain struct needs no macro") {
     struct Local {
         int number_in_a_function = 0;
     };
-    CHECK(typed::shape_of<Local>() == "{number_in_a_function:i32,}");
+    CHECK(detail::codec::schema_text_of<Local>() == "{number_in_a_function:i32,}");
 }
 
 TEST_CASE("encoded values and schemas match the documented format") {
-    CHECK(typed::shape_of<shop::Order>() ==
+    CHECK(detail::codec::schema_text_of<shop::Order>() ==
           "{id:u64,items:sequence({name:string,cents:i64,}),tags:map(string set(i32)),"
           "extra:variant(()|f64|Item={name:string,cents:i64,}|),discount:optional((f32,bool,)),counts:array(u16 3),"
           "flags:sequence(bool),codes:sequence(u32),rest:(char,i8,),}");
     CHECK(ValueCodec<shop::Order>::schema == 3'503'656'790);
     CHECK(ValueCodec<shop::Order>::unnamed_schema == 3'238'401'628); // as in kvilt 0.6
     CHECK(ValueCodec<std::int32_t>::schema == 28'516'956);
-    CHECK(typed::shape_of<shop::State>() == "enum u8");
+    CHECK(detail::codec::schema_text_of<shop::State>() == "enum u8");
     CHECK(body_of(std::int32_t{-2}) == "\xfe\xff\xff\xff");
     CHECK(body_of(shop::Item{"tea", 3}) == std::string("\3tea\3\0\0\0\0\0\0\0", 12));
     CHECK(body_of(std::vector<std::uint16_t>{1, 2}) == std::string("\2\1\0\2\0", 5));
@@ -131,7 +132,7 @@ TEST_CASE("a value with a missing or an extra byte is corrupt") {
 TEST_CASE("a count that is larger than the remaining bytes is corrupt and allocates nothing") {
     std::string bytes = value_of(std::vector<std::uint64_t>{});
     bytes.pop_back();
-    coding::append_varint(bytes, std::uint64_t{1} << 60);
+    detail::coding::append_varint(bytes, std::uint64_t{1} << 60);
     CHECK(code_of(ValueCodec<std::vector<std::uint64_t>>::decode(bytes)) == Errc::corruption);
     std::string doubled = value_of(std::set<char>{'a', 'b'});
     doubled.back() = 'a';
@@ -143,7 +144,7 @@ TEST_CASE("a user-defined value codec works alone and inside other values") {
     CHECK(laws::check_value_codec(std::vector<shop::Point>{{0, 0}, {-7, 12}}) == "");
     const std::vector<std::vector<shop::Point>> lines{{{1, 2}, {3, 4}}, {}};
     CHECK(laws::check_value_codec(lines) == "");
-    CHECK(typed::shape_of<std::vector<shop::Point>>() == "sequence(user(point 1))");
+    CHECK(detail::codec::schema_text_of<std::vector<shop::Point>>() == "sequence(user(point 1))");
     std::string damaged = value_of(lines[0]);
     damaged.back() = 'x';
     CHECK(ValueCodec<std::vector<shop::Point>>::decode(damaged).error().message() ==
@@ -151,10 +152,10 @@ TEST_CASE("a user-defined value codec works alone and inside other values") {
 }
 
 TEST_CASE("a struct may be recursive") {
-    CHECK(typed::shape_of<shop::Tree>() == "{name:string,children:sequence(^1),}");
-    CHECK(typed::shape_of<shop::Town>() == "{roads:map(string {to:sequence(^2),length:f64,}),}");
-    CHECK(typed::shape_of<shop::Edge>() == "{to:sequence({roads:map(string ^2),}),length:f64,}");
-    CHECK(typed::shape_of<std::pair<shop::Tree, shop::Tree>>() ==
+    CHECK(detail::codec::schema_text_of<shop::Tree>() == "{name:string,children:sequence(^1),}");
+    CHECK(detail::codec::schema_text_of<shop::Town>() == "{roads:map(string {to:sequence(^2),length:f64,}),}");
+    CHECK(detail::codec::schema_text_of<shop::Edge>() == "{to:sequence({roads:map(string ^2),}),length:f64,}");
+    CHECK(detail::codec::schema_text_of<std::pair<shop::Tree, shop::Tree>>() ==
           "({name:string,children:sequence(^1),},{name:string,children:sequence(^1),},)");
     const shop::Tree tree{"a", {{"b", {{"c", {}}}}, {"d", {}}}};
     CHECK(laws::check_value_codec(std::vector{tree, shop::Tree{}, tree.children[0]}) == "");
@@ -162,7 +163,7 @@ TEST_CASE("a struct may be recursive") {
 
 TEST_CASE("a recursive value that is nested too deeply is neither encoded nor decoded") {
     shop::Tree tree;
-    for (std::size_t level = 1; level < typed::value_levels_max; ++level) {
+    for (std::size_t level = 1; level < detail::codec::value_levels_max; ++level) {
         shop::Tree outer;
         outer.children.push_back(std::move(tree));
         tree = std::move(outer);
@@ -190,9 +191,11 @@ TEST_CASE("batches accept typed keys and values") {
 }
 
 TEST_CASE("types without a codec cannot be values") {
-    static_assert(CodableValue<shop::Order> && CodableValue<const char*> && CodableValue<char[3]>);
-    static_assert(!CodableValue<shop::Unknown> && !CodableValue<std::vector<shop::Unknown>>);
-    static_assert(!CodableValue<std::map<int, shop::Unknown>> && !CodableValue<int*> && !CodableValue<long double>);
-    static_assert(!CodableValue<shop::OneMoreThanPlain> && !CodableValue<shop::WithArray>);
-    static_assert(!CodableValue<std::vector<std::string_view>>); // the views would dangle after a read
+    static_assert(detail::CodableValue<shop::Order> && detail::CodableValue<const char*> &&
+                  detail::CodableValue<char[3]>);
+    static_assert(!detail::CodableValue<shop::Unknown> && !detail::CodableValue<std::vector<shop::Unknown>>);
+    static_assert(!detail::CodableValue<std::map<int, shop::Unknown>> && !detail::CodableValue<int*> &&
+                  !detail::CodableValue<long double>);
+    static_assert(!detail::CodableValue<shop::OneMoreThanPlain> && !detail::CodableValue<shop::WithArray>);
+    static_assert(!detail::CodableValue<std::vector<std::string_view>>); // the views would dangle after a read
 }

@@ -8,6 +8,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace collections_test;
 
 namespace {
@@ -54,7 +55,8 @@ std::size_t pairs_in(S& store) {
     const auto& backend = detail::BackendAccess::backend(store);
     std::size_t pairs = 0;
     for (std::size_t shard = 0; shard < backend.shard_count(); ++shard)
-        for (auto scan = backend.shard_cursor(shard, all(), {}); scan.next();) pairs += !is_in_catalogue(scan.key());
+        for (auto scan = backend.shard_cursor(shard, all(), {}); scan.next();)
+            pairs += !detail::is_in_catalogue(scan.key());
     return pairs;
 }
 
@@ -227,7 +229,7 @@ TEST_CASE("handles that were opened before an interrupted upgrade could be clean
             was_old = true;
             write(std::get<0>(*older), std::get<1>(*older));
         } else {
-            unmoved += collections::catalogue_of(db)->find("users")->entry.staging != 0;
+            unmoved += detail::collections::catalogue_of(db)->find("users")->entry.staging != 0;
             auto newer = new_version(db).value();
             write(std::get<0>(newer), std::get<2>(newer));
         }
@@ -253,7 +255,7 @@ struct City {
 
 TEST_CASE("a failed upgrade uses up no ids") {
     using namespace numbered;
-    using Cities = Table<numbered::City, PrimaryKey<&numbered::City::id>, AutoIncrement>;
+    using NumberedCities = Table<numbered::City, PrimaryKey<&numbered::City::id>, AutoIncrement>;
     MemoryWorld world;
     const Environment environment = world.environment();
     auto db = Database::open("store", {.environment = &environment}).value();
@@ -261,12 +263,13 @@ TEST_CASE("a failed upgrade uses up no ids") {
     for (const bool fails : {true, false}) {
         const auto add_city = migration<1>([&](const Before& before, Transaction<>& t) -> Result<After> {
             if (fails && before.number == 2) return failure(Errc::invalid_argument, "test");
-            return After{t.in(Cities::declare("cities")).insert({}).value()};
+            return After{t.in(NumberedCities::declare("cities")).insert({}).value()};
         });
-        CHECK(upgrade(db, Map<int, After>::declare("people", add_city), Cities::declare("cities")).has_value() !=
-              fails);
+        CHECK(
+            upgrade(db, Map<int, After>::declare("people", add_city), NumberedCities::declare("cities")).has_value() !=
+            fails);
     }
-    CHECK(Cities::open(db, "cities").value().query().first().value()->id == 1);
+    CHECK(NumberedCities::open(db, "cities").value().query().first().value()->id == 1);
 }
 
 TEST_CASE("a failed migration names the collection and the row") {

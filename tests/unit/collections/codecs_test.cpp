@@ -4,7 +4,7 @@
 #include <kvilt/codec/descending.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
-#include <kvilt/testing/sim/random.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 
 #include <doctest/doctest.h>
 
@@ -17,6 +17,7 @@
 #include <map>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace collections_test;
 
 namespace {
@@ -29,7 +30,7 @@ struct Ranked {
 using Ranking = Table<Ranked, PrimaryKey<&Ranked::name, &Ranked::rank>, Index<&Ranked::tag>>;
 
 // Short strings of the bytes that escaping, inversion and case folding treat specially.
-std::string awkward_text(sim::DeterministicRandom& random) {
+std::string awkward_text(sim::detail::DeterministicRandom& random) {
     constexpr Bytes bytes("\0\1aAZ[\xfe\xff", 8);
     std::string text;
     for (auto size = random.below(4); size > 0; --size) text += bytes[random.below(bytes.size())];
@@ -58,7 +59,7 @@ Result<void> opens_as(InMemory& store, const char* name) {
 
 // An index without terminators sorted "a" after "a\0": https://github.com/HelixDB/helix-db/issues/1065
 TEST_CASE("queries over descending and case-insensitive fields match a model") {
-    sim::DeterministicRandom random(from_environment("KVILT_SEED", 1));
+    sim::detail::DeterministicRandom random(from_environment("KVILT_SEED", 1));
     InMemory store;
     auto table = Ranking::open(store, "ranking").value();
     std::map<std::pair<CaseInsensitive, Descending<std::uint8_t>>, Ranked> model;
@@ -167,8 +168,8 @@ TEST_CASE("an undeclared index on rows with a custom codec does not block writes
 }
 
 TEST_CASE("an empty name opens what kvilt 0.13 wrote with an unnamed codec") {
-    CHECK(typed::key_shape_of<Unnamed>() == "user()");
-    CHECK(typed::describe_value_type<Login<Unnamed>>().text == "{id:i32,name:user(),}");
+    CHECK(detail::codec::key_schema_text_of<Unnamed>() == "user()");
+    CHECK(detail::codec::describe_value_type<Login<Unnamed>>().text == "{id:i32,name:user(),}");
 
     InMemory store;
     opens_as<Unnamed, Unnamed>(store, "map").value();

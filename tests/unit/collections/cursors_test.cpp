@@ -14,10 +14,11 @@
 #include <utility>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
-using Engine = collections::BackendOf<Store<>>;
+using Engine = detail::collections::BackendOf<Store<>>;
 
 const std::string rows = "\xff\xff\xff"; // above all keys of the laws
 
@@ -27,7 +28,7 @@ struct SameKey {
 };
 
 using Entries = decltype(std::declval<const Engine&>().cursor(Range{}, {}, KeySpace::all));
-using IndexCursor = collections::IndexCursor<Engine, SnapshotGuard<Engine>, Entries, SameKey>;
+using IndexCursor = detail::collections::IndexCursor<Engine, detail::SnapshotGuard<Engine>, Entries, SameKey>;
 
 void put_or_erase(Store<>& store, Bytes key, std::optional<Bytes> value) {
     (value ? store.put(key, *value) : store.erase(key)).value();
@@ -42,7 +43,7 @@ TEST_CASE("the cursor of a map satisfies the laws") {
     for (const char* outside : {"l", "n"}) store.put(outside, "").value();
     const auto open = [&](const Range& range) {
         const Range stored{map + range.from, range.to ? map + *range.to : "n"};
-        return collections::RowCursor(engine.cursor(stored, {}, KeySpace::all), map);
+        return detail::collections::RowCursor(engine.cursor(stored, {}, KeySpace::all), map);
     };
     const auto write_row = [&](Bytes key, std::optional<Bytes> value) {
         put_or_erase(store, map + std::string(key), value);
@@ -54,7 +55,7 @@ TEST_CASE("an index cursor satisfies the laws and fails permanently at a danglin
     Store<> store;
     const auto open = [&](const Range& range) {
         const Engine& engine = detail::BackendAccess::backend(store);
-        return IndexCursor(engine, SnapshotGuard<Engine>(engine), rows, SIZE_MAX, [&](auto at) {
+        return IndexCursor(engine, detail::SnapshotGuard<Engine>(engine), rows, SIZE_MAX, [&](auto at) {
             return engine.cursor({range.from, range.to.value_or(rows)}, at, KeySpace::all);
         });
     };

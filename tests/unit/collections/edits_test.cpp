@@ -10,6 +10,7 @@
 #include <chrono>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace collections_test;
 using namespace edited_types;
 
@@ -317,18 +318,18 @@ TEST_CASE("an upgrade removes a unique constraint only on request") {
 TEST_CASE("a store of an earlier release records its enumerators at the first open that can write") {
     const auto save_without_notes = [](auto& store) {
         save(store, Role::banned);
-        auto stored = collections::catalogue_of(store)->find("m").value();
+        auto stored = detail::collections::catalogue_of(store)->find("m").value();
         auto entry = stored.entry;
         entry.defaults.clear();
-        REQUIRE(collections::catalogue_of(store)->replace(stored, entry).value());
+        REQUIRE(detail::collections::catalogue_of(store)->replace(stored, entry).value());
     };
     const auto has_notes = [](auto& store) {
-        return !collections::catalogue_of(store)->find("m")->entry.defaults.empty();
+        return !detail::collections::catalogue_of(store)->find("m")->entry.defaults.empty();
     };
     InMemory store({.memory_bytes_max = 1_MiB});
     save_without_notes(store);
     SUBCASE("a replica") {
-        const std::string marker = collections::catalogue_key(collections::replica_key_prefix, "");
+        const std::string marker = detail::collections::catalogue_key(detail::collections::replica_key_prefix, "");
         detail::BackendAccess::backend(store).write(marker, Bytes("position"), Always(), {}).value();
         store.put("position", "").value();
         CHECK(load<Role>(store));

@@ -46,11 +46,11 @@ void check_type(const char* name, const T& low, const T& high) {
     INFO(std::string(name));
     CHECK((key<T>(low) < key<T>(high)));
     CHECK((KeyCodec<T>::decode(key<T>(high)).value() == high));
-    CHECK((ValueCodec<T>::decode(ValueBytes<T>(high)).value() == high));
+    CHECK((ValueCodec<T>::decode(detail::ValueBytes<T>(high)).value() == high));
 
     using Row = Holder<T>;
     for (const T& value : {low, high}) {
-        Row row = ValueCodec<Row>::decode(ValueBytes<Row>({value, value, {value, value}})).value();
+        Row row = ValueCodec<Row>::decode(detail::ValueBytes<Row>({value, value, {value, value}})).value();
         const Range plain = keys_with<std::tuple<T>>(value);
         check_index<kvilt::Index<&Row::one>>(row, plain, false);
         check_index<UniqueIndex<&Row::many>>(row, plain, true);

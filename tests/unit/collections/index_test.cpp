@@ -1,8 +1,8 @@
 // Tests secondary indexes: queries, building and dropping, and verify().
-#include <kvilt/env/manual_clock.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/memory_world.hpp>
+#include <kvilt/testing/memory_world/manual_clock.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
@@ -13,6 +13,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace collections_test;
 
 namespace {
@@ -32,15 +33,15 @@ template <class S>
 std::size_t pairs_in(S& store) {
     const auto& node = detail::BackendAccess::backend(store);
     std::size_t pairs = 0;
-    for (std::size_t shard = 0; shard < collections::shard_count(node); ++shard)
-        for (auto scan = collections::shard_cursor(node, shard, all()); scan.next();)
-            pairs += !collections::is_catalogue_key(scan.key());
+    for (std::size_t shard = 0; shard < detail::collections::shard_count(node); ++shard)
+        for (auto scan = detail::collections::shard_cursor(node, shard, all()); scan.next();)
+            pairs += !detail::collections::is_catalogue_key(scan.key());
     return pairs;
 }
 
 // An engine in which another thread acts before and after the first look at a key.
 struct InterruptedNode {
-    using Node = collections::BackendOf<InMemory>;
+    using Node = detail::collections::BackendOf<InMemory>;
     using ReadPoint = Node::ReadPoint;
     static constexpr Capabilities provides = Node::provides;
 
@@ -119,16 +120,17 @@ TEST_CASE("a row gets its unique index entry while another thread writes and era
     InMemory store;
     auto orders = OrdersWith<Unique>::open(store, "orders").value();
     const Order order{"ann", 7, "open", 500};
-    const auto listed = collections::catalogue_of(store)->find("orders")->entry;
-    collections::Declaration declaration("orders", "table");
+    const auto listed = detail::collections::catalogue_of(store)->find("orders")->entry;
+    detail::collections::Declaration declaration("orders", "table");
     declaration.key = listed.key;
     declaration.indexes = listed.indexes;
-    typed::Part<Order>::shape(declaration.type);
-    const auto table =
-        collections::open_collection<Order, collections::NoIndexes>(store, std::move(declaration), false).value();
-    const collections::IndexSet<Order, false, Unique> indexes(*table);
+    detail::codec::Part<Order>::write_schema(declaration.type);
+    const auto table = detail::collections::open_collection<Order, detail::collections::NoIndexes>(
+                           store, std::move(declaration), false)
+                           .value();
+    const detail::collections::IndexSet<Order, false, Unique> indexes(*table);
     std::string key = indexes.rows();
-    collections::append_row_key<std::string, std::int64_t>(key, order.user, order.id);
+    detail::collections::append_row_key<std::string, std::int64_t>(key, order.user, order.id);
     const std::string entry = Unique::entry_of(order, indexes.prefix(0), Bytes(key).substr(indexes.rows().size())).key;
 
     InterruptedNode node{detail::BackendAccess::backend(store), entry, [&] { orders.put(order).value(); },
@@ -149,22 +151,22 @@ TEST_CASE("while another process builds a unique index a writer erases only the 
         orders.put({"eve", 1, "open", 6}).value();
     }
     auto plain = std::optional(Plain::open(store, "orders").value());
-    const auto set_state = [&](collections::IndexState state) { // as the other process would
-        const auto catalogue = collections::catalogue_of(store);
+    const auto set_state = [&](detail::collections::IndexState state) { // as the other process would
+        const auto catalogue = detail::collections::catalogue_of(store);
         auto stored = catalogue->find("orders").value();
         auto entry = stored.entry;
         for (auto& index : entry.indexes)
             if (index.unique) index.state = state;
-        entry.upgrader = state == collections::IndexState::building ? "another program" : "";
+        entry.upgrader = state == detail::collections::IndexState::building ? "another program" : "";
         REQUIRE(catalogue->replace(stored, entry).value());
     };
-    set_state(collections::IndexState::disabled);
+    set_state(detail::collections::IndexState::disabled);
     plain->put({"bob", 1, "open", 5}).value(); // a duplicate that the build has not reached
-    set_state(collections::IndexState::building);
+    set_state(detail::collections::IndexState::building);
     plain->erase("bob", 1).value();
     plain->put({"eve", 1, "open", 7}).value();
     CHECK(plain->drop_index({"status", "cents"}).error() == Errc::locked);
-    set_state(collections::IndexState::readable);
+    set_state(detail::collections::IndexState::readable);
     plain.reset();
     const auto orders = MoreOrders::open(store, "orders").value();
     CHECK(ids_in(orders.by<&Order::cents>()) == "ann1 eve1 ");
@@ -389,7 +391,8 @@ TEST_CASE("verify() detects missing and dangling index entries") {
     for (int id = 0; id < 10; ++id) orders.put({"ann", id, "open"}).value();
     auto& node = detail::BackendAccess::backend(store);
     const auto first_key = [&](std::uint64_t number) {
-        auto scan = node.cursor(prefix(collections::row_prefix(number, table_marker)), {}, KeySpace::all);
+        auto scan =
+            node.cursor(prefix(detail::collections::row_prefix(number, detail::table_marker)), {}, KeySpace::all);
         REQUIRE(scan.next());
         return std::string(scan.key());
     };
@@ -398,7 +401,7 @@ TEST_CASE("verify() detects missing and dangling index entries") {
         (void)kvilt::detail::view_value(node, key, {}, [&](Bytes bytes) { value = bytes; }).value();
         return value;
     };
-    const auto listed = collections::catalogue_of(store)->find("orders")->entry;
+    const auto listed = detail::collections::catalogue_of(store)->find("orders")->entry;
     for (const std::uint64_t number : {listed.number, listed.indexes[0].number}) {
         const std::string key = first_key(number);
         const std::string value = value_of(key);

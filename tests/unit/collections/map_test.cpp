@@ -16,6 +16,7 @@
 #endif
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace collections_test;
 
 namespace {
@@ -68,10 +69,10 @@ TEST_CASE("more than 247 maps in one store stay separate") {
         CHECK(map.get(1).value() == n);
         CHECK(keys_in(map.scan()) == "1 ");
     }
-    CHECK(collections::row_prefix(247) < collections::row_prefix(248));
-    CHECK(collections::row_prefix(255) < collections::row_prefix(256));
-    CHECK(collections::row_prefix(65'535) < collections::row_prefix(~std::uint64_t{0}));
-    CHECK(collections::row_prefix(~std::uint64_t{0}) < rows_end);
+    CHECK(detail::collections::row_prefix(247) < detail::collections::row_prefix(248));
+    CHECK(detail::collections::row_prefix(255) < detail::collections::row_prefix(256));
+    CHECK(detail::collections::row_prefix(65'535) < detail::collections::row_prefix(~std::uint64_t{0}));
+    CHECK(detail::collections::row_prefix(~std::uint64_t{0}) < detail::rows_end);
 }
 
 TEST_CASE("renaming a map keeps its entries and dropping it erases them") {
@@ -90,8 +91,8 @@ TEST_CASE("renaming a map keeps its entries and dropping it erases them") {
     CHECK(!drop_map(store, "new").value());
     CHECK(map_names(store).value() == std::vector<std::string>{"old"});
     CHECK(!Map<int, std::string>::open(store, "new").value().pop_first().value());
-    auto rows = detail::BackendAccess::backend(store).cursor(prefix(row_marker), {}, KeySpace::all);
-    while (rows.next()) CHECK(collections::is_catalogue_key(rows.key()));
+    auto rows = detail::BackendAccess::backend(store).cursor(prefix(detail::row_marker), {}, KeySpace::all);
+    while (rows.next()) CHECK(detail::collections::is_catalogue_key(rows.key()));
 }
 
 TEST_CASE("an update function decides whether to write and may create or erase the value") {

@@ -1,9 +1,9 @@
 // Tests multi-valued indexes and indexes on computed keys.
 #include <kvilt/codec/descending.hpp>
 #include <kvilt/detail/collections/schema/row_fields.hpp>
-#include <kvilt/env/manual_clock.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
+#include <kvilt/testing/memory_world/manual_clock.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
@@ -16,6 +16,7 @@
 namespace multi_valued_test {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using collections_test::Expiring;
 using collections_test::InMemory;
 
@@ -54,7 +55,7 @@ struct WholeVector {
     static constexpr bool belongs_to = true;
     static Value of(const Post& post) { return {post.tags}; }
     template <class Row>
-    static bool append_shape(std::string& to) {
+    static bool append_schema_text(std::string& to) {
         to += "tags:sequence(string),";
         return true;
     }
@@ -78,9 +79,9 @@ std::string pages_of(Query query, std::size_t limit) {
 }
 
 std::string indexes_of(InMemory& store) {
-    const auto stored = collections::catalogue_of(store).value().find("posts").value();
+    const auto stored = detail::collections::catalogue_of(store).value().find("posts").value();
     std::string text;
-    for (const collections::CatalogueIndex& index : stored.entry.indexes) text += index.members;
+    for (const detail::collections::CatalogueIndex& index : stored.entry.indexes) text += index.members;
     return text;
 }
 
@@ -189,7 +190,7 @@ TEST_CASE("widening a descending field disables the narrower index") {
     InMemory store;
     ByScore<int>::open(store, "posts").value().put({1, 5}).value();
     CHECK(ByScore<std::int64_t>::open(store, "posts").value().put({2, 1LL << 40}).has_value());
-    CHECK(collections::stored_shape_of("{a:user(kvilt descending (user(kvilt path),optional(i8),)),}") ==
+    CHECK(detail::collections::stored_schema_text_of("{a:user(kvilt descending (user(kvilt path),optional(i8),)),}") ==
           "{a:(string,optional(i8),),}");
 }
 
@@ -203,7 +204,7 @@ TEST_CASE("an index that kvilt 0.13 built on a whole vector is replaced") {
 
 TEST_CASE("a computed index is rebuilt when its version changes and only then") {
     InMemory store;
-    const auto generation = [&] { return collections::catalogue_of(store)->find("posts")->entry.generation; };
+    const auto generation = [&] { return detail::collections::catalogue_of(store)->find("posts")->entry.generation; };
     {
         auto posts = FirstFolded::open(store, "posts").value();
         posts.put({.id = 1, .title = "Ann"}).value();

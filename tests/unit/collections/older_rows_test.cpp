@@ -14,6 +14,7 @@
 #include <utility>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace collections_test;
 
 namespace {
@@ -93,8 +94,8 @@ auto links_of(S& store, Functions... functions) {
 }
 
 template <class S>
-collections::StoredEntry entry_of(S& store) {
-    return collections::catalogue_of(store)->find("links").value();
+detail::collections::StoredEntry entry_of(S& store) {
+    return detail::collections::catalogue_of(store)->find("links").value();
 }
 
 template <class T>
@@ -198,7 +199,7 @@ TEST_CASE("a corrupt stored schema is rejected") {
     auto stored = entry_of(store);
     auto damaged = stored.entry;
     damaged.schemas.push_back({"{url:strong,}"});
-    CHECK(collections::catalogue_of(store)->replace(stored, damaged).value());
+    CHECK(detail::collections::catalogue_of(store)->replace(stored, damaged).value());
     const auto links = links_of<first::Link>(store);
     CHECK(links.error() == Errc::corruption);
     CHECK(links.error().message().starts_with("open map: corruption: links: the stored schema is corrupt at byte 5"));
@@ -216,7 +217,7 @@ TEST_CASE_TEMPLATE("rows can be converted eagerly so that the next program needs
                    MergedTrees) {
     MemoryWorld world;
     auto store = [&] {
-        if constexpr (collections::on_disk<S>)
+        if constexpr (detail::collections::on_disk<S>)
             return S::open("store", {.partition = {.shards = 3}}, world.environment()).value();
         else
             return S();
@@ -236,7 +237,7 @@ TEST_CASE_TEMPLATE("rows can be converted eagerly so that the next program needs
     CHECK(next.get("7").value() == Renamed{"https://new", 7});
     CHECK(next.get("24999").value() == Renamed{"https://24999", 24'999});
     CHECK(next.migrate().value() == 0);
-    CHECK(entry_of(store).entry.schemas[0].state == collections::SchemaState::retired);
+    CHECK(entry_of(store).entry.schemas[0].state == detail::collections::SchemaState::retired);
 }
 
 TEST_CASE("a sharded checkpoint taken during a conversion can read its rows") {

@@ -12,6 +12,7 @@
 #include <string>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace collections_test;
 
 namespace {

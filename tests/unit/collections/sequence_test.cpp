@@ -1,9 +1,9 @@
 // Tests AutoIncrement and insert(), and update_and_get().
 #include <kvilt/bulk_load.hpp>
-#include <kvilt/env/manual_clock.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
+#include <kvilt/testing/memory_world/manual_clock.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <boost/hana/define_struct.hpp>
@@ -15,6 +15,7 @@
 namespace sequence_test {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using collections_test::Expiring;
 using collections_test::InMemory;
 using collections_test::SharedTree;
@@ -250,7 +251,8 @@ TEST_CASE("dropping a table erases its sequence") {
     InMemory store;
     Tickets::open(store, "tickets").value().insert({}).value();
     const auto has_sequence = [&] {
-        return collections::scan_all(detail::BackendAccess::backend(store), prefix(sequence_key_prefix)).next();
+        return detail::collections::scan_all(detail::BackendAccess::backend(store), prefix(detail::sequence_key_prefix))
+            .next();
     };
     CHECK(has_sequence());
     CHECK(drop_table(store, "tickets").value());

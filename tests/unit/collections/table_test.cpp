@@ -12,6 +12,7 @@
 #include <set>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace collections_test;
 
 namespace {
@@ -235,7 +236,7 @@ TEST_CASE("dropping a table erases its rows even across hash shards") {
     std::size_t rows = 0;
     for (std::size_t shard = 0; shard < node.shard_count(); ++shard)
         for (auto scan = node.shard_cursor(shard, all(), {}); scan.next();)
-            rows += !collections::is_catalogue_key(scan.key());
+            rows += !detail::collections::is_catalogue_key(scan.key());
     CHECK(rows == 2'000);
     CHECK(kept.contains("7", 7).value());
     CHECK(map.contains(7).value());

@@ -1,6 +1,6 @@
 // Tests a collection's rows and indexes when different versions of a program take turns using it.
 #include <kvilt/bulk_load.hpp>
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/dual_store.hpp>
 #include <kvilt/kvilt.hpp>
@@ -17,6 +17,7 @@
 #include <variant>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace collections_test;
 
 namespace {
@@ -61,20 +62,21 @@ template <class S>
 std::map<std::string, std::string> stored_rows(S& store) {
     std::map<std::string, std::string> rows;
     for (auto scan = detail::BackendAccess::backend(store).cursor(all(), {}, KeySpace::all); scan.next();)
-        if (!collections::is_catalogue_key(scan.key())) rows.emplace(scan.key(), scan.value());
+        if (!detail::collections::is_catalogue_key(scan.key())) rows.emplace(scan.key(), scan.value());
     return rows;
 }
 
 // Writes a catalogue as kvilt 0.6.0 did.
-void put_legacy_list(InMemory& store, const collections::LegacyList& list) {
+void put_legacy_list(InMemory& store, const detail::collections::LegacyList& list) {
     detail::BackendAccess::backend(store)
-        .write(map_catalogue_key, Bytes(ValueBytes<collections::LegacyList>(list)), Always(), {})
+        .write(detail::map_catalogue_key, Bytes(detail::ValueBytes<detail::collections::LegacyList>(list)), Always(),
+               {})
         .value();
 }
 template <class Value>
 void put_legacy_row(InMemory& store, std::uint64_t map, int key, const Value& value) {
-    const std::string row = collections::row_prefix(map) + kvilt::key<int>(key);
-    detail::BackendAccess::backend(store).write(row, Bytes(ValueBytes<Value>(value)), Always(), {}).value();
+    const std::string row = detail::collections::row_prefix(map) + kvilt::key<int>(key);
+    detail::BackendAccess::backend(store).write(row, Bytes(detail::ValueBytes<Value>(value)), Always(), {}).value();
 }
 
 } // namespace
@@ -128,7 +130,7 @@ TEST_CASE("an upgrade that leaves no room to record its cancellation erases its 
     for (int id = 0; id < 4'000; ++id) users->put({id, std::string(30, 'x')}).value(); // smaller than a catalogue entry
     users.reset();
     REQUIRE(!Users<User, Index<&User::name>>::open(store, "users").has_value());
-    CHECK(collections::catalogue_of(store)->find("users")->entry.upgrader.empty());
+    CHECK(detail::collections::catalogue_of(store)->find("users")->entry.upgrader.empty());
     CHECK(stored_rows(store).size() == 4'000);
     CHECK(Users<User>::open(store, "users").value().put({-1, "ann"}));
 }
@@ -144,7 +146,7 @@ TEST_CASE("a disk that fills up during a migration leaves the table readable by 
         world.set_capacity(capacity);
         if (auto titled = Users<TitledUser>::open(store, "users", pad)) {
             CHECK(titled->verify().value() == 50);
-            unfinished += collections::catalogue_of(store)->find("users")->entry.staging != 0;
+            unfinished += detail::collections::catalogue_of(store)->find("users")->entry.staging != 0;
         } else {
             CHECK(Users<User>::open(store, "users").value().verify().value() == 50);
             ++cancelled;
@@ -388,8 +390,9 @@ TEST_CASE("an unnumbered function converts each row once or the map fails to ope
         CHECK(ById<Cents>::open(store, "items", to_cents, exact).value().get(1).value()->price == 500);
     }
     SUBCASE("in a store written by kvilt 0.6.0") {
-        const std::vector<std::string> older{typed::shape_of<Units>(), typed::shape_of<Cents>()};
-        put_legacy_list(store, {1, {{"items", 1, "map", "i32", typed::shape_of<NotedCents>(), older}}});
+        const std::vector<std::string> older{detail::codec::schema_text_of<Units>(),
+                                             detail::codec::schema_text_of<Cents>()};
+        put_legacy_list(store, {1, {{"items", 1, "map", "i32", detail::codec::schema_text_of<NotedCents>(), older}}});
         put_legacy_row(store, 1, 1, Units{5});
         put_legacy_row(store, 1, 2, Cents{500});
         const auto items = ById<NotedCents>::open(store, "items", to_noted).value();
@@ -452,7 +455,8 @@ TEST_CASE("a subscriber reads rows of retired types or gets a gap error") {
     CHECK(Indexed::open(store, "users").value().migrate().value() == 3);
     CHECK(count_changes(Indexed::open(store, "users").value()).value() == 6);
     CHECK(count_changes(Users<TitledUser>::open(store, "users", migration<1>(to_titled)).value()).value() == 9);
-    CHECK(count_changes(Users<TitledUser>::open(store, "users", migration<1>()).value()).error() == Errc::gap);
+    CHECK(count_changes(Users<TitledUser>::open(store, "users", migration<1>()).value()).error() ==
+          Errc::history_unavailable);
 }
 
 TEST_CASE("a collection that a replica opens early is the same collection as the original's") {
@@ -583,14 +587,14 @@ TEST_CASE("the collections in a catalogue of kvilt 0.6.0 are listed by kind") {
 
 TEST_CASE("catalogue I/O for one map does not grow with the number of maps") {
     InMemory store;
-    collections::LegacyList list{.numbers = 300};
+    detail::collections::LegacyList list{.numbers = 300};
     for (std::uint64_t n = 1; n <= list.numbers; ++n)
         list.entries.push_back({"old " + std::to_string(n), n, "map", "i32", "i32"});
     put_legacy_list(store, list);
     put_legacy_row(store, 300, 1, 7);
     CHECK(ById<int>::open(store, "old 300").value().get(1).value() == 7);
     for (int n = 0; n < 300; ++n) {
-        REQUIRE(collections::catalogue_of(store)->read_root()->bytes->size() < 500);
+        REQUIRE(detail::collections::catalogue_of(store)->read_root()->bytes->size() < 500);
         const std::uint64_t before = store.stats().sequence;
         ById<int>::open(store, "new " + std::to_string(n)).value();
         REQUIRE(store.stats().sequence - before <= 3);
@@ -606,7 +610,7 @@ TEST_CASE("a corrupt catalogue entry or row never causes a crash") {
         .put({0, "dr"})
         .value();
     const auto pairs = stored_rows(store);
-    const auto entry = collections::catalogue_of(store)->find("users").value();
+    const auto entry = detail::collections::catalogue_of(store)->find("users").value();
     std::mt19937_64 random(seed());
     const auto damaged = [&](std::string bytes) {
         if (!bytes.empty() && random() % 2 == 0) bytes[random() % bytes.size()] = "\0\1\2\xff{}(),:^i"[random() % 12];

@@ -10,6 +10,7 @@
 namespace collections_test {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using test_stores::SharedTree;
 
 using InMemory = test_stores::ArtInMemory;

@@ -1,10 +1,10 @@
 // Enumerates all combinations of policies and counts the valid ones twice: with the library's rules and with an
 // independent hand-written function.
+#include <kvilt/compose/rules.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
 #include <kvilt/conflict/version.hpp>
-#include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/log/buffered.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/none.hpp>
@@ -46,8 +46,9 @@
 #include "../../../examples/extending/rendezvous.hpp"
 
 using namespace kvilt;
-using compose::Facts;
-using compose::facts_of;
+using namespace kvilt::ext;
+using compose::detail::Facts;
+using compose::detail::facts_of;
 namespace {
 
 // Checked here and not in the headers: there, each file of a user would pay for policies that it does not choose.
@@ -122,10 +123,10 @@ struct ReplicationCase {
     bool linearizable; // so it needs a log that survives the death of the process
 };
 
-template <std::size_t R, std::size_t W, Mode mode, class C>
+template <std::size_t R, std::size_t W, QuorumMode mode, class C>
 ReplicationCase quorum(bool joins, bool meets) {
     using Q = replication::Quorum<3, R, W, mode>;
-    return {facts_of<Q>() | facts_of<C>(), true, joins, meets, mode == Mode::linearizable};
+    return {facts_of<Q>() | facts_of<C>(), true, joins, meets, mode == QuorumMode::linearizable};
 }
 
 template <Ack ack, class C>
@@ -139,19 +140,19 @@ const std::vector<ReplicationCase> replication_cases{
     {facts_of<replication::None>() | facts_of<conflict::LastWriteWins<>>(), false, false, true, false},
     {facts_of<replication::None>() | facts_of<conflict::Version>(), false, false, true, false},
     {facts_of<replication::None>() | facts_of<conflict::VectorClock<>>(), false, false, true, false},
-    quorum<2, 2, Mode::strict, conflict::Overwrite>(false, true),
-    quorum<2, 2, Mode::strict, conflict::LastWriteWins<>>(true, true),
-    quorum<2, 2, Mode::strict, conflict::Expiring>(false, true),
-    quorum<2, 2, Mode::strict, conflict::Version>(false, true),
-    quorum<2, 2, Mode::strict, unsafe::LeaderlessVersion>(true, true),
-    quorum<1, 1, Mode::strict, conflict::VectorClock<>>(true, true),
-    quorum<2, 2, Mode::sloppy, conflict::LastWriteWins<clocks::ProcessWide>>(true, true),
-    quorum<2, 2, Mode::sloppy, conflict::VectorClock<>>(true, true),
-    quorum<2, 2, Mode::linearizable, conflict::LastWriteWins<>>(true, true),
-    quorum<2, 2, Mode::linearizable, conflict::Version>(true, false),
-    quorum<2, 2, Mode::linearizable, conflict::VectorClock<>>(true, false),
-    quorum<1, 2, Mode::linearizable, conflict::LastWriteWins<>>(true, false),
-    quorum<3, 1, Mode::linearizable, conflict::LastWriteWins<>>(true, false),
+    quorum<2, 2, QuorumMode::strict, conflict::Overwrite>(false, true),
+    quorum<2, 2, QuorumMode::strict, conflict::LastWriteWins<>>(true, true),
+    quorum<2, 2, QuorumMode::strict, conflict::Expiring>(false, true),
+    quorum<2, 2, QuorumMode::strict, conflict::Version>(false, true),
+    quorum<2, 2, QuorumMode::strict, unsafe::LeaderlessVersion>(true, true),
+    quorum<1, 1, QuorumMode::strict, conflict::VectorClock<>>(true, true),
+    quorum<2, 2, QuorumMode::sloppy, conflict::LastWriteWins<clocks::ProcessWide>>(true, true),
+    quorum<2, 2, QuorumMode::sloppy, conflict::VectorClock<>>(true, true),
+    quorum<2, 2, QuorumMode::linearizable, conflict::LastWriteWins<>>(true, true),
+    quorum<2, 2, QuorumMode::linearizable, conflict::Version>(true, false),
+    quorum<2, 2, QuorumMode::linearizable, conflict::VectorClock<>>(true, false),
+    quorum<1, 2, QuorumMode::linearizable, conflict::LastWriteWins<>>(true, false),
+    quorum<3, 1, QuorumMode::linearizable, conflict::LastWriteWins<>>(true, false),
     {facts_of<replication::MultiLeader<2, 3>>() | facts_of<conflict::LastWriteWins<>>(), true, true, true, false},
     {facts_of<replication::MultiLeader<3, 1>>() | facts_of<conflict::VectorClock<>>(), true, true, true, false},
     {facts_of<replication::MultiLeader<2, 3>>() | facts_of<conflict::Overwrite>(), true, false, true, false},
@@ -167,7 +168,7 @@ const std::vector<ReplicationCase> replication_cases{
 
 bool valid_by_hand(const Facts& memtable, const Facts& log, const Facts& table, const Facts& partition,
                    const ReplicationCase& scenario) {
-    const bool tables = table.has(Capability::tables);
+    const bool tables = table.has(Capability::sstables);
     const bool forgets = memtable.has(Capability::evicting);
     const bool keeps = log.has(Capability::durable) || tables;
     const bool in_place = table.has(Capability::compression) && !table.has(Capability::block_cache);

@@ -1,11 +1,11 @@
 // Generates the feature table in docs/reference/collections.md from the capabilities, and checks that the page matches.
 // Supported operations are tested in tests/compositions/ and tests/unit/collections/, and the compile-time errors for
-// the others in tests/refusals/.
+// the others in tests/compile_fail/.
+#include <kvilt/compose/rules.hpp>
 #include <kvilt/conflict/crdt.hpp>
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/overwrite.hpp>
-#include <kvilt/detail/compose/rules.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/log/none.hpp>
 #include <kvilt/memtable/art.hpp>
@@ -24,8 +24,8 @@
 #include <string>
 
 using namespace kvilt;
-using compose::Facts;
-using compose::facts_of;
+using compose::detail::Facts;
+using compose::detail::facts_of;
 
 namespace {
 

@@ -1,7 +1,7 @@
 #include <kvilt/compose/assemble.hpp>
 #include <kvilt/compose/composition.hpp>
 #include <kvilt/compose/describe.hpp>
-#include <kvilt/detail/compose/rules.hpp>
+#include <kvilt/compose/rules.hpp>
 #include <kvilt/replication/quorum.hpp>
 
 #include <doctest/doctest.h>
@@ -18,17 +18,17 @@ using Plain = Composed<minimal::Ordered, minimal::DurableLog>;
 using Sharded = Composed<minimal::OrderedMany, minimal::DurableLog, minimal::Tables, partition::HashMod>;
 
 template <class C>
-struct Ruled : compose::Rules<C> {};
+struct Ruled : compose::detail::Rules<C> {};
 
-using Standard = compose::Defaults<minimal::Ordered, minimal::VolatileLog, table::None, partition::Single,
-                                   replication::None, conflict::Overwrite>;
+using Standard = compose::detail::Defaults<minimal::Ordered, minimal::VolatileLog, table::None, partition::Single,
+                                           replication::None, conflict::Overwrite>;
 
 } // namespace
 
 TEST_CASE("a composition provides the capabilities of all its policies") {
     static_assert(Plain::has<Capability::ordered_keys> && Plain::has<Capability::durable>);
     static_assert(Plain::has<Capability::ordered_placement> && Plain::has<Capability::total_order>);
-    static_assert(!Plain::has<Capability::threads_many> && !Plain::has<Capability::tables>);
+    static_assert(!Plain::has<Capability::threads_many> && !Plain::has<Capability::sstables>);
     static_assert(Sharded::has<Capability::threads_many> && Sharded::has<Capability::sharded>);
     static_assert(!Sharded::has<Capability::ordered_placement>);
     static_assert(!Composed<minimal::Ordered>::has<Capability::durable>);
@@ -61,7 +61,7 @@ TEST_CASE("timed syncs are rejected without a background thread") {
 }
 
 TEST_CASE("linearizable replicas must sync every write unless they are declared volatile") {
-    using Exact = replication::Quorum<3, 2, 2, Mode::linearizable>;
+    using Exact = replication::Quorum<3, 2, 2, QuorumMode::linearizable>;
     using Safe = compose::Composition<minimal::Ordered, minimal::DurableLog, table::None, partition::HashMod, Exact,
                                       minimal::Stamped>;
     using Volatile = compose::Composition<minimal::Ordered, minimal::DurableLog, table::None, partition::HashMod,
@@ -100,7 +100,7 @@ TEST_CASE("explain names the broken rules of any policies in any order") {
     static_assert(explain<Led, conflict::Overwrite>().has("copies_are_repaired_in_order"));
     static_assert(explain<replication::None, minimal::Stamped>().has("needs_are_provided"));
 
-    using Exact = replication::Quorum<3, 2, 2, Mode::linearizable>;
+    using Exact = replication::Quorum<3, 2, 2, QuorumMode::linearizable>;
     using VolatileReplicas = unsafe::volatile_replicas<Exact>;
     static_assert(explain<minimal::Ordered, Exact, minimal::Stamped>().has("linearizable_copies_keep_their_word"));
     static_assert(explain<minimal::Ordered, VolatileReplicas, minimal::Stamped>().empty());
@@ -111,12 +111,12 @@ TEST_CASE("explain names the broken rules of any policies in any order") {
 }
 
 TEST_CASE("assemble accepts policies in any order and fills the other slots with defaults") {
-    using A = compose::Slots<Standard, partition::HashMod, minimal::DurableLog>;
-    using B = compose::Slots<Standard, minimal::DurableLog, partition::HashMod>;
+    using A = compose::detail::Slots<Standard, partition::HashMod, minimal::DurableLog>;
+    using B = compose::detail::Slots<Standard, minimal::DurableLog, partition::HashMod>;
     static_assert(std::is_same_v<A::Partition, partition::HashMod> && std::is_same_v<B::Partition, A::Partition>);
     static_assert(std::is_same_v<A::Log, minimal::DurableLog> && std::is_same_v<B::Log, A::Log>);
     static_assert(std::is_same_v<A::MemTable, minimal::Ordered> && std::is_same_v<A::Table, table::None>);
-    static_assert(std::is_same_v<compose::Slots<Standard>::Conflict, conflict::Overwrite>);
+    static_assert(std::is_same_v<compose::detail::Slots<Standard>::Conflict, conflict::Overwrite>);
 }
 
 TEST_CASE("policies is a Hana sequence of the policies and their options in slot order") {
@@ -154,7 +154,7 @@ struct Tuned : conflict::Overwrite {
 TEST_CASE("describe lists every option of every slot including custom policies") {
     using C = compose::Composition<minimal::Ordered, minimal::DurableLog, table::None, partition::HashMod,
                                    replication::None, Tuned>;
-    static_assert(typed::count_members<C::Options>() == 13, "describe() must list each new store-wide option");
+    static_assert(detail::codec::count_members<C::Options>() == 13, "describe() must list each new store-wide option");
     const C::Options options{.log = {.sync = Sync::every_write},
                              .partition = {.shards = 1024, .nodes = {{.directory = "/a", .capacity = 1.5}}},
                              .memory_bytes_max = 3_GiB,

@@ -13,6 +13,7 @@
 namespace minimal {
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using enum Capability;
 
 template <class ThreadsOf, Capability... Provided>
@@ -127,7 +128,7 @@ struct Stamped {
     static std::string context(const Cell&) { return {}; }
     static bool well_formed(const Cell&) { return true; }
     static std::uint64_t time(const Cell&) { return 0; }
-    static Result<Cell> write(const Cell*, Bytes, const WriteStamp&, Kind kind, Bytes value, std::string&) {
+    static Result<Cell> write(const Cell*, Bytes, const WriteStamp&, RecordKind kind, Bytes value, std::string&) {
         return Cell{kind, {}, value};
     }
 };
@@ -137,9 +138,9 @@ using OrderedMany = MemTable<threads::Many, ordered_keys, snapshots>;
 using Evicting = MemTable<threads::One, evicting>;
 using VolatileLog = LogOf<>;
 using DurableLog = LogOf<durable, syncs>;
-using Tables = TableOf<tables>;
-using CompressedMapped = TableOf<tables, compression>;
-using CompressedCached = TableOf<tables, compression, block_cache>;
+using Tables = TableOf<sstables>;
+using CompressedMapped = TableOf<sstables, compression>;
+using CompressedCached = TableOf<sstables, compression, block_cache>;
 
 static_assert(MemTablePolicy<Ordered> && LogPolicy<VolatileLog> && TablePolicy<Tables>);
 static_assert(ReplicationPolicy<ReplicatedPolicy<3>> && ConflictPolicy<Stamped>);

@@ -11,9 +11,10 @@
 #include <set>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using conflict::Crdt;
-using laws::OwnedCell;
-using laws::same_cell;
+using laws::detail::OwnedCell;
+using laws::detail::same_cell;
 
 namespace {
 
@@ -129,7 +130,8 @@ private:
                             node.fence_epoch};
         const Cell there = node.now.owned.cell();
         std::string scratch;
-        const auto cell = Crdt::write(there.stamp.empty() ? nullptr : &there, {}, by, Kind::put, operation, scratch);
+        const auto cell =
+            Crdt::write(there.stamp.empty() ? nullptr : &there, {}, by, RecordKind::put, operation, scratch);
         if (!cell && cell.error() == Errc::conflict) return; // read before a purge
         REQUIRE(cell);
         REQUIRE(Crdt::well_formed(*cell));
@@ -236,7 +238,7 @@ private:
         std::int64_t amount = 0;
     };
 
-    laws::TestRandom random_;
+    laws::detail::TestRandom random_;
     bool counts_;
     Bug bug_;
     std::array<Node, 3> nodes_{};
@@ -288,6 +290,6 @@ TEST_CASE("cells of counters and sets satisfy the laws of a join") {
 TEST_CASE("a value that is not a well-formed counter or set operation is rejected") {
     std::string scratch;
     for (const Bytes value : {"", "plain", "+short", "r", "r\1\5ab"})
-        CHECK(Crdt::write(nullptr, {}, {.incarnation = 1}, Kind::put, value, scratch).error() ==
+        CHECK(Crdt::write(nullptr, {}, {.incarnation = 1}, RecordKind::put, value, scratch).error() ==
               Errc::invalid_argument);
 }

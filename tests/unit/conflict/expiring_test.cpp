@@ -4,6 +4,7 @@
 #include <doctest/doctest.h>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 

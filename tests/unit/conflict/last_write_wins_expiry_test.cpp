@@ -6,13 +6,14 @@
 #include "seed.hpp"
 
 using namespace kvilt;
-using laws::OwnedCell;
-using laws::same_cell;
+using namespace kvilt::testing;
+using laws::detail::OwnedCell;
+using laws::detail::same_cell;
 using Lww = conflict::LastWriteWins<>;
 
 namespace {
 
-OwnedCell stamped(WriteStamp by, Deadline deadline, Bytes value, Kind kind = Kind::put) {
+OwnedCell stamped(WriteStamp by, Deadline deadline, Bytes value, RecordKind kind = RecordKind::put) {
     std::string scratch;
     by.deadline = deadline;
     return OwnedCell(Lww::write(nullptr, {}, by, kind, value, scratch).value());
@@ -49,7 +50,7 @@ TEST_CASE("an expired value becomes the tombstone of an erase with the same time
     const WriteStamp by{.node = {3}, .time = 7};
     const OwnedCell value = stamped(by, 100, "v");
     const Cell expired = Lww::expired(value.cell(), 100, scratch);
-    CHECK(same_cell(expired, stamped(by, no_deadline, "", Kind::tombstone).cell()));
+    CHECK(same_cell(expired, stamped(by, no_deadline, "", RecordKind::tombstone).cell()));
     std::string other;
     CHECK(same_cell(Lww::join(value.cell(), expired, other), expired));
     const OwnedCell later = stamped({.node = {1}, .time = 8}, 100, "w");
@@ -58,13 +59,13 @@ TEST_CASE("an expired value becomes the tombstone of an erase with the same time
 
 TEST_CASE("malformed stamps with deadlines are rejected") {
     const std::string stamp = stamped({.node = {3}, .time = 7}, 100, "v").stamp;
-    CHECK(Lww::well_formed({Kind::put, stamp, "v"}));
-    CHECK_FALSE(Lww::well_formed({Kind::tombstone, stamp, ""}));
-    CHECK_FALSE(Lww::well_formed({Kind::put, stamp.substr(1), "v"}));
-    CHECK_FALSE(Lww::well_formed({Kind::put, stamp.substr(0, 20) + '\1', ""})); // a tombstone has no deadline
-    CHECK_FALSE(Lww::well_formed({Kind::put, stamp.substr(0, 12) + std::string(8, '\xff') + '\0', "v"}));
+    CHECK(Lww::well_formed({RecordKind::put, stamp, "v"}));
+    CHECK_FALSE(Lww::well_formed({RecordKind::tombstone, stamp, ""}));
+    CHECK_FALSE(Lww::well_formed({RecordKind::put, stamp.substr(1), "v"}));
+    CHECK_FALSE(Lww::well_formed({RecordKind::put, stamp.substr(0, 20) + '\1', ""})); // a tombstone has no deadline
+    CHECK_FALSE(Lww::well_formed({RecordKind::put, stamp.substr(0, 12) + std::string(8, '\xff') + '\0', "v"}));
     std::string scratch;
-    CHECK(Lww::write(nullptr, "context", {}, Kind::put, "v", scratch).error() == Errc::invalid_argument);
+    CHECK(Lww::write(nullptr, "context", {}, RecordKind::put, "v", scratch).error() == Errc::invalid_argument);
 }
 
 TEST_CASE("LastWriteWins satisfies the laws") {

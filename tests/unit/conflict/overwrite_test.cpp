@@ -4,6 +4,7 @@
 #include <doctest/doctest.h>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 namespace {
 
 // A wrong policy: it has no total order, but also no stamp that a join could use.

@@ -10,9 +10,10 @@
 #include <optional>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using conflict::Version;
-using laws::OwnedCell;
-using laws::same_cell;
+using laws::detail::OwnedCell;
+using laws::detail::same_cell;
 using Lww = conflict::LastWriteWins<>;
 
 namespace {
@@ -60,7 +61,7 @@ struct AcceptsTombstones : Lww {
 };
 
 template <class C>
-OwnedCell stamped(const WriteStamp& by, Kind kind, Bytes value, const OwnedCell* present = nullptr) {
+OwnedCell stamped(const WriteStamp& by, RecordKind kind, Bytes value, const OwnedCell* present = nullptr) {
     std::string scratch;
     const Cell there = present == nullptr ? Cell{} : present->cell();
     const std::string context = present == nullptr ? std::string() : C::context(there);
@@ -88,23 +89,24 @@ std::string converge(const std::vector<OwnedCell>& cells) {
 } // namespace
 
 TEST_CASE("the stamps of LastWriteWins are as documented in docs/formats/stamps.md") {
-    const OwnedCell put = stamped<Lww>({.node = {3}, .time = 0x0102030405060708}, Kind::put, "v");
+    const OwnedCell put = stamped<Lww>({.node = {3}, .time = 0x0102030405060708}, RecordKind::put, "v");
     CHECK(put.stamp == std::string("\x08\x07\x06\x05\x04\x03\x02\x01\x03\0\0\0\0", 13));
     CHECK(put.value == "v");
-    CHECK(put.kind == Kind::put);
-    const OwnedCell erased = stamped<Lww>({.node = {3}, .time = 1}, Kind::tombstone, "");
+    CHECK(put.kind == RecordKind::put);
+    const OwnedCell erased = stamped<Lww>({.node = {3}, .time = 1}, RecordKind::tombstone, "");
     CHECK(erased.stamp == std::string("\1\0\0\0\0\0\0\0\3\0\0\0\1", 13));
-    CHECK(erased.kind == Kind::put);
+    CHECK(erased.kind == RecordKind::put);
     CHECK(Lww::values(erased.cell()) == 0);
     CHECK(Lww::time(put.cell()) == 0x0102030405060708);
     CHECK(Lww::context(put.cell()) == "");
 }
 
 TEST_CASE("last-write-wins breaks timestamp ties by node then tombstone then value") {
-    const std::vector<OwnedCell> ascending{
-        stamped<Lww>({.node = {9}, .time = 1}, Kind::put, "z"), stamped<Lww>({.node = {1}, .time = 2}, Kind::put, "y"),
-        stamped<Lww>({.node = {2}, .time = 2}, Kind::put, "a"), stamped<Lww>({.node = {2}, .time = 2}, Kind::put, "b"),
-        stamped<Lww>({.node = {2}, .time = 2}, Kind::tombstone, "")};
+    const std::vector<OwnedCell> ascending{stamped<Lww>({.node = {9}, .time = 1}, RecordKind::put, "z"),
+                                           stamped<Lww>({.node = {1}, .time = 2}, RecordKind::put, "y"),
+                                           stamped<Lww>({.node = {2}, .time = 2}, RecordKind::put, "a"),
+                                           stamped<Lww>({.node = {2}, .time = 2}, RecordKind::put, "b"),
+                                           stamped<Lww>({.node = {2}, .time = 2}, RecordKind::tombstone, "")};
     std::string scratch;
     for (std::size_t i = 0; i < ascending.size(); ++i)
         for (std::size_t j = 0; j < ascending.size(); ++j) {
@@ -115,23 +117,24 @@ TEST_CASE("last-write-wins breaks timestamp ties by node then tombstone then val
 }
 
 TEST_CASE("LastWriteWins and Version converge under any delivery order and with duplicates") {
-    CHECK(converge<Lww>({stamped<Lww>({.node = {1}, .time = 5}, Kind::put, "a"),
-                         stamped<Lww>({.node = {1}, .time = 5}, Kind::put, "b"),
-                         stamped<Lww>({.node = {1}, .time = 5}, Kind::tombstone, ""),
-                         stamped<Lww>({.node = {2}, .time = 4}, Kind::put, "c"),
-                         stamped<Lww>({.node = {0}, .time = 5}, Kind::put, "d")}) == "");
-    const OwnedCell first = stamped<Version>({.node = {1}, .incarnation = 1}, Kind::put, "first");
-    CHECK(converge<Version>({first, stamped<Version>({.node = {1}, .incarnation = 1}, Kind::put, "a", &first),
-                             stamped<Version>({.node = {1}, .incarnation = 2}, Kind::put, "b", &first),
-                             stamped<Version>({.node = {1}, .incarnation = 2}, Kind::tombstone, "", &first)}) == "");
-    CHECK(converge<TiesByPlace>({stamped<Lww>({.node = {1}, .time = 5}, Kind::put, "a"),
-                                 stamped<Lww>({.node = {1}, .time = 5}, Kind::put, "b")}) != "");
+    CHECK(converge<Lww>({stamped<Lww>({.node = {1}, .time = 5}, RecordKind::put, "a"),
+                         stamped<Lww>({.node = {1}, .time = 5}, RecordKind::put, "b"),
+                         stamped<Lww>({.node = {1}, .time = 5}, RecordKind::tombstone, ""),
+                         stamped<Lww>({.node = {2}, .time = 4}, RecordKind::put, "c"),
+                         stamped<Lww>({.node = {0}, .time = 5}, RecordKind::put, "d")}) == "");
+    const OwnedCell first = stamped<Version>({.node = {1}, .incarnation = 1}, RecordKind::put, "first");
+    CHECK(converge<Version>({first, stamped<Version>({.node = {1}, .incarnation = 1}, RecordKind::put, "a", &first),
+                             stamped<Version>({.node = {1}, .incarnation = 2}, RecordKind::put, "b", &first),
+                             stamped<Version>({.node = {1}, .incarnation = 2}, RecordKind::tombstone, "", &first)}) ==
+          "");
+    CHECK(converge<TiesByPlace>({stamped<Lww>({.node = {1}, .time = 5}, RecordKind::put, "a"),
+                                 stamped<Lww>({.node = {1}, .time = 5}, RecordKind::put, "b")}) != "");
 }
 
 TEST_CASE("one racing write survives and each lost write is counted where it arrives") {
-    const std::vector<OwnedCell> racing{stamped<Lww>({.node = {0}, .time = 10}, Kind::put, "a"),
-                                        stamped<Lww>({.node = {1}, .time = 11}, Kind::put, "b"),
-                                        stamped<Lww>({.node = {2}, .time = 12}, Kind::put, "c")};
+    const std::vector<OwnedCell> racing{stamped<Lww>({.node = {0}, .time = 10}, RecordKind::put, "a"),
+                                        stamped<Lww>({.node = {1}, .time = 11}, RecordKind::put, "b"),
+                                        stamped<Lww>({.node = {2}, .time = 12}, RecordKind::put, "c")};
     std::size_t losses = 0;
     OwnedCell copy = racing[2];
     for (const OwnedCell& write : racing) {
@@ -145,16 +148,16 @@ TEST_CASE("one racing write survives and each lost write is counted where it arr
 
 TEST_CASE("LastWriteWins rejects any context because it never returns one") {
     std::string scratch;
-    const auto refused = Lww::write(nullptr, "x", {}, Kind::put, "v", scratch);
+    const auto refused = Lww::write(nullptr, "x", {}, RecordKind::put, "v", scratch);
     REQUIRE_FALSE(refused);
     CHECK(refused.error() == Errc::invalid_argument);
 }
 
 TEST_CASE("the stamps and contexts of Version are as documented in docs/formats/stamps.md") {
-    const OwnedCell first = stamped<Version>({.node = {3}, .incarnation = 2}, Kind::put, "v");
+    const OwnedCell first = stamped<Version>({.node = {3}, .incarnation = 2}, RecordKind::put, "v");
     CHECK(first.stamp == std::string("\1\0\0\0\0\0\0\0\3\0\0\0\2\0\0\0\0", 17));
     CHECK(Version::context(first.cell()) == first.stamp.substr(0, 16));
-    const OwnedCell erased = stamped<Version>({.node = {4}, .incarnation = 1}, Kind::tombstone, "", &first);
+    const OwnedCell erased = stamped<Version>({.node = {4}, .incarnation = 1}, RecordKind::tombstone, "", &first);
     CHECK(erased.stamp == std::string("\2\0\0\0\0\0\0\0\4\0\0\0\1\0\0\0\1", 17));
     CHECK(Version::values(erased.cell()) == 0);
     CHECK(Version::version(erased.cell()) == 2);
@@ -163,26 +166,27 @@ TEST_CASE("the stamps and contexts of Version are as documented in docs/formats/
 TEST_CASE("a write must name the current version and the error gives both versions and the fix") {
     std::string scratch;
     const WriteStamp by{.node = {2}, .incarnation = 1};
-    const OwnedCell first = stamped<Version>(by, Kind::put, "1");
-    const OwnedCell second = stamped<Version>(by, Kind::put, "2", &first);
+    const OwnedCell first = stamped<Version>(by, RecordKind::put, "1");
+    const OwnedCell second = stamped<Version>(by, RecordKind::put, "2", &first);
     const Cell present = second.cell();
-    const auto stale = Version::write(&present, Version::context(first.cell()), by, Kind::put, "3", scratch);
+    const auto stale = Version::write(&present, Version::context(first.cell()), by, RecordKind::put, "3", scratch);
     REQUIRE_FALSE(stale);
     CHECK(stale.error().message() == "write: version conflict: the current version is 2 of node 2 (incarnation 1), but "
                                      "the write expects 1 of node 2 "
                                      "(incarnation 1); read again and write with the context of that read");
-    const auto blind = Version::write(&present, "", by, Kind::put, "3", scratch);
+    const auto blind = Version::write(&present, "", by, RecordKind::put, "3", scratch);
     REQUIRE_FALSE(blind);
     CHECK(blind.error() == Errc::conflict);
     CHECK(blind.error().message().find("the write expects none") != std::string::npos);
-    CHECK(Version::write(nullptr, Version::context(present), by, Kind::put, "3", scratch).error() == Errc::conflict);
-    CHECK(Version::write(&present, "xyz", by, Kind::put, "3", scratch).error() == Errc::invalid_argument);
-    CHECK(Version::write(&present, Version::context(present), by, Kind::put, "3", scratch));
+    CHECK(Version::write(nullptr, Version::context(present), by, RecordKind::put, "3", scratch).error() ==
+          Errc::conflict);
+    CHECK(Version::write(&present, "xyz", by, RecordKind::put, "3", scratch).error() == Errc::invalid_argument);
+    CHECK(Version::write(&present, Version::context(present), by, RecordKind::put, "3", scratch));
 }
 
 TEST_CASE("a replica accepts exactly one of several racing writes with the same expected version") {
     const WriteStamp by{.node = {0}, .incarnation = 1};
-    OwnedCell present = stamped<Version>(by, Kind::put, "start");
+    OwnedCell present = stamped<Version>(by, RecordKind::put, "start");
     const std::string context = Version::context(present.cell());
     std::size_t accepted = 0;
     for (int racer = 0; racer < 8; ++racer) {
@@ -190,7 +194,7 @@ TEST_CASE("a replica accepts exactly one of several racing writes with the same 
         const std::string value = std::to_string(racer);
         const OwnedCell before = present;
         const Cell there = before.cell();
-        const auto left = Version::write(&there, context, by, Kind::put, value, scratch);
+        const auto left = Version::write(&there, context, by, RecordKind::put, value, scratch);
         if (left) present = OwnedCell(*left);
         accepted += left ? 1 : 0;
     }
@@ -201,10 +205,10 @@ TEST_CASE("a replica accepts exactly one of several racing writes with the same 
 TEST_CASE("an erased key accepts a write without context and its versions continue") {
     std::string scratch;
     const WriteStamp by{.node = {0}, .incarnation = 1};
-    const OwnedCell first = stamped<Version>(by, Kind::put, "1");
-    const OwnedCell erased = stamped<Version>(by, Kind::tombstone, "", &first);
+    const OwnedCell first = stamped<Version>(by, RecordKind::put, "1");
+    const OwnedCell erased = stamped<Version>(by, RecordKind::tombstone, "", &first);
     const Cell there = erased.cell();
-    const auto left = Version::write(&there, "", by, Kind::put, "2", scratch);
+    const auto left = Version::write(&there, "", by, RecordKind::put, "2", scratch);
     REQUIRE(left);
     CHECK(Version::version(*left) == 3);
     CHECK(Version::covers(*left, there));
@@ -212,19 +216,19 @@ TEST_CASE("an erased key accepts a write without context and its versions contin
 
 TEST_CASE("malformed fixed-size stamps are rejected") {
     const std::string lww("\1\0\0\0\0\0\0\0\3\0\0\0\0", 13);
-    CHECK(Lww::well_formed({Kind::put, lww, "v"}));
-    CHECK_FALSE(Lww::well_formed({Kind::put, Bytes(lww).substr(1), "v"}));
-    CHECK_FALSE(Lww::well_formed({Kind::put, lww + '\0', "v"}));
-    CHECK_FALSE(Lww::well_formed({Kind::put, "", "v"}));
-    CHECK_FALSE(Lww::well_formed({Kind::tombstone, lww, ""}));
-    CHECK_FALSE(Lww::well_formed({Kind::put, lww.substr(0, 12) + '\2', ""}));
-    CHECK_FALSE(Lww::well_formed({Kind::put, lww.substr(0, 12) + '\1', "v"}));
+    CHECK(Lww::well_formed({RecordKind::put, lww, "v"}));
+    CHECK_FALSE(Lww::well_formed({RecordKind::put, Bytes(lww).substr(1), "v"}));
+    CHECK_FALSE(Lww::well_formed({RecordKind::put, lww + '\0', "v"}));
+    CHECK_FALSE(Lww::well_formed({RecordKind::put, "", "v"}));
+    CHECK_FALSE(Lww::well_formed({RecordKind::tombstone, lww, ""}));
+    CHECK_FALSE(Lww::well_formed({RecordKind::put, lww.substr(0, 12) + '\2', ""}));
+    CHECK_FALSE(Lww::well_formed({RecordKind::put, lww.substr(0, 12) + '\1', "v"}));
     const std::string version("\1\0\0\0\0\0\0\0\3\0\0\0\2\0\0\0\0", 17);
-    CHECK(Version::well_formed({Kind::put, version, "v"}));
-    CHECK_FALSE(Version::well_formed({Kind::put, Bytes(version).substr(1), "v"}));
-    CHECK_FALSE(Version::well_formed({Kind::put, std::string(8, '\0') + version.substr(8), "v"})); // version 0
-    CHECK_FALSE(Version::well_formed({Kind::put, std::string(8, '\xff') + version.substr(8), "v"}));
-    CHECK_FALSE(Version::well_formed({Kind::put, version.substr(0, 16) + '\1', "v"}));
+    CHECK(Version::well_formed({RecordKind::put, version, "v"}));
+    CHECK_FALSE(Version::well_formed({RecordKind::put, Bytes(version).substr(1), "v"}));
+    CHECK_FALSE(Version::well_formed({RecordKind::put, std::string(8, '\0') + version.substr(8), "v"})); // version 0
+    CHECK_FALSE(Version::well_formed({RecordKind::put, std::string(8, '\xff') + version.substr(8), "v"}));
+    CHECK_FALSE(Version::well_formed({RecordKind::put, version.substr(0, 16) + '\1', "v"}));
 }
 
 TEST_CASE("LastWriteWins and Version satisfy the laws") {
@@ -248,8 +252,8 @@ TEST_CASE("the laws catch a non-commutative join and a join that resurrects eras
 }
 
 TEST_CASE("the laws catch a join with the wrong value and a policy that accepts the engine's tombstones") {
-    const std::vector cells{stamped<Lww>({.node = {0}, .incarnation = 1}, Kind::put, "a"),
-                            stamped<Lww>({.node = {1}, .incarnation = 1}, Kind::put, "b")};
+    const std::vector cells{stamped<Lww>({.node = {0}, .incarnation = 1}, RecordKind::put, "a"),
+                            stamped<Lww>({.node = {1}, .incarnation = 1}, RecordKind::put, "b")};
     CHECK(laws::check_conflict<Lww>(cells) == "");
     CHECK(laws::check_conflict<JoinsValues<JoinedValue::literal, true>>(cells) ==
           "the result of join() points outside its inputs and the scratch buffer");
@@ -259,15 +263,15 @@ TEST_CASE("the laws catch a join with the wrong value and a policy that accepts 
           "joining the result with one of its inputs changes it");
     CHECK(laws::check_conflict<JoinsValues<JoinedValue::invented, false>>(cells) ==
           "join() returns a value that is in neither input");
-    CHECK(laws::check_conflict<AcceptsTombstones>(cells).starts_with("well_formed() accepts a Kind::tombstone"));
+    CHECK(laws::check_conflict<AcceptsTombstones>(cells).starts_with("well_formed() accepts a RecordKind::tombstone"));
 }
 
 TEST_CASE("a key at the last version number accepts no further write") {
     std::string stamp, scratch;
-    coding::append(stamp, Version::version_max);
+    detail::coding::append(stamp, Version::version_max);
     stamp += std::string("\3\0\0\0\2\0\0\0\0", 9);
-    const Cell last{Kind::put, stamp, "v"};
+    const Cell last{RecordKind::put, stamp, "v"};
     REQUIRE(Version::well_formed(last));
-    CHECK(Version::write(&last, Version::context(last), {.incarnation = 1}, Kind::put, "w", scratch).error() ==
+    CHECK(Version::write(&last, Version::context(last), {.incarnation = 1}, RecordKind::put, "w", scratch).error() ==
           Errc::full);
 }

@@ -8,20 +8,21 @@
 #include "vector_model.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using Clock = conflict::VectorClock<>;
-using laws::OwnedCell;
-using laws::same_cell;
-using laws::TestRandom;
+using laws::detail::OwnedCell;
+using laws::detail::same_cell;
+using laws::detail::TestRandom;
 
 namespace {
 
-OwnedCell written(const OwnedCell* present, Bytes context, const WriteStamp& by, Kind kind, Bytes value) {
+OwnedCell written(const OwnedCell* present, Bytes context, const WriteStamp& by, RecordKind kind, Bytes value) {
     std::string scratch;
     const Cell there = present == nullptr ? Cell{} : present->cell();
     return OwnedCell(Clock::write(present == nullptr ? nullptr : &there, context, by, kind, value, scratch).value());
 }
 
-bool well_formed(Bytes stamp, Bytes value) { return Clock::well_formed({Kind::put, stamp, value}); }
+bool well_formed(Bytes stamp, Bytes value) { return Clock::well_formed({RecordKind::put, stamp, value}); }
 
 std::string bytes(std::initializer_list<int> list) {
     std::string made;
@@ -61,7 +62,7 @@ std::string check_hostile(const OwnedCell& hostile, const OwnedCell& good) {
     if (wrong.empty()) wrong = laws::detail::check_triple<Clock>(good.cell(), cell, cell);
     if (!wrong.empty()) return wrong;
     const auto left = Clock::write(&cell, Clock::context(good.cell()), {.node = {1}, .incarnation = 1, .time = 1 << 20},
-                                   Kind::put, "v", scratch);
+                                   RecordKind::put, "v", scratch);
     if (left && !Clock::covers(*left, cell)) return "a write does not cover the current cell";
     return left && !Clock::well_formed(*left) ? "write() returns a malformed cell" : "";
 }
@@ -70,20 +71,20 @@ std::string check_hostile(const OwnedCell& hostile, const OwnedCell& good) {
 
 TEST_CASE("stamps and contexts are as documented in docs/formats/stamps.md") {
     const WriteStamp by{.node = {1}, .incarnation = 2};
-    const OwnedCell tea = written(nullptr, "", by, Kind::put, "tea");
+    const OwnedCell tea = written(nullptr, "", by, RecordKind::put, "tea");
     CHECK(tea.stamp == bytes({3, 1, 2, 1, 0, 0, 3}));
     CHECK(tea.value == "tea");
     CHECK(Clock::context(tea.cell()) == bytes({1, 2, 1}));
 
-    const OwnedCell both = written(&tea, "", {.node = {300}, .incarnation = 1, .time = 6}, Kind::put, "milk");
+    const OwnedCell both = written(&tea, "", {.node = {300}, .incarnation = 1, .time = 6}, RecordKind::put, "milk");
     CHECK(both.stamp == bytes({7, 1, 2, 1, 0xac, 2, 1, 7, 0, 0, 3, 1, 0, 4}));
     CHECK(both.value == "teamilk");
 
-    const OwnedCell more = written(&both, "", by, Kind::put, "");
+    const OwnedCell more = written(&both, "", by, RecordKind::put, "");
     CHECK(more.stamp == bytes({7, 1, 2, 2, 0xac, 2, 1, 7, 0, 1, 3, 0, 0, 0, 1, 0, 4}));
     CHECK(more.value == "teamilk");
 
-    const OwnedCell erased = written(&both, Clock::context(both.cell()), by, Kind::tombstone, "");
+    const OwnedCell erased = written(&both, Clock::context(both.cell()), by, RecordKind::tombstone, "");
     CHECK(erased.stamp == bytes({7, 1, 2, 1, 0xac, 2, 1, 7}));
     CHECK(erased.value == "");
 }
@@ -118,23 +119,23 @@ TEST_CASE("random cells join like the sets of the model and satisfy the laws") {
 
 TEST_CASE("only the canonical form of a cell is well formed") {
     CHECK(well_formed(bytes({3, 1, 2, 1, 0, 0, 3}), "tea"));
-    CHECK(well_formed(bytes({0}), ""));                                  // an empty vector
-    CHECK_FALSE(well_formed("", ""));                                    // no stamp
-    CHECK_FALSE(Clock::well_formed({Kind::tombstone, bytes({0}), ""}));  // such a tombstone would contain nothing
-    CHECK_FALSE(well_formed(bytes({4, 1, 2, 1, 0, 0, 3}), "tea"));       // a vector that ends inside an entry
-    CHECK_FALSE(well_formed(bytes({9, 1, 2, 1, 0, 0, 3}), "tea"));       // a vector that ends behind the stamp
-    CHECK_FALSE(well_formed(bytes({3, 1, 2, 1, 0, 0, 3}), "te"));        // the value is too short
-    CHECK_FALSE(well_formed(bytes({3, 1, 2, 1, 0, 0, 3}), "teas"));      // the value is too long
-    CHECK_FALSE(well_formed(bytes({3, 1, 2, 1, 0, 0}), ""));             // half of a sibling
-    CHECK_FALSE(well_formed(bytes({3, 1, 2, 1, 1, 0, 0}), ""));          // an index outside the vector
-    CHECK_FALSE(well_formed(bytes({3, 1, 2, 1, 0, 1, 0}), ""));          // dot 0
-    CHECK_FALSE(well_formed(bytes({3, 1, 2, 0}), ""));                   // counter 0
-    CHECK_FALSE(well_formed(bytes({3, 1, 2, 2, 0, 0, 0, 0, 1, 0}), "")); // dots in descending order
-    CHECK_FALSE(well_formed(bytes({3, 1, 2, 2, 0, 0, 0, 0, 0, 0}), "")); // a duplicate dot
-    CHECK_FALSE(well_formed(bytes({6, 1, 2, 1, 1, 1, 1}), ""));          // actors in descending order
-    CHECK_FALSE(well_formed(bytes({6, 1, 2, 1, 1, 2, 1}), ""));          // a duplicate actor
-    CHECK_FALSE(well_formed(bytes({4, 1, 2, 0x81, 0}), ""));             // varints that are not minimal
-    CHECK_FALSE(well_formed(bytes({0x80, 0}), ""));                      //
+    CHECK(well_formed(bytes({0}), ""));                                       // an empty vector
+    CHECK_FALSE(well_formed("", ""));                                         // no stamp
+    CHECK_FALSE(Clock::well_formed({RecordKind::tombstone, bytes({0}), ""})); // such a tombstone would contain nothing
+    CHECK_FALSE(well_formed(bytes({4, 1, 2, 1, 0, 0, 3}), "tea"));            // a vector that ends inside an entry
+    CHECK_FALSE(well_formed(bytes({9, 1, 2, 1, 0, 0, 3}), "tea"));            // a vector that ends behind the stamp
+    CHECK_FALSE(well_formed(bytes({3, 1, 2, 1, 0, 0, 3}), "te"));             // the value is too short
+    CHECK_FALSE(well_formed(bytes({3, 1, 2, 1, 0, 0, 3}), "teas"));           // the value is too long
+    CHECK_FALSE(well_formed(bytes({3, 1, 2, 1, 0, 0}), ""));                  // half of a sibling
+    CHECK_FALSE(well_formed(bytes({3, 1, 2, 1, 1, 0, 0}), ""));               // an index outside the vector
+    CHECK_FALSE(well_formed(bytes({3, 1, 2, 1, 0, 1, 0}), ""));               // dot 0
+    CHECK_FALSE(well_formed(bytes({3, 1, 2, 0}), ""));                        // counter 0
+    CHECK_FALSE(well_formed(bytes({3, 1, 2, 2, 0, 0, 0, 0, 1, 0}), ""));      // dots in descending order
+    CHECK_FALSE(well_formed(bytes({3, 1, 2, 2, 0, 0, 0, 0, 0, 0}), ""));      // a duplicate dot
+    CHECK_FALSE(well_formed(bytes({6, 1, 2, 1, 1, 1, 1}), ""));               // actors in descending order
+    CHECK_FALSE(well_formed(bytes({6, 1, 2, 1, 1, 2, 1}), ""));               // a duplicate actor
+    CHECK_FALSE(well_formed(bytes({4, 1, 2, 0x81, 0}), ""));                  // varints that are not minimal
+    CHECK_FALSE(well_formed(bytes({0x80, 0}), ""));                           //
     CHECK_FALSE(well_formed(bytes({7, 0xff, 0xff, 0xff, 0xff, 0xf, 2, 1}), ""));  // no_node
     CHECK_FALSE(well_formed(bytes({7, 1, 0x80, 0x80, 0x80, 0x80, 0x10, 1}), "")); // an incarnation of 33 bits
     CHECK_FALSE(well_formed(bytes({12, 1, 1, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 1}), "")); // 2^63
@@ -144,7 +145,7 @@ TEST_CASE("a context that no read could have returned is rejected") {
     std::string scratch;
     for (const std::string& context : {bytes({1}), bytes({1, 2}), bytes({1, 2, 0}), bytes({1, 2, 1, 1, 2, 1}),
                                        bytes({1, 2, 0x81, 0}), std::string("hello"), std::string(64, '\xff')}) {
-        const auto refused = Clock::write(nullptr, context, {.node = {7}}, Kind::put, "v", scratch);
+        const auto refused = Clock::write(nullptr, context, {.node = {7}}, RecordKind::put, "v", scratch);
         REQUIRE_FALSE(refused);
         CHECK(refused.error() == Errc::invalid_argument);
     }
@@ -169,8 +170,8 @@ TEST_CASE("random and corrupt bytes are rejected or behave like a cell") {
         std::string scratch;
         const std::string context = corrupted(Clock::context(good.cell()), random);
         const Cell there = good.cell();
-        const auto left =
-            Clock::write(&there, context, {.node = {1}, .incarnation = 1, .time = 1 << 20}, Kind::put, "v", scratch);
+        const auto left = Clock::write(&there, context, {.node = {1}, .incarnation = 1, .time = 1 << 20},
+                                       RecordKind::put, "v", scratch);
         if (left && !Clock::well_formed(*left)) wrong += "a context makes a write leave what is not well formed";
         // Even without the check by well_formed, nothing may be read outside of the bytes.
         static_cast<void>(Clock::values(hostile.cell()));

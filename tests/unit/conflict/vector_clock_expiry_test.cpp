@@ -5,8 +5,9 @@
 #include <doctest/doctest.h>
 
 using namespace kvilt;
-using laws::OwnedCell;
-using laws::same_cell;
+using namespace kvilt::testing;
+using laws::detail::OwnedCell;
+using laws::detail::same_cell;
 using Clocks = conflict::VectorClock<>;
 
 namespace {
@@ -16,7 +17,8 @@ OwnedCell with_sibling(const OwnedCell& cell, Bytes value, Deadline deadline) {
     const Cell present = cell.cell();
     const WriteStamp by{.node = {1}, .incarnation = 2, .deadline = deadline};
     std::string scratch;
-    return OwnedCell(Clocks::write(cell.stamp.empty() ? nullptr : &present, {}, by, Kind::put, value, scratch).value());
+    return OwnedCell(
+        Clocks::write(cell.stamp.empty() ? nullptr : &present, {}, by, RecordKind::put, value, scratch).value());
 }
 
 } // namespace
@@ -29,8 +31,8 @@ TEST_CASE("the deadline of a sibling is encoded as documented in docs/formats/st
                                     20));
     CHECK(cell.value == "teamilk");
     CHECK(Clocks::well_formed(cell.cell()));
-    CHECK_FALSE(Clocks::well_formed({Kind::put, cell.stamp.substr(0, 16), "tea"}));
-    CHECK_FALSE(Clocks::well_formed({Kind::put, cell.stamp.substr(0, 9) + std::string(8, '\xff'), "tea"}));
+    CHECK_FALSE(Clocks::well_formed({RecordKind::put, cell.stamp.substr(0, 16), "tea"}));
+    CHECK_FALSE(Clocks::well_formed({RecordKind::put, cell.stamp.substr(0, 9) + std::string(8, '\xff'), "tea"}));
 }
 
 TEST_CASE("expired() removes only the expired siblings and no join restores them") {

@@ -13,9 +13,10 @@
 #include <optional>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using Clock = conflict::VectorClock<>;
-using laws::ConflictHarness;
-using laws::OwnedCell;
+using laws::detail::ConflictHarness;
+using laws::detail::OwnedCell;
 
 namespace {
 
@@ -47,19 +48,20 @@ struct PrunesAnEntry : Corrupted<PrunesAnEntry> {
     }
 };
 struct EraseForgets : Clock {
-    static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
+    static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, RecordKind kind, Bytes value,
                               std::string& scratch) {
         KVILT_TRY_ASSIGN(left, Clock::write(present, context, by, kind, value, scratch));
-        if (kind == Kind::put || values(left) != 0) return left;
+        if (kind == RecordKind::put || values(left) != 0) return left;
         scratch.assign(1, '\0');
-        return Cell{Kind::put, scratch, {}};
+        return Cell{RecordKind::put, scratch, {}};
     }
 };
 // A version vector without dots. Each write covers all earlier writes of its node.
 struct Undotted : Clock {
-    static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
+    static Result<Cell> write(const Cell* present, Bytes context, const WriteStamp& by, RecordKind kind, Bytes value,
                               std::string& scratch) {
-        std::string covered = kind == Kind::put && present != nullptr ? Clock::context(*present) : std::string(context);
+        std::string covered =
+            kind == RecordKind::put && present != nullptr ? Clock::context(*present) : std::string(context);
         return Clock::write(present, covered, by, kind, value, scratch);
     }
 };
@@ -145,8 +147,8 @@ TEST_CASE("a thousand interleaved racing writes leave at most two siblings") {
         std::string scratch;
         const Cell there = copy ? copy->cell() : Cell{};
         const std::string value = "write " + std::to_string(i);
-        const auto left =
-            Clock::write(copy ? &there : nullptr, context, {.node = {1}, .incarnation = 1}, Kind::put, value, scratch);
+        const auto left = Clock::write(copy ? &there : nullptr, context, {.node = {1}, .incarnation = 1},
+                                       RecordKind::put, value, scratch);
         REQUIRE(left);
         context = Clock::context(*left);
         const OwnedCell next(*left);

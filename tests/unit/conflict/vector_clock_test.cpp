@@ -9,9 +9,10 @@
 #include <set>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using conflict::VectorClock;
-using laws::OwnedCell;
-using laws::same_cell;
+using laws::detail::OwnedCell;
+using laws::detail::same_cell;
 using Clock = VectorClock<>;
 
 namespace {
@@ -24,7 +25,7 @@ struct Node {
     std::uint32_t incarnation = 1;
     std::optional<OwnedCell> copy{};
 
-    Result<void> write(Bytes context, Kind kind, Bytes value) {
+    Result<void> write(Bytes context, RecordKind kind, Bytes value) {
         std::string scratch;
         const Cell there = copy ? copy->cell() : Cell{};
         KVILT_TRY_ASSIGN(left, Clock::write(copy ? &there : nullptr, context,
@@ -32,8 +33,8 @@ struct Node {
         copy = OwnedCell(left);
         return {};
     }
-    void put(Bytes context, Bytes value) { REQUIRE(write(context, Kind::put, value)); }
-    void erase(Bytes context) { REQUIRE(write(context, Kind::tombstone, "")); }
+    void put(Bytes context, Bytes value) { REQUIRE(write(context, RecordKind::put, value)); }
+    void erase(Bytes context) { REQUIRE(write(context, RecordKind::tombstone, "")); }
     void take(const Node& other) {
         std::string scratch;
         copy = copy ? OwnedCell(Clock::join(copy->cell(), other.copy->cell(), scratch)) : other.copy;
@@ -125,7 +126,7 @@ TEST_CASE("an erase without context is rejected for an existing key and has no e
     node.erase("");
     CHECK(node.values().empty());
     node.put("", "a");
-    const auto refused = node.write("", Kind::tombstone, "");
+    const auto refused = node.write("", RecordKind::tombstone, "");
     REQUIRE_FALSE(refused);
     CHECK(refused.error().message() == "erase: version conflict: an erase without a context could delete values that "
                                        "were never read; fetch the key and pass its context");
@@ -145,10 +146,11 @@ TEST_CASE("a context from a newer replica also replaces values that the writing 
 TEST_CASE("a single sibling is the plain value and is not copied") {
     std::string scratch, other_room;
     const Bytes value = "in place";
-    const Cell first = Clock::write(nullptr, "", {.node = {1}, .incarnation = 1}, Kind::put, value, scratch).value();
+    const Cell first =
+        Clock::write(nullptr, "", {.node = {1}, .incarnation = 1}, RecordKind::put, value, scratch).value();
     CHECK(first.value.data() == value.data());
     const Cell second =
-        Clock::write(&first, Clock::context(first), {.node = {2}, .incarnation = 1}, Kind::put, "new", other_room)
+        Clock::write(&first, Clock::context(first), {.node = {2}, .incarnation = 1}, RecordKind::put, "new", other_room)
             .value();
     std::string third_room;
     CHECK(Clock::join(first, second, third_room).value.data() == second.value.data());
@@ -171,7 +173,7 @@ TEST_CASE("a write that would exceed a hundred siblings is rejected and the erro
     Node node{.number = 1};
     for (std::size_t i = 0; i < Clock::siblings_max; ++i) node.put("", "value " + std::to_string(i));
     const OwnedCell before = *node.copy;
-    const auto refused = node.write("", Kind::put, "one more");
+    const auto refused = node.write("", RecordKind::put, "one more");
     REQUIRE_FALSE(refused);
     CHECK(refused.error().message() ==
           "write: siblings: the key has 100 concurrent values that this write does not replace, and at most 100 are "
@@ -185,14 +187,14 @@ TEST_CASE("cells of eight nodes that are all at the limit of siblings can still 
     Node joined{.number = 100};
     for (std::uint32_t number = 0; number < 8; ++number) {
         Node node{.number = 1'000'000 + number};
-        while (node.write("", Kind::put, std::string(200, 'v'))) {
+        while (node.write("", RecordKind::put, std::string(200, 'v'))) {
         }
         CHECK(node.values().size() == Clock::siblings_max);
         joined.take(node);
     }
     CHECK(Clock::well_formed(joined.copy->cell()));
     CHECK(Clock::values(joined.copy->cell()) == 8 * Clock::siblings_max);
-    CHECK_FALSE(joined.write("", Kind::put, "one more"));
+    CHECK_FALSE(joined.write("", RecordKind::put, "one more"));
     joined.put(joined.context(), "one");
     CHECK(joined.values() == Values{"one"});
 }
@@ -201,7 +203,7 @@ TEST_CASE("a key with an oversized version vector rejects writes but can still b
     Node node{.number = 70'000};
     std::size_t lives = 0;
     Result<void> left{};
-    while ((left = node.write(node.copy ? node.context() : "", Kind::put, "v"))) {
+    while ((left = node.write(node.copy ? node.context() : "", RecordKind::put, "v"))) {
         ++node.incarnation;
         ++lives;
     }
@@ -217,7 +219,7 @@ TEST_CASE("the total size of siblings is limited and a write beyond the limit is
     const std::string half(Clock::siblings_value_bytes_max / 2 + 1, 'h');
     Node node{.number = 1};
     node.put("", half);
-    const auto refused = node.write("", Kind::put, half);
+    const auto refused = node.write("", RecordKind::put, half);
     REQUIRE_FALSE(refused);
     CHECK(refused.error() == Errc::invalid_argument);
     node.put(node.context(), half);
@@ -226,13 +228,13 @@ TEST_CASE("the total size of siblings is limited and a write beyond the limit is
 TEST_CASE("a fully purged key never reuses a dot") {
     const WriteStamp by{.node = {1}, .incarnation = 1, .time = 40};
     std::string scratch, other_room, third_room;
-    const Cell before = Clock::write(nullptr, "", by, Kind::put, "before", scratch).value();
+    const Cell before = Clock::write(nullptr, "", by, RecordKind::put, "before", scratch).value();
     const std::string old_context = Clock::context(before);
     // The cell is erased and its tombstone dropped everywhere. Then a client writes the key, and another one uses the
     // old context.
     const WriteStamp later{.node = {1}, .incarnation = 1, .time = 77};
-    const Cell unseen = Clock::write(nullptr, "", later, Kind::put, "unseen", other_room).value();
-    const Cell after = Clock::write(&unseen, old_context, later, Kind::put, "after", third_room).value();
+    const Cell unseen = Clock::write(nullptr, "", later, RecordKind::put, "unseen", other_room).value();
+    const Cell after = Clock::write(&unseen, old_context, later, RecordKind::put, "after", third_room).value();
     CHECK(laws::detail::values_of<Clock>(after) == Values{"unseen", "after"});
 }
 
@@ -241,7 +243,7 @@ TEST_CASE("a context with a future dot of the writing node is rejected") {
     twin.put("", "a");
     twin.put("", "b");
     node.put("", "c");
-    const auto refused = node.write(twin.context(), Kind::put, "d");
+    const auto refused = node.write(twin.context(), RecordKind::put, "d");
     REQUIRE_FALSE(refused);
     CHECK(refused.error().message() == "write: version conflict: the context contains write 2 of node 1, but that node "
                                        "has made at most 1; read again and write with the context of that read");
@@ -254,9 +256,9 @@ TEST_CASE("with a merge function readers get one value and the siblings capabili
     CHECK(Clock::provides.has(Capability::siblings));
     std::string scratch, other_room, merged_room;
     const WriteStamp by{.node = {1}, .incarnation = 1};
-    const Cell one = Merged::write(nullptr, "", by, Kind::put, "ac", scratch).value();
+    const Cell one = Merged::write(nullptr, "", by, RecordKind::put, "ac", scratch).value();
     CHECK(Merged::merged(one, merged_room).data() == one.value.data());
-    const Cell two = Merged::write(&one, "", by, Kind::put, "ad", other_room).value();
+    const Cell two = Merged::write(&one, "", by, RecordKind::put, "ad", other_room).value();
     CHECK(Merged::merged(two, merged_room) == "acd");
 }
 
@@ -284,7 +286,7 @@ TEST_CASE("a pruned cell keeps its siblings and only the vector entries they nee
     const auto write = [&](std::uint32_t life, Bytes context, Bytes value) {
         const WriteStamp by{.node = NodeId{life % 3}, .incarnation = life, .time = 0};
         const Cell* const present = cell.stamp.empty() ? nullptr : &cell;
-        cell = Clock::write(present, context, by, Kind::put, value, rooms[life]).value();
+        cell = Clock::write(present, context, by, RecordKind::put, value, rooms[life]).value();
     };
     for (std::uint32_t life = 0; life < 33; ++life) {
         CHECK_FALSE(Clock::needs_pruning(cell));
@@ -309,7 +311,7 @@ TEST_CASE("a pruned cell keeps its siblings and only the vector entries they nee
 TEST_CASE("a node whose write counter for a key is exhausted accepts no further write") {
     std::string first, second;
     const WriteStamp by{.incarnation = 1, .time = conflict::detail::counter_max - 1};
-    const Cell last = Clock::write(nullptr, {}, by, Kind::put, "v", first).value();
+    const Cell last = Clock::write(nullptr, {}, by, RecordKind::put, "v", first).value();
     REQUIRE(Clock::well_formed(last));
-    CHECK(Clock::write(&last, Clock::context(last), by, Kind::put, "w", second).error() == Errc::full);
+    CHECK(Clock::write(&last, Clock::context(last), by, RecordKind::put, "w", second).error() == Errc::full);
 }

@@ -2,7 +2,7 @@
 // writes the format described in docs/formats/stamps.md.
 #pragma once
 
-#include <kvilt/testing/laws/conflict_harness.hpp>
+#include <kvilt/testing/detail/laws/conflict_harness.hpp>
 
 #include <map>
 #include <string>
@@ -48,7 +48,7 @@ struct VectorModel {
             const auto entry = std::next(model.vector.begin(), static_cast<std::ptrdiff_t>(index % deadline_flag));
             kvilt::Deadline deadline = kvilt::no_deadline;
             if (index >= deadline_flag) {
-                deadline = kvilt::coding::load<kvilt::Deadline>(rest.data());
+                deadline = kvilt::detail::coding::load<kvilt::Deadline>(rest.data());
                 rest.remove_prefix(sizeof deadline);
             }
             model.siblings[{entry->first, entry->second - behind}] = Sibling(values.substr(0, bytes), deadline);
@@ -69,8 +69,8 @@ struct VectorModel {
         return bytes;
     }
 
-    kvilt::laws::OwnedCell cell() const {
-        kvilt::laws::OwnedCell made;
+    kvilt::testing::laws::detail::OwnedCell cell() const {
+        kvilt::testing::laws::detail::OwnedCell made;
         put(made.stamp, context().size());
         made.stamp += context();
         for (const auto& [dot, sibling] : siblings) {
@@ -80,7 +80,7 @@ struct VectorModel {
             put(made.stamp, deadline == kvilt::no_deadline ? index : index + deadline_flag);
             put(made.stamp, entry->second - dot.second);
             put(made.stamp, value.size());
-            made.stamp += kvilt::DeadlineStamp(deadline).bytes();
+            made.stamp += kvilt::ext::DeadlineStamp(deadline).bytes();
             made.value += value;
         }
         return made;
@@ -88,9 +88,9 @@ struct VectorModel {
 
     // Writes the cell into `scratch`, where a join also writes its result.
     kvilt::Cell written(std::string& scratch) const {
-        const kvilt::laws::OwnedCell made = cell();
+        const kvilt::testing::laws::detail::OwnedCell made = cell();
         scratch = made.stamp + made.value;
-        return {kvilt::Kind::put, kvilt::Bytes(scratch).substr(0, made.stamp.size()),
+        return {kvilt::RecordKind::put, kvilt::Bytes(scratch).substr(0, made.stamp.size()),
                 kvilt::Bytes(scratch).substr(made.stamp.size())};
     }
 
@@ -109,7 +109,7 @@ struct VectorModel {
     }
 
     // A random vector with random dots, also such as no history can produce.
-    static VectorModel random(kvilt::laws::TestRandom& random) {
+    static VectorModel random(kvilt::testing::laws::detail::TestRandom& random) {
         VectorModel model;
         const std::uint64_t counters = random.one_in(3) ? 300 : 4;
         for (std::size_t entries = random.below(5); entries > 0; --entries)

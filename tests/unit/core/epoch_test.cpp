@@ -4,6 +4,7 @@
 #include <doctest/doctest.h>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 TEST_CASE_TEMPLATE("a long pin delays freeing only the objects that existed when it was taken", Threads, threads::One,
                    threads::Many) {

@@ -1,5 +1,5 @@
 #include <kvilt/core/hybrid_clock.hpp>
-#include <kvilt/testing/laws/test_data.hpp>
+#include <kvilt/testing/detail/laws/test_data.hpp>
 
 #include <doctest/doctest.h>
 
@@ -10,6 +10,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 TEST_CASE_TEMPLATE("a new timestamp is the later of the wall clock and the previous timestamp plus one", Threads,
                    threads::One, threads::Many) {
@@ -75,7 +76,7 @@ TEST_CASE("a clock starts above its lower bound regardless of the wall clock") {
 
 TEST_CASE("clocks that observe each other order causes before effects even if wall clocks jump") {
     for_each_seed(200, [](std::uint64_t seed) {
-        laws::TestRandom random(seed);
+        laws::detail::TestRandom random(seed);
         std::vector<std::unique_ptr<HybridClock<threads::One>>> clocks;
         for (int i = 0; i < 3; ++i) clocks.push_back(std::make_unique<HybridClock<threads::One>>());
         std::uint64_t cause = 0;

@@ -1,4 +1,4 @@
-#include <kvilt/detail/core/key_set.hpp>
+#include <kvilt/detail/core/containers/key_set.hpp>
 
 #include <doctest/doctest.h>
 

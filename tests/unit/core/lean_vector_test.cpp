@@ -1,4 +1,4 @@
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <doctest/doctest.h>
 

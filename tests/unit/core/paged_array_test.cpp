@@ -1,5 +1,5 @@
 // Tests PagedArray.
-#include <kvilt/detail/core/paged_array.hpp>
+#include <kvilt/detail/core/containers/paged_array.hpp>
 
 #include <doctest/doctest.h>
 

@@ -1,4 +1,4 @@
-#include <kvilt/detail/core/pages.hpp>
+#include <kvilt/detail/core/containers/pages.hpp>
 
 #include <doctest/doctest.h>
 

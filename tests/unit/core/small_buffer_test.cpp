@@ -1,4 +1,4 @@
-#include <kvilt/detail/core/small_buffer.hpp>
+#include <kvilt/detail/core/containers/small_buffer.hpp>
 
 #include <doctest/doctest.h>
 

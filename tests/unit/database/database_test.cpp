@@ -2,7 +2,7 @@
 // operations on raw keys.
 #include <kvilt/backup.hpp>
 #include <kvilt/bulk_load.hpp>
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/copy.hpp>
 #include <kvilt/database.hpp>
 #include <kvilt/default_store.hpp>
@@ -30,6 +30,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -213,7 +214,7 @@ TEST_SUITE("database") {
         auto feed = subscribe(db).value();
         for (const char* key : {"a", "b"}) db.put(key, std::string(8_KiB, 'v')).value();
         db.flush().value();
-        CHECK(metrics_of(db).stats.tables == 2);
+        CHECK(metrics_of(db).stats.sstables == 2);
         CHECK(feed.next().value()->begin()->key == "a");
     }
 
@@ -257,13 +258,13 @@ TEST_SUITE("database") {
         Database db = open_default(world);
         db.put("a", "1").value();
         db.flush().value();
-        CHECK(db.stats().tables == 1);
+        CHECK(db.stats().sstables == 1);
         CHECK(db.verify().value() > 0);
         db.checkpoint("copy").value();
         CHECK(DefaultStore::open("copy", {}, world.environment()).value().get("a").value() == "1");
         db.erase("a").value();
         db.compact().value();
-        CHECK(db.stats().table_entries == 0);
+        CHECK(db.stats().sstable_entries == 0);
         db.resume().value();
         db.put("b", "2").value();
         db.sync().value();
@@ -404,7 +405,7 @@ TEST_SUITE("database") {
         db->flush().value();
         REQUIRE(closed);
         CHECK(closed->error() == Errc::invalid_argument);
-        CHECK(metrics_of(*db)[Task::flush].count() == 1);
+        CHECK(metrics_of(*db)[BackgroundTask::flush].count() == 1);
         CHECK(db->close());
     }
 

@@ -1,7 +1,7 @@
 // Tests backups, bulk loads, the change feed, compression, metrics and events on a Database, alone and together.
 #include <kvilt/backup.hpp>
 #include <kvilt/bulk_load.hpp>
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/copy.hpp>
 #include <kvilt/database.hpp>
 #include <kvilt/destroy.hpp>
@@ -27,6 +27,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -107,7 +108,7 @@ bool is_filled(const Database& db) {
 
 bool is_compressed(Database& db) {
     db.compact().value();
-    return db.stats().table_bytes < filler_bytes * 3 / 4;
+    return db.stats().sstable_bytes < filler_bytes * 3 / 4;
 }
 
 Keys drain(auto& feed) {
@@ -177,7 +178,8 @@ TEST_SUITE("database features") {
                 CHECK(has_towns(copy));
                 CHECK(copy.get("last").value() == "in the WAL");
                 CHECK(is_compressed(copy) == options.compression.has_value());
-                CHECK(error_of(subscribe(copy, position)) == (options.change_feed ? Errc::gap : Errc::invalid_option));
+                CHECK(error_of(subscribe(copy, position)) ==
+                      (options.change_feed ? Errc::history_unavailable : Errc::invalid_option));
                 CHECK(subscribe(copy).has_value() == options.change_feed);
             }
         });
@@ -312,7 +314,7 @@ TEST_SUITE("database features") {
             fill(reopened);
             if (exceeds_limit) fill(reopened);
             auto feed = subscribe(reopened, position);
-            CHECK(error_of(feed) == (exceeds_limit ? std::optional(Errc::gap) : std::nullopt));
+            CHECK(error_of(feed) == (exceeds_limit ? std::optional(Errc::history_unavailable) : std::nullopt));
             if (feed) CHECK(drain(*feed).size() == filler_count);
         }
     }
@@ -338,13 +340,13 @@ TEST_SUITE("database features") {
                 CHECK(count_files(*after, "history-") == 0);
         }
         CHECK(!is_on);
-        CHECK(error_of(feed.next()) == Errc::gap);
+        CHECK(error_of(feed.next()) == Errc::history_unavailable);
         CHECK(error_of(subscribe(db)) == Errc::invalid_option);
         fill(db);
         CHECK(count_files(world, "HISTORY") + count_files(world, "history-") == 0);
         db.close().value();
         db = open_in(world, {.change_feed = true}).value();
-        CHECK(error_of(subscribe(db, feed.position())) == Errc::gap);
+        CHECK(error_of(subscribe(db, feed.position())) == Errc::history_unavailable);
         CHECK(is_filled(db));
     }
 
@@ -378,7 +380,7 @@ TEST_SUITE("database features") {
         numbers.visit_changes(*feed.next().value(), add).value();
         CHECK(seen == 11);
         load_towns(db);
-        CHECK(thrown_by([&] { drain(feed); }) == Errc::gap);
+        CHECK(thrown_by([&] { drain(feed); }) == Errc::history_unavailable);
 
         Database replica = open_in(world, {}, "replica").value();
         const auto write = [&](const Commit& commit) { return kvilt::apply(replica, commit, "position"); };
@@ -448,7 +450,7 @@ TEST_SUITE("database features") {
             Database db = open_in(world, {.compression = algorithm}).value();
             if (sizes.empty()) db.put("key", std::string(20'000, 'v')).value();
             db.compact().value();
-            sizes.push_back(db.stats().table_bytes);
+            sizes.push_back(db.stats().sstable_bytes);
         }
         CHECK(sizes[1] < sizes[0] / 2);
         CHECK(sizes[2] == sizes[0]);
@@ -498,7 +500,7 @@ TEST_SUITE("database features") {
         for (const StoreCall call : {StoreCall::put, StoreCall::get, StoreCall::transaction, StoreCall::scan})
             CHECK(metrics[call].count() == 1);
         CHECK(metrics[TableSearch::found] == 1);
-        CHECK(metrics[Task::flush].count() == 1);
+        CHECK(metrics[BackgroundTask::flush].count() == 1);
         CHECK(metrics[StallCause::sync].count() > 0);
         CHECK(metrics[Errc::io] == 1);
         CHECK(metrics.oldest_snapshot_age == 3s);
@@ -523,7 +525,7 @@ TEST_SUITE("database features") {
         load_towns(*db);
         db->flush().value();
         CHECK(std::ranges::count(kinds, EventKind::load) == 1);
-        CHECK(metrics_of(*db)[Task::load].count() == 1);
+        CHECK(metrics_of(*db)[BackgroundTask::load].count() == 1);
     }
 
     TEST_CASE("sync_interval makes writes durable after that time") {

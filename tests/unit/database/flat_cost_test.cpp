@@ -12,6 +12,7 @@
 namespace flat_cost_test {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 std::uint64_t memtable_reads = 0;
 

@@ -10,7 +10,7 @@
 using namespace kvilt;
 
 TEST_CASE("the writer lock excludes threads whichever way they acquire it") {
-    engine::BackoffMutex<threads::Many> mutex;
+    detail::engine::BackoffMutex<threads::Many> mutex;
     constexpr int turns = 20'000;
     int count = 0;
     std::vector<std::thread> writers;
@@ -32,7 +32,7 @@ TEST_CASE("the writer lock excludes threads whichever way they acquire it") {
 }
 
 TEST_CASE("every busy writer gets turns at the writer lock although none of them pauses") {
-    engine::BackoffMutex<threads::Many> mutex;
+    detail::engine::BackoffMutex<threads::Many> mutex;
     constexpr int count = 4;
     std::atomic<int> satisfied{0};
     std::vector<std::thread> writers;

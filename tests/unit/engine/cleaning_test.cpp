@@ -13,6 +13,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -152,9 +153,10 @@ TEST_CASE("an erased key stays erased when cleaning copies its old value past th
 }
 
 TEST_CASE("a version that no reader can see is unlinked when its successor is written") {
-    using EnginePolicies = engine::EnginePolicies<memtable::Hash<>, log::Written, table::None, conflict::Overwrite>;
+    using EnginePolicies =
+        detail::engine::EnginePolicies<memtable::Hash<>, log::Written, table::None, conflict::Overwrite>;
     MemoryWorld world;
-    const auto engine = engine::Engine<EnginePolicies>::open({}, "store", world.environment()).value();
+    const auto engine = detail::engine::Engine<EnginePolicies>::open({}, "store", world.environment()).value();
     const auto put = [&](Bytes value) {
         engine->write("key", value, Always(), {}).value();
         const kvilt::detail::MutexLock lock(engine->state().writer);
@@ -321,9 +323,10 @@ TEST_CASE("a cache evicts while other threads read, and a stalled reader does no
 }
 
 TEST_CASE("an erased key leaves the index immediately unless a snapshot sees it and never reappears") {
-    using EnginePolicies = engine::EnginePolicies<memtable::Hash<>, log::Written, table::None, conflict::Overwrite>;
+    using EnginePolicies =
+        detail::engine::EnginePolicies<memtable::Hash<>, log::Written, table::None, conflict::Overwrite>;
     MemoryWorld world;
-    const auto engine = engine::Engine<EnginePolicies>::open({}, "store", world.environment()).value();
+    const auto engine = detail::engine::Engine<EnginePolicies>::open({}, "store", world.environment()).value();
     const auto head_of = [&](Bytes key) {
         const kvilt::detail::MutexLock lock(engine->state().writer);
         return engine->state().active->index.find(key);
@@ -338,12 +341,12 @@ TEST_CASE("an erased key leaves the index immediately unless a snapshot sees it 
     CHECK(head_of("batched")->value() == "again");
     const Sequence at = engine->take_snapshot();
     engine->write("seen", std::nullopt, Always(), {}).value();
-    CHECK(head_of("seen")->kind() == Kind::tombstone);
+    CHECK(head_of("seen")->kind() == RecordKind::tombstone);
     CHECK(kvilt::detail::view_value(*engine, "seen", {&at}, [](Bytes value) { CHECK(value == "value"); }).value());
     engine->release_snapshot(at);
 
     const auto next = world.kill();
-    const auto again = engine::Engine<EnginePolicies>::open({}, "store", next->environment()).value();
+    const auto again = detail::engine::Engine<EnginePolicies>::open({}, "store", next->environment()).value();
     for (const char* key : {"seen", "unseen"})
         CHECK_FALSE(kvilt::detail::view_value(*again, key, {}, [](Bytes) {}).value());
     again->compact().value();

@@ -9,6 +9,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -27,7 +28,7 @@ template <class S>
 void fill(S& store, bool flushed) {
     for (int key = 0; key < keys; ++key) {
         store.put(std::to_string(key), "value", {.sync = key == keys - 1}).value();
-        if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::tables>)
+        if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::sstables>)
             if (key == keys / 2 || (flushed && key == keys - 1)) store.flush().value();
     }
 }

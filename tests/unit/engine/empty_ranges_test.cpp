@@ -18,6 +18,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -72,7 +73,7 @@ void play(S& store, std::uint64_t seed) {
             for (std::uint64_t key = at; key < at + 400; ++key) store.erase(key_of(key)).value();
             model.erase(model.lower_bound(key_of(at)), model.lower_bound(key_of(at + 400)));
         } else if (action < 312) {
-            if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::tables>) store.flush().value();
+            if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::sstables>) store.flush().value();
         } else if (action < 313) {
             store.compact().value();
         } else if (action < 316) {
@@ -117,7 +118,7 @@ TEST_CASE("cursors satisfy the laws while values expire in cached SSTables") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     auto store = Expiring::open("store", {}, world.environment()).value();
     const std::vector<std::string> keys = laws::cursor_test_keys();
-    const auto disturb = [&](laws::TestRandom& random, laws::Entries& entries) {
+    const auto disturb = [&](laws::detail::TestRandom& random, laws::Entries& entries) {
         world.clock().advance(1s);
         std::erase_if(entries, [](const auto& entry) { return entry.second == "expires"; });
         for (std::size_t at = random.below(keys.size()); at < keys.size() && !random.one_in(30); ++at)

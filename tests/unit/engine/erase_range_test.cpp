@@ -15,6 +15,7 @@
 #include <string>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -25,7 +26,7 @@ using Model = std::map<std::string, std::string>;
 constexpr const char* directory = "store";
 
 template <class S>
-constexpr bool has_tables = S::template has<Capability::tables>;
+constexpr bool has_tables = S::template has<Capability::sstables>;
 
 template <class S = Lsm>
 typename S::Options small() {
@@ -111,7 +112,7 @@ void play(std::uint64_t number) {
             store->compact().value();
             if (snapshot) continue;
             const Stats stats = store->stats();
-            REQUIRE((has_tables<S> ? stats.table_entries : stats.memtable_keys) == model.size());
+            REQUIRE((has_tables<S> ? stats.sstable_entries : stats.memtable_keys) == model.size());
         } else if (draw < 870) {
             snapshot.reset();
             if (draw % 2 == 0) store->close().value();
@@ -145,9 +146,9 @@ TEST_CASE_TEMPLATE("cursors satisfy the laws during range erases and maintenance
     auto store = S::open(directory, small<S>(), world.environment()).value();
     auto& backend = detail::BackendAccess::backend(store);
     const std::vector<std::string> keys = laws::cursor_test_keys();
-    const auto disturb = [&](laws::TestRandom& random, laws::Entries& entries) {
+    const auto disturb = [&](laws::detail::TestRandom& random, laws::Entries& entries) {
         const Range erased{keys[random.below(keys.size())], keys[random.below(keys.size())]};
-        if (!erased.empty() && *erased.to < row_marker) {
+        if (!erased.empty() && *erased.to < detail::row_marker) {
             erase_by_tombstone(store, erased);
             std::erase_if(entries, [&](const auto& entry) { return erased.contains(entry.first); });
         }
@@ -210,7 +211,7 @@ TEST_CASE("an erased range is reclaimed without compact() and without reading it
     const std::string value(500, 'v');
     for (std::size_t n = 0; n < 4'000; ++n) store.put(key_of(n), value).value();
     store.compact().value();
-    const std::uint64_t before = store.stats().table_bytes;
+    const std::uint64_t before = store.stats().sstable_bytes;
     std::uint64_t written = 0;
     world.on_call([&](const Call& call) {
         if (call.kind == CallKind::write && !call.done && call.path.find("table-") != std::string::npos) ++written;
@@ -218,7 +219,7 @@ TEST_CASE("an erased range is reclaimed without compact() and without reading it
     store.erase_range(range(key_of(100), key_of(3'900))).value();
     for (std::size_t n = 0; n < 300; ++n) store.put("z", value).value(); // with threads::One, writers do the work
     world.on_call({});
-    CHECK(store.stats().table_bytes < before / 10);
+    CHECK(store.stats().sstable_bytes < before / 10);
     CHECK(written < 100);
     CHECK(store.get(key_of(99)).value() == value);
     CHECK(store.get(key_of(100)).value() == std::nullopt);
@@ -236,7 +237,7 @@ TEST_CASE("a file is dropped unread exactly if newer range tombstones leave no g
             pieces.back().from = from;
             pieces.back().to = to;
         }
-        return table::covers_all_of(RangeTombstones(std::move(pieces)), file);
+        return table::detail::covers_all_of(RangeTombstones(std::move(pieces)), file);
     };
     CHECK(covers(11, {{"b", "c"}, {"x", "y"}, {"c", "e"}, {"d", "g"}}));
     CHECK(covers(11, {{"", "c"}, {"c", ""}}));
@@ -256,7 +257,7 @@ TEST_CASE("an erased range is reclaimed even if its keys were in a memtable awai
     store.erase_range(all()).value();
     world.run_pending();
     CHECK(store.stats().flushes > 0);
-    CHECK(store.stats().table_bytes == 0);
+    CHECK(store.stats().sstable_bytes == 0);
 }
 
 TEST_CASE("a range erase conflicts with a transaction that read inside the range") {

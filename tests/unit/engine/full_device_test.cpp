@@ -10,6 +10,7 @@
 #include <string>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -199,7 +200,7 @@ TEST_CASE_TEMPLATE("an LSM store that has filled its disk erases, compacts and w
             full.erase_range(round * 10'000, round * 10'000 + 25'000);
         if (round % 3 == 2) full.reopen();
         REQUIRE(why(full.store.compact()) == "");
-        CHECK(full.store.stats().table_entries == full.model.size());
+        CHECK(full.store.stats().sstable_entries == full.model.size());
         CHECK(full.fill() > 0);
         CHECK(full.model.size() > filled * 9 / 10);
         REQUIRE(full.holds(full.store, full.model));
@@ -236,7 +237,7 @@ TEST_CASE_TEMPLATE("erasing a range frees a disk that another program has filled
 TEST_CASE("a store that is reopened with several unflushed memtables has room to flush them") {
     FullTree<test_stores::SharedTree> full;
     const auto put = [&full] { return full.store.put(std::to_string(900'000'000 + ++full.puts), full.value_of(0)); };
-    full.world.set_capacity(memory::unlimited);
+    full.world.set_capacity(detail::memory::unlimited);
     full.store.compact().value();
     while (full.store.stats().frozen_memtables < 2) put().value();
     full.world.set_capacity(full.world.used_bytes() + 2_MiB);
@@ -256,16 +257,16 @@ TEST_CASE("erased keys stay erased if compact() has no room to rewrite their SST
     const Result<void> compacted = full.store.compact();
     REQUIRE(!compacted.has_value());
     CHECK(compacted.error() == Errc::full);
-    CHECK(full.store.stats().table_tombstones > 0);
+    CHECK(full.store.stats().sstable_tombstones > 0);
     CHECK(full.holds(full.store, full.model));
     full.world.set_capacity(full.world.used_bytes() + 1200_KiB); // room for one SSTable
     REQUIRE(why(full.store.compact()) == "");
-    CHECK(full.store.stats().table_entries == full.model.size());
+    CHECK(full.store.stats().sstable_entries == full.model.size());
 }
 
 TEST_CASE("a store stays writable if the disk has room for an SSTable but not for the manifest edit") {
     FullTree<Tree> full;
-    full.world.set_capacity(memory::unlimited);
+    full.world.set_capacity(detail::memory::unlimited);
     full.store.compact().value();
     const std::string last(30'000, 'z'); // makes the edit larger than the manifest's spare room
     full.store.put(last, full.value_of(0)).value();
@@ -301,7 +302,7 @@ TEST_CASE("compact() on a full disk keeps what a snapshot sees") {
         CHECK(full.holds(full.store, full.model));
     }
     REQUIRE(why(full.store.compact()) == "");
-    CHECK(full.store.stats().table_entries == full.model.size());
+    CHECK(full.store.stats().sstable_entries == full.model.size());
     CHECK(full.holds(full.store, full.model));
 }
 

@@ -8,15 +8,16 @@
 #include "../../stores.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
 // Returns the violation that the checker reports while `field` has the value `wrong`.
 template <class Engine, class T>
 std::string violation_with(Engine& backend, T& field, std::type_identity_t<T> wrong) {
-    REQUIRE(engine::check_invariants(backend).empty());
+    REQUIRE(detail::engine::check_invariants(backend).empty());
     std::swap(field, wrong);
-    const std::string violation(engine::check_invariants(backend));
+    const std::string violation(detail::engine::check_invariants(backend));
     std::swap(field, wrong);
     return violation;
 }
@@ -30,7 +31,7 @@ void plant_in_tree() KVILT_UNCHECKED {
     store.put("b", "3").value();
     auto& backend = kvilt::detail::BackendAccess::backend(store);
     auto& state = backend.state();
-    auto& recorded = const_cast<engine::ManifestState&>(state.manifest().state());
+    auto& recorded = const_cast<detail::engine::ManifestState&>(state.manifest().state());
 
     CHECK(violation_with(backend, state.active->highest, 2).contains("never published"));
     CHECK(violation_with(backend, state.active->segments, {}).contains("does not own"));
@@ -41,9 +42,9 @@ void plant_in_tree() KVILT_UNCHECKED {
 
     LogRecord* const head = state.active->index.find("b");
     head->set_older(state.active->index.find("a"));
-    CHECK(engine::check_invariants(backend).contains("another key"));
+    CHECK(detail::engine::check_invariants(backend).contains("another key"));
     head->set_older(head);
-    CHECK(engine::check_invariants(backend).contains("out of order"));
+    CHECK(detail::engine::check_invariants(backend).contains("out of order"));
     head->set_older(nullptr);
 }
 

@@ -8,6 +8,7 @@
 #include "../../stores.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -19,23 +20,23 @@ using ShardsOnDisk = test_stores::RangeShards<test_stores::ArtLog>;
 
 TEST_CASE("a small container shrinks the default sizes of an LSM store but not the chosen ones") {
     using P = detail::BackendIn<test_stores::Tree>::Policies;
-    const auto fitted = [](engine::EngineOptions<P> options, std::uint64_t limit) {
-        engine::fit_defaults_to_memory<P>(options, limit);
+    const auto fitted = [](detail::engine::EngineOptions<P> options, std::uint64_t limit) {
+        detail::engine::fit_defaults_to_memory<P>(options, limit);
         return std::pair(options.memtable.bytes_max, options.table.cache_bytes_max);
     };
     CHECK(fitted({}, ~std::uint64_t{0}) == std::pair(64_MiB, 64_MiB));
     CHECK(fitted({}, 2_GiB) == std::pair(64_MiB, 64_MiB));
     CHECK(fitted({}, 192_MiB) == std::pair(8_MiB, 24_MiB));
-    CHECK(fitted(engine::options_per_shard<P>({}, 4), 192_MiB) == std::pair(2_MiB, 6_MiB));
-    engine::EngineOptions<P> chosen;
+    CHECK(fitted(detail::engine::options_per_shard<P>({}, 4), 192_MiB) == std::pair(2_MiB, 6_MiB));
+    detail::engine::EngineOptions<P> chosen;
     chosen.memtable.bytes_max = 32_MiB;
     CHECK(fitted(chosen, 192_MiB) == std::pair(32_MiB, 24_MiB));
     CHECK(fitted({}, 1).first >= 64_KiB);
 
     for (const std::size_t budget : {std::size_t{0}, std::size_t{32_MiB}}) {
-        engine::EngineOptions<P> options;
+        detail::engine::EngineOptions<P> options;
         options.memory_bytes_max = budget;
-        engine::fit_defaults_to_memory<P>(options, 128_MiB);
+        detail::engine::fit_defaults_to_memory<P>(options, 128_MiB);
         CHECK(options.table.file_bytes_max == 8_MiB);
     }
 }
@@ -45,7 +46,7 @@ TEST_CASE("the manifest does not grow with the number of freed segments") {
     auto store = Ring::open("store", {.log = {.segment_bytes_min = 4096}}, world.environment()).value();
     for (int i = 0; i < 20'000; ++i) store.put("key" + std::to_string(i % 10), std::string(500, 'v')).value();
     REQUIRE(store.stats().cleaned_segments > 50);
-    const auto manifest = engine::Manifest::read(world.environment(), "store").value();
+    const auto manifest = detail::engine::Manifest::read(world.environment(), "store").value();
     CHECK(manifest.state().log.freed.size() < 8);
     const auto next = world.kill();
     auto again = Ring::open("store", {}, next->environment()).value();
@@ -54,9 +55,10 @@ TEST_CASE("the manifest does not grow with the number of freed segments") {
 
 TEST_CASE("a batch that writes one key many times leaves only the last version") {
     constexpr int times = 100'000;
-    using EnginePolicies = engine::EnginePolicies<memtable::Art<>, log::Mapped, table::None, conflict::Overwrite>;
+    using EnginePolicies =
+        detail::engine::EnginePolicies<memtable::Art<>, log::Mapped, table::None, conflict::Overwrite>;
     MemoryWorld world;
-    const auto engine = engine::Engine<EnginePolicies>::open({}, "store", world.environment()).value();
+    const auto engine = detail::engine::Engine<EnginePolicies>::open({}, "store", world.environment()).value();
     const auto head = [&] {
         const kvilt::detail::MutexLock lock(engine->state().writer);
         return engine->state().active->index.find("key");

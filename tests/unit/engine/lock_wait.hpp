@@ -12,6 +12,7 @@
 namespace lock_wait {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 
 // A clock that calls `act` in a sleep, when the time is `due`.

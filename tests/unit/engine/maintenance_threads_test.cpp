@@ -16,6 +16,7 @@
 #include <utility>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 
 namespace {
@@ -172,7 +173,7 @@ TEST_CASE("a writer waits for a flush but not for an entire manual compaction") 
 }
 
 TEST_CASE("a thread that keeps retaking a lock does not starve another thread") {
-    engine::WaiterCountingMutex<threads::Many> mutex;
+    detail::engine::WaiterCountingMutex<threads::Many> mutex;
     for (int round = 0; round < 20; ++round) {
         bool has_had_turn = false;
         std::unique_lock busy(mutex);

@@ -17,6 +17,7 @@
 namespace one_thread {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 using Action = std::function<void()>;
 

@@ -9,6 +9,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace one_thread;
 
 namespace {

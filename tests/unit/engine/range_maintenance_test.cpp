@@ -16,6 +16,7 @@
 namespace range_maintenance {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using test_stores::Tree;
 using Content = std::map<std::string, std::string>;
 
@@ -70,10 +71,10 @@ TEST_CASE("compacting a range frees its space and rewrites little else") {
     SUBCASE("erased by a range tombstone") { // https://github.com/facebook/rocksdb/issues/2752
         store.erase_range(names(500, 700)).value();
     }
-    CHECK(table_bytes_written(world, compact) < before.table_bytes / 6);
+    CHECK(table_bytes_written(world, compact) < before.sstable_bytes / 6);
     CHECK(store.approximate_size(names(500, 700)).value() == 0);
-    CHECK(store.stats().table_entries == 1'801);
-    CHECK(store.stats().table_tombstones == 1); // it still hides a value in a file outside the range
+    CHECK(store.stats().sstable_entries == 1'801);
+    CHECK(store.stats().sstable_tombstones == 1); // it still hides a value in a file outside the range
     CHECK(read_all(store).size() == 1'799);
     CHECK(table_bytes_written(world, compact) == 0);
 }
@@ -89,7 +90,7 @@ TEST_CASE("a range compaction splits a file that was written with a larger limit
     store = Tree::open("store", small_files(), world.environment()).value();
     store.erase(name(5)).value();
     store.compact(names(4, 6)).value();
-    CHECK(store.stats().table_bytes / store.stats().tables < 64_KiB);
+    CHECK(store.stats().sstable_bytes / store.stats().sstables < 64_KiB);
     CHECK(read_all(store).size() == 1'999);
 }
 
@@ -101,7 +102,7 @@ TEST_CASE("one range compaction frees a large batch that was erased") {
     store.apply(batch).value();
     for (std::size_t n = 0; n < 10; ++n) store.erase(name(n)).value();
     store.compact(names(0, 10)).value();
-    CHECK(store.stats().table_bytes == 0);
+    CHECK(store.stats().sstable_bytes == 0);
 }
 
 // https://github.com/google/leveldb/issues/454
@@ -114,10 +115,10 @@ TEST_CASE("a range compaction keeps what a snapshot sees and drops it once the s
         load(store, 50, 10);
         store.compact(names(0, 50)).value();
         CHECK(snapshot.get(name(7)).value() == std::string(200, 'v'));
-        CHECK(store.stats().table_entries == 100);
+        CHECK(store.stats().sstable_entries == 100);
     }
     store.compact(names(0, 50)).value();
-    CHECK(store.stats().table_entries == 50);
+    CHECK(store.stats().sstable_entries == 50);
 }
 
 TEST_CASE("a range compaction drops expired values without uncovering older ones") {
@@ -139,13 +140,13 @@ TEST_CASE("a range compaction drops expired values without uncovering older ones
 // Erased keys reappeared after a manual compaction: https://github.com/google/leveldb/issues/184
 TEST_CASE("a crash during a range compaction loses nothing and resurrects nothing") {
     Content expected;
-    const auto check = [&](const sim::CrashState& crash) -> std::string {
+    const auto check = [&](const sim::detail::CrashState& crash) -> std::string {
         const auto world = crash.world();
         auto store = Tree::open("store", small_files(), world->environment());
         if (!store) return store.error().message();
         return read_all(*store) == expected ? "" : "the contents have changed";
     };
-    const auto work = [&](Tree& store, sim::CrashTester& crashes, MemoryWorld& world) {
+    const auto work = [&](Tree& store, sim::detail::CrashTester& crashes, MemoryWorld& world) {
         std::mt19937_64 random(from_environment("KVILT_SEED", 1));
         for (std::size_t run = 0; run < 3; ++run) {
             store.flush().value();
@@ -176,7 +177,7 @@ TEST_CASE("a failed range compaction changes no contents and can be repeated") {
     CHECK(error_of(store.compact(names(0, 10))) == Errc::io);
     CHECK(read_all(store).size() == 99);
     store.compact(names(0, 10)).value();
-    CHECK(store.stats().table_entries == 99);
+    CHECK(store.stats().sstable_entries == 99);
     store.close().value();
     CHECK(error_of(store.compact(names(0, 10))) == Errc::closed);
     CHECK(error_of(store.approximate_size()) == Errc::closed);

@@ -1,5 +1,5 @@
 // Tests stores used by short-lived processes, which open the store, write a little, and then close it or die.
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
@@ -14,6 +14,7 @@
 #include <system_error>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 
 namespace {
@@ -90,11 +91,11 @@ struct CountingExecutor final : Executor {
 // Writes one segment for each key, as version 0.6.0 did for each run.
 void write_one_segment_per_key(const std::string& directory, int keys) {
     const Environment environment = Environment::system();
-    auto manifest = engine::Manifest::read(environment, directory).value();
+    auto manifest = detail::engine::Manifest::read(environment, directory).value();
     const LogContext context{.environment = environment, .directory = directory, .identity = manifest.identity()};
     const auto wal = log::Written::Log<threads::One>::open(context, {.segment_bytes_min = 4_KiB}).value();
     wal->limit_segment_bytes(4_KiB);
-    engine::ManifestState state = manifest.state();
+    detail::engine::ManifestState state = manifest.state();
     for (int key = 1; key <= keys; ++key) {
         const std::string name = std::to_string(key);
         const Record record{.key = name, .sequence = static_cast<Sequence>(key), .cell = {.value = name}};
@@ -605,6 +606,6 @@ TEST_CASE("short-lived processes reclaim an erased range of a few large values i
         store.close().value();
     }
     const S store = open<S>(world, options);
-    CHECK(store.stats().table_bytes < 23_MiB);
+    CHECK(store.stats().sstable_bytes < 23_MiB);
     CHECK(store.contains("30").value());
 }

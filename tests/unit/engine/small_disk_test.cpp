@@ -1,5 +1,5 @@
 // Runs stores with default options on small, real disks. See docs/guides/disk_space.md for the long runs.
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/database.hpp>
 #include <kvilt/map.hpp>
 

@@ -11,6 +11,7 @@
 #include <utility>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 
 namespace {
@@ -173,20 +174,20 @@ TEST_CASE("compact() needs free space for only a few files") {
     fixture.store.flush().value();
     fixture.world.set_capacity(fixture.world.used_bytes() + 64_KiB);
     REQUIRE(fixture.store.compact().has_value());
-    CHECK(fixture.store.stats().table_entries == SpaceFixture::keys / 2);
+    CHECK(fixture.store.stats().sstable_entries == SpaceFixture::keys / 2);
 }
 
 TEST_CASE("a merge of new keys that runs out of space gives all of its space back") {
     for (const int step : {2, 8}) { // the run would grow by a half or an eighth of the keys
         SpaceFixture fixture(2);
         fixture.flush_every(step, 1);
-        const std::uint64_t bytes = fixture.store.stats().table_bytes;
+        const std::uint64_t bytes = fixture.store.stats().sstable_bytes;
         fixture.world.set_capacity(fixture.world.used_bytes() + 100_KiB);
         for (int attempt = 0; attempt < 2; ++attempt) {
             const Result<void> compacted = fixture.store.compact();
             REQUIRE(!compacted.has_value());
             CHECK(compacted.error() == Errc::full);
-            CHECK(fixture.store.stats().table_bytes == bytes);
+            CHECK(fixture.store.stats().sstable_bytes == bytes);
         }
         fixture.store.close().value();
         auto store = SpaceFixture::Tree::open("store", SpaceFixture::options, fixture.world.environment()).value();
@@ -202,7 +203,7 @@ TEST_CASE("a failed merge for space neither throttles writers nor starves other 
     world.set_capacity(world.used_bytes() + 8_KiB);
     world.run_pending();
     REQUIRE(store.stats().last_error != "");
-    world.set_capacity(memory::unlimited);
+    world.set_capacity(detail::memory::unlimited);
     store.flush().value(); // wakes the worker
     world.run_pending();
     CHECK(store.stats().runs == 3);
@@ -243,15 +244,15 @@ TEST_CASE("compact() resumes a rewrite of a single run that failed partway") {
     });
     REQUIRE(!store.compact().has_value());
     world.on_call({});
-    world.set_capacity(memory::unlimited);
-    CHECK(store.stats().table_entries < 2 * SpaceFixture::keys);
+    world.set_capacity(detail::memory::unlimited);
+    CHECK(store.stats().sstable_entries < 2 * SpaceFixture::keys);
     store.compact().value();
-    CHECK(store.stats().table_entries == SpaceFixture::keys);
+    CHECK(store.stats().sstable_entries == SpaceFixture::keys);
 }
 
 TEST_CASE("open() compacts an overdue level 0 without rewriting the whole store") {
     SpaceFixture fixture;
-    const std::uint64_t files = fixture.store.stats().tables;
+    const std::uint64_t files = fixture.store.stats().sstables;
     for (int run = 0; run < 13; ++run) fixture.flush_every(39, run);
     const auto killed = fixture.world.kill();
     const std::uint64_t created = killed->calls(CallKind::create);

@@ -7,11 +7,12 @@
 #include <string>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
-using engine::SpaceManager;
-using engine::SpaceState;
+using detail::engine::SpaceManager;
+using detail::engine::SpaceState;
 
 // A WAL whose segments only take space.
 struct ManagedDisk final : SpaceManager::Wal {
@@ -44,8 +45,8 @@ struct ManagedDisk final : SpaceManager::Wal {
     }
 
     MemoryWorld world{{.capacity_bytes = 4_MiB, .file_bytes_max = 8_MiB}};
-    engine::StoreDirectory disk{};
-    engine::ReservedSpace reserve{};
+    detail::engine::StoreDirectory disk{};
+    detail::engine::ReservedSpace reserve{};
     SpaceManager space{{.memtable_bytes_max = 64_MiB}, disk, reserve};
     SpaceManager::Usage usage{};
     int files = 0;

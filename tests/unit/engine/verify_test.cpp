@@ -7,6 +7,7 @@
 #include <string>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 TEST_CASE("segments freed during verify() are not reused until it has read them") {
     MemoryWorld world;

@@ -12,6 +12,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -121,8 +122,8 @@ private:
 
 const int steps = static_cast<int>(shortened(20'000));
 
-using InMemory = engine::EnginePolicies<memtable::Art<>, log::None, table::None, conflict::Overwrite>;
-using OnDisk = engine::EnginePolicies<memtable::Hash<>, log::Written, table::None, conflict::Overwrite>;
+using InMemory = detail::engine::EnginePolicies<memtable::Art<>, log::None, table::None, conflict::Overwrite>;
+using OnDisk = detail::engine::EnginePolicies<memtable::Hash<>, log::Written, table::None, conflict::Overwrite>;
 
 template <class Engine>
 std::size_t chain_length(Engine& engine, Bytes key) {
@@ -157,7 +158,7 @@ TEST_CASE("snapshots and scans are isolated from later writes") {
 }
 
 TEST_CASE("the version chain of a hot key grows only with the number of open snapshots") {
-    const auto engine = engine::Engine<InMemory>::open({}).value();
+    const auto engine = detail::engine::Engine<InMemory>::open({}).value();
     std::vector<Sequence> open;
     const auto overwrite = [&](int times, std::size_t snapshots) {
         for (int n = 0; n < times; ++n) {
@@ -213,7 +214,7 @@ TEST_CASE("an erased key stays erased in logs where version 0.1.0 copied its old
         for (int n = 0; n < records; ++n) engine->write("churn", std::string(500, 'c'), Always(), {}).value();
     };
     {
-        const auto engine = engine::Engine<OnDisk>::open({}, "store", world.environment()).value();
+        const auto engine = detail::engine::Engine<OnDisk>::open({}, "store", world.environment()).value();
         engine->write("key", "old", Always(), {}).value();
         engine->write("key", std::nullopt, Always(), {}).value();
         churn(engine, 200); // so that a new segment begins
@@ -224,12 +225,12 @@ TEST_CASE("an erased key stays erased in logs where version 0.1.0 copied its old
         next = world.kill();
     }
     for (int round = 0; round < 60; ++round) {
-        const auto engine = engine::Engine<OnDisk>::open({}, "store", next->environment()).value();
+        const auto engine = detail::engine::Engine<OnDisk>::open({}, "store", next->environment()).value();
         REQUIRE_FALSE(kvilt::detail::view_value(*engine, "key", {}, [](Bytes) {}).value());
         churn(engine, 40);
         next = next->kill();
     }
-    const auto engine = engine::Engine<OnDisk>::open({}, "store", next->environment()).value();
+    const auto engine = detail::engine::Engine<OnDisk>::open({}, "store", next->environment()).value();
     engine->compact().value(); // removes the value first and then the tombstone
     engine->compact().value();
     CHECK(engine->stats().memtable_keys == 1);
@@ -250,7 +251,7 @@ TEST_CASE("scans return each prefix-compressed key once although its versions ex
         snapshots.push_back(store.snapshot());
     }
     store.flush().value();
-    REQUIRE(store.stats().tables > 2);
+    REQUIRE(store.stats().sstables > 2);
     using Pairs = std::vector<std::pair<std::string, std::string>>;
     Pairs forwards, backwards;
     for (const auto [key, value] : store.scan(all())) forwards.emplace_back(key, value);

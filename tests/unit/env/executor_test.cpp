@@ -1,7 +1,7 @@
-#include <kvilt/env/manual_clock.hpp>
-#include <kvilt/env/manual_executor.hpp>
-#include <kvilt/env/seeded_random.hpp>
 #include <kvilt/env/thread_executor.hpp>
+#include <kvilt/testing/memory_world/manual_clock.hpp>
+#include <kvilt/testing/memory_world/manual_executor.hpp>
+#include <kvilt/testing/memory_world/seeded_random.hpp>
 
 #include <doctest/doctest.h>
 
@@ -12,6 +12,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 namespace {
 
 // Waits until `condition` is true. Returns false if that takes too long.
@@ -266,7 +267,7 @@ TEST_CASE("destroying a manual worker waits for its task on another thread") {
     pump.join();
 }
 
-TEST_CASE("Mode::at_once runs a task inside wake() but never inside itself") {
+TEST_CASE("QuorumMode::at_once runs a task inside wake() but never inside itself") {
     ManualClock clock;
     ManualExecutor executor(clock, ManualExecutor::Mode::at_once);
     int depth = 0;

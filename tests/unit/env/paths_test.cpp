@@ -6,6 +6,7 @@
 #include <filesystem>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 TEST_CASE("paths are split and joined") {
     using namespace kvilt::detail;

@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 namespace {
 
 // Another process. It does one thing, reports with one byte whether that succeeded, and waits until it is killed.

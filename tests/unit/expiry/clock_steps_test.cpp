@@ -1,5 +1,5 @@
 // Checks that TTLs are exact after the system clock has been wrong.
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/copy.hpp>
 #include <kvilt/database.hpp>
 #include <kvilt/testing/memory_world.hpp>
@@ -9,6 +9,7 @@
 #include "../../stores.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -88,7 +89,7 @@ TEST_CASE("feeds and copies convert expiry times between stores whose clocks wer
         CHECK(commit->begin()->expires_at == world.clock().wall_time() + 1h);
         kvilt::apply(target, *commit, "at").value();
         target.erase("stray").value(); // a Database counts its writes too
-        CHECK(kvilt::apply(target, *commit, "at").error() == Errc::gap);
+        CHECK(kvilt::apply(target, *commit, "at").error() == Errc::history_unavailable);
     }
     SUBCASE("the initial copy") {
         copy_and_subscribe(source, [&](const Commit& part) { return kvilt::apply(target, part, "at"); }).value();

@@ -12,6 +12,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 
 namespace {
@@ -56,7 +57,7 @@ TEST_CASE("a cross-shard snapshot or transaction reads at a single point in time
     HastyClock clock;
     InMemory store({.partition = {.shards = 8}, .conflict = {.clock = &clock}});
     constexpr std::size_t keys = 400;
-    const std::uint64_t begin = to_us(clock.wall_time());
+    const std::uint64_t begin = detail::to_us(clock.wall_time());
     for (std::size_t n = 0; n < keys; ++n) {
         const auto deadline = std::chrono::microseconds(begin + (keys * 3 + n) * 1'000);
         store.put(std::to_string(n), "", {.expires_at = std::chrono::system_clock::time_point(deadline)}).value();

@@ -17,6 +17,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 
 namespace {
@@ -222,7 +223,7 @@ TEST_CASE("a batch with TTLs is rejected by another store") {
     Batch batch;
     batch.in(store).put("a", "b", {.expires_in = 1min}).value();
     CHECK(other.apply(batch).error() == Errc::invalid_argument);
-    CHECK(batch.in(store).put(row_marker, "b", {}).error() == Errc::invalid_argument);
+    CHECK(batch.in(store).put(detail::row_marker, "b", {}).error() == Errc::invalid_argument);
 }
 
 TEST_CASE("a store can be opened without the TTL policy until it stores a deadline") {
@@ -337,8 +338,8 @@ TEST_CASE("an idle LSM tree reclaims the space of expired values") {
     const Stats before = store.stats();
     pass_a_day(world);
     const Stats after = store.stats();
-    CHECK(after.table_bytes < before.table_bytes * 6 / 10);
-    CHECK(after.table_entries <= pairs / 2 * 11 / 10);
+    CHECK(after.sstable_bytes < before.sstable_bytes * 6 / 10);
+    CHECK(after.sstable_entries <= pairs / 2 * 11 / 10);
     CHECK(count(store) == pairs / 2);
 }
 
@@ -428,7 +429,7 @@ TEST_CASE("threads read and write expiring values concurrently with maintenance"
 
 TEST_CASE("a TTL or an expiry time of any unit saturates instead of overflowing") {
     using namespace std::chrono;
-    using Options = ExpiringWriteOptions;
+    using Options = detail::ExpiringWriteOptions;
     using Real = duration<double>;
     constexpr Deadline now = 1'800'000'000'000'000;
     for (const Options& options :
@@ -462,7 +463,7 @@ TEST_CASE("a hard-linked copy keeps its own expiry clock") {
     namespace fs = std::filesystem;
     const TemporaryDirectory root;
     const auto has_key_at = [&](const char* name, std::uint64_t wall_us) {
-        ManualClock clock{WallTime(from_us(wall_us))};
+        ManualClock clock{WallTime(detail::from_us(wall_us))};
         Environment environment = Environment::system();
         environment.clock = &clock;
         Tree store = Tree::open(root / name, {}, environment).value();
@@ -472,7 +473,7 @@ TEST_CASE("a hard-linked copy keeps its own expiry clock") {
     };
     Tree::open(root / "original").value().put("key", "value", {.expires_in = 720h}).value();
     fs::copy(root / "original", root / "copy", fs::copy_options::recursive | fs::copy_options::create_hard_links);
-    const std::uint64_t now_us = to_us(Environment::system().clock->wall_time());
+    const std::uint64_t now_us = detail::to_us(Environment::system().clock->wall_time());
     CHECK_FALSE(has_key_at("original", now_us + std::uint64_t{365} * 86'400'000'000));
     CHECK(has_key_at("copy", now_us));
 }

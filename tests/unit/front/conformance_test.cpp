@@ -12,6 +12,7 @@
 #include "../env/temporary_directory.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using conformance::Operation;
 using conformance::Suite;
 
@@ -41,8 +42,8 @@ struct OfDualStore : conformance::Fixture<Engine, DualStore<Engine, Engine>> {
 };
 
 template <class Value, class S>
-std::string name_of_collection(const collections::Rows<Value, S>& rows) {
-    struct Named : collections::Rows<Value, S> {
+std::string name_of_collection(const detail::collections::Rows<Value, S>& rows) {
+    struct Named : detail::collections::Rows<Value, S> {
         std::string name() const { return this->collection_->program().name; }
     };
     return Named{rows}.name();

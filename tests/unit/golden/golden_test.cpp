@@ -10,6 +10,7 @@
 
 namespace fs = std::filesystem;
 using namespace kvilt;
+using namespace kvilt::testing;
 using golden::Pairs;
 
 namespace {
@@ -46,8 +47,8 @@ Files files_on_disk(const std::string& writer, const std::string& store) {
 // Removes the links of records, which are addresses in the process that wrote them.
 std::string without_links(std::string log) {
     for (std::size_t at = FileHeader::bytes; at + Frame::header_bytes < log.size();) {
-        const std::size_t end = at + Frame::header_bytes + coding::load<std::uint32_t>(log.data() + at + 4);
-        if (coding::load<std::uint32_t>(log.data() + at) == 0) break;
+        const std::size_t end = at + Frame::header_bytes + detail::coding::load<std::uint32_t>(log.data() + at + 4);
+        if (detail::coding::load<std::uint32_t>(log.data() + at) == 0) break;
         for (at += Frame::header_bytes; at < end;) {
             auto* record = reinterpret_cast<LogRecord*>(log.data() + at);
             record->set_older(nullptr);
@@ -138,7 +139,7 @@ TEST_CASE("the golden LSM tree is readable: both filters with versions and tombs
         const auto world = copy_of(writer, "tree");
         auto store = golden::Tree::open("tree", {}, world->environment()).value();
         CHECK(pairs_of(store) == expected("tree"));
-        CHECK(store.stats().tables == 2);
+        CHECK(store.stats().sstables == 2);
         CHECK(store.get("key101").value() == std::nullopt);
         CHECK(store.verify().has_value());
         store.compact().value();
@@ -209,7 +210,7 @@ TEST_CASE("the golden store with erased ranges is readable even after a compacti
     CHECK(pairs_of(store) == expected("erased"));
     CHECK(store.get("key012").value() == std::nullopt);
     store.compact().value();
-    CHECK(store.stats().table_entries == expected("erased").size());
+    CHECK(store.stats().sstable_entries == expected("erased").size());
     CHECK(pairs_of(store) == expected("erased"));
 }
 

@@ -7,6 +7,7 @@
 #include "../../stores.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 TEST_CASE("a buffered log that has not written anything yet verifies and counts no bytes") {
     MemoryWorld world;

@@ -10,6 +10,7 @@
 #include <algorithm>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 TEST_CASE_TEMPLATE("after a crash at any point the log holds a prefix that includes every synced record", L,
                    log::Mapped, log::Written, log::Buffered) {

@@ -10,17 +10,18 @@
 #include "../../from_environment.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
-using Harness = laws::LogHarness<log::Written>;
+using Harness = laws::detail::LogHarness<log::Written>;
 
 std::uint64_t seed() { return from_environment("KVILT_SEED", 1); }
 
 // A directory with segments 1, 2, 3 in the files log-000001 to log-000003, with four frames each, as a process left it.
 struct LogFiles {
     MemoryWorld world{{.file_bytes_max = 1_MiB}};
-    laws::LogModel model{};
+    laws::detail::LogModel model{};
     std::vector<LogPosition> ends{}; // the end of each frame
 
     enum class Close { killed, synced_in_second, sealed };
@@ -137,7 +138,7 @@ TEST_CASE("a tear at any byte of the last frames loses only the torn frames") {
 TEST_CASE("every flipped bit in a sealed log is detected") {
     LogFiles log_files(LogFiles::Close::sealed);
     std::size_t links = 0;
-    for (std::uint64_t frame = 0; frame < 12; ++frame) links += 8 * laws::LogContent(seed()).records(frame);
+    for (std::uint64_t frame = 0; frame < 12; ++frame) links += 8 * laws::detail::LogContent(seed()).records(frame);
     for (const SegmentNumber number : {1u, 2u, 3u}) {
         const std::uint64_t end = log_files.ends[number * 4 - 1].offset + (number == 3 ? Frame::header_bytes : 0);
         for (std::uint64_t at = 0; at < end; ++at) {
@@ -338,8 +339,8 @@ TEST_CASE("every log policy can read the files of the others") {
     LogFiles log_files(LogFiles::Close::sealed);
     const auto frames_by = [&]<class L>(L) {
         const auto copy = log_files.world.kill();
-        laws::LogHarness<L> harness({.environment = copy->environment(), .directory = "d", .identity = 7},
-                                    laws::small_segments<L>(), seed());
+        laws::detail::LogHarness<L> harness({.environment = copy->environment(), .directory = "d", .identity = 7},
+                                            laws::small_segments<L>(), seed());
         CHECK(harness.recover(12, 12) == "");
     };
     frames_by(log::Mapped{});

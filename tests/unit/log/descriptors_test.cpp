@@ -9,10 +9,11 @@
 #include <filesystem>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
-using MappedHarness = laws::LogHarness<log::Mapped>;
+using MappedHarness = laws::detail::LogHarness<log::Mapped>;
 
 void append_until_segments(MappedHarness& harness, std::size_t count) {
     while (harness.log().segments().size() < count) {

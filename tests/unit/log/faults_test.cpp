@@ -8,13 +8,14 @@
 #include <doctest/doctest.h>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
 template <class L>
 struct LogFixture {
     MemoryWorld world{{.file_bytes_max = 1_MiB}};
-    laws::LogHarness<L> harness;
+    laws::detail::LogHarness<L> harness;
 
     explicit LogFixture(typename L::Options options = laws::small_segments<L>()) : harness(context(world), options, 3) {
         REQUIRE(world.files().create_directory("d"));
@@ -29,7 +30,7 @@ struct LogFixture {
     void check_recovery() {
         for (const bool all : {false, true}) {
             const auto after = world.crash(all ? CrashChoice::everything() : CrashChoice::nothing_unsynced());
-            laws::LogHarness<L> again(context(*after), laws::small_segments<L>(), 3);
+            laws::detail::LogHarness<L> again(context(*after), laws::small_segments<L>(), 3);
             again.model = harness.model;
             CHECK(again.recover() == "");
         }
@@ -135,7 +136,7 @@ TEST_CASE("the file with records wins if two files have the same segment number"
     const auto after =
         fixture.world.crash(CrashChoice([](const Unsynced& item) { return item.kind != Unsynced::Kind::name; }));
     REQUIRE(after->files().exists(spare).value()); // its removal was not durable
-    laws::LogHarness<log::Written> again(fixture.context(*after), laws::small_segments<log::Written>(), 3);
+    laws::detail::LogHarness<log::Written> again(fixture.context(*after), laws::small_segments<log::Written>(), 3);
     again.model = harness.model;
     CHECK(again.recover() == "");
 }
@@ -153,7 +154,7 @@ TEST_CASE("a failed commit is never replayed however much of it was written") {
         REQUIRE(harness.append()); // the same frame, in its new place
         REQUIRE(harness.append());
         const auto after = fixture.world.kill();
-        laws::LogHarness<log::Written> again(fixture.context(*after), laws::small_segments<log::Written>(), 3);
+        laws::detail::LogHarness<log::Written> again(fixture.context(*after), laws::small_segments<log::Written>(), 3);
         again.model = harness.model;
         CHECK(again.recover(3, 3) == "");
     }
@@ -176,7 +177,7 @@ TEST_CASE_TEMPLATE("a withdrawn frame is not replayed even if it was synced", L,
     REQUIRE(harness.append());
     fixture.check_recovery();
     const auto after = fixture.world.kill();
-    laws::LogHarness<L> again(fixture.context(*after), laws::small_segments<L>(), 3);
+    laws::detail::LogHarness<L> again(fixture.context(*after), laws::small_segments<L>(), 3);
     again.model = harness.model;
     CHECK(again.recover(L::survives_process ? 3 : 1, 3) == "");
 }
@@ -218,7 +219,7 @@ TEST_CASE("after a failed header write the log abandons the old segment because 
     REQUIRE(harness.sync());
     const auto after =
         fixture.world.crash(CrashChoice([](const Unsynced& item) { return item.kind != Unsynced::Kind::name; }));
-    laws::LogHarness<log::Written> again(fixture.context(*after), laws::small_segments<log::Written>(), 3);
+    laws::detail::LogHarness<log::Written> again(fixture.context(*after), laws::small_segments<log::Written>(), 3);
     again.model = harness.model;
     CHECK(again.recover() == "");
 }
@@ -233,7 +234,7 @@ TEST_CASE_TEMPLATE("a full disk blocks only rotations and they resume when space
     CHECK(harness.error->code == Errc::full);
     REQUIRE(harness.append());
     REQUIRE(harness.sync());
-    fixture.world.set_capacity(memory::unlimited);
+    fixture.world.set_capacity(detail::memory::unlimited);
     REQUIRE(harness.rotate());
     REQUIRE(harness.append());
     REQUIRE(harness.seal());
@@ -281,11 +282,11 @@ TEST_CASE_TEMPLATE("recovery re-persists records that it read from the page cach
     fixture.world.inject({.kind = CallKind::sync});
     CHECK_FALSE(fixture.harness.sync());
     const auto after = fixture.world.kill();
-    laws::LogHarness<L> again(fixture.context(*after), laws::small_segments<L>(), 3);
+    laws::detail::LogHarness<L> again(fixture.context(*after), laws::small_segments<L>(), 3);
     again.model = fixture.harness.model;
     REQUIRE(again.recover(2, 2) == "");
     const auto later = after->crash(CrashChoice::nothing_unsynced());
-    laws::LogHarness<L> third(fixture.context(*later), laws::small_segments<L>(), 3);
+    laws::detail::LogHarness<L> third(fixture.context(*later), laws::small_segments<L>(), 3);
     third.model = again.model;
     CHECK(third.recover(2, 2) == "");
 }
@@ -297,11 +298,11 @@ TEST_CASE("settle() makes an externally copied log durable") {
     REQUIRE(copy.files().create_directory("d"));
     auto file = copy.files().open("d/log-000001", OpenMode::create).value();
     REQUIRE(file->write_at(0, fixture.world.contents("d/log-000001").value()));
-    laws::LogHarness<log::Written> harness(fixture.context(copy), laws::small_segments<log::Written>(), 3);
+    laws::detail::LogHarness<log::Written> harness(fixture.context(copy), laws::small_segments<log::Written>(), 3);
     harness.model = fixture.harness.model;
     REQUIRE(harness.recover(1, 1) == "");
     const auto after = copy.crash(CrashChoice::nothing_unsynced());
-    laws::LogHarness<log::Written> again(fixture.context(*after), laws::small_segments<log::Written>(), 3);
+    laws::detail::LogHarness<log::Written> again(fixture.context(*after), laws::small_segments<log::Written>(), 3);
     again.model = harness.model;
     CHECK(again.recover(1, 1) == "");
 }

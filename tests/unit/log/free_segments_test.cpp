@@ -10,6 +10,7 @@
 #include <cerrno>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -17,7 +18,7 @@ namespace {
 template <class L>
 struct LogWithFreeSegment {
     MemoryWorld world{{.file_bytes_max = 1_MiB}};
-    laws::LogHarness<L, threads::Many> harness;
+    laws::detail::LogHarness<L, threads::Many> harness;
 
     explicit LogWithFreeSegment(std::size_t idle_bytes_max = 64_KiB)
         : harness(LogContext{.environment = world.environment(), .directory = "d", .identity = 7},

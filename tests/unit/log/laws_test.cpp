@@ -12,6 +12,7 @@
 #include <filesystem>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -21,8 +22,8 @@ namespace {
 template <class L>
 struct NearlyFullLog {
     MemoryWorld world{{.file_bytes_max = 1_MiB}};
-    laws::LogHarness<L> harness{LogContext{.environment = world.environment(), .directory = "d", .identity = 7},
-                                laws::small_segments<L>(), 3};
+    laws::detail::LogHarness<L> harness{LogContext{.environment = world.environment(), .directory = "d", .identity = 7},
+                                        laws::small_segments<L>(), 3};
 
     NearlyFullLog() {
         REQUIRE(world.files().create_directory("d"));
@@ -62,8 +63,9 @@ TEST_CASE("a prepared file that was never used is ignored when the log is opened
         full.harness.prepare_ahead();
         REQUIRE(full.has("d/log-000002"));
         const auto after = full.world.crash(all ? CrashChoice::everything() : CrashChoice::nothing_unsynced());
-        laws::LogHarness<log::Mapped> again({.environment = after->environment(), .directory = "d", .identity = 7},
-                                            laws::small_segments<log::Mapped>(), 3);
+        laws::detail::LogHarness<log::Mapped> again(
+            {.environment = after->environment(), .directory = "d", .identity = 7}, laws::small_segments<log::Mapped>(),
+            3);
         again.model = full.harness.model;
         REQUIRE(again.recover() == "");
         CHECK(again.scan.bytes_cut == 0);
@@ -96,8 +98,8 @@ TEST_CASE("no file is prepared for a segment that already has one") {
 TEST_CASE("no file is prepared while the current segment has space because a freed file may be reused") {
     MemoryWorld world({.file_bytes_max = 32_MiB});
     REQUIRE(world.files().create_directory("d"));
-    laws::LogHarness<log::Mapped> harness({.environment = world.environment(), .directory = "d", .identity = 7},
-                                          {.segment_bytes_min = 16_MiB, .segment_bytes_max = 16_MiB}, 3);
+    laws::detail::LogHarness<log::Mapped> harness({.environment = world.environment(), .directory = "d", .identity = 7},
+                                                  {.segment_bytes_min = 16_MiB, .segment_bytes_max = 16_MiB}, 3);
     REQUIRE(harness.recover(0, 0) == "");
     auto& log = harness.log();
     for (const std::size_t used : {8_MiB, 16_MiB - 16_MiB / 8}) {
@@ -127,8 +129,8 @@ TEST_CASE("no file is prepared if the options allow no spare files") {
     options.spare_bytes_max = 0;
     MemoryWorld world({.file_bytes_max = 1_MiB});
     REQUIRE(world.files().create_directory("d"));
-    laws::LogHarness<log::Mapped> harness({.environment = world.environment(), .directory = "d", .identity = 7},
-                                          options, 3);
+    laws::detail::LogHarness<log::Mapped> harness({.environment = world.environment(), .directory = "d", .identity = 7},
+                                                  options, 3);
     REQUIRE(harness.recover(0, 0) == "");
     for (int frame = 0; frame < 40; ++frame) {
         REQUIRE(harness.append());
@@ -143,7 +145,7 @@ TEST_CASE("no file is prepared if the options allow no spare files") {
 
 TEST_CASE("preparing segments spares the writer the page faults of new files") {
     const std::string value(128_KiB, 'v');
-    const Record record{.key = "key", .sequence = 1, .cell = {.kind = Kind::put, .value = value}};
+    const Record record{.key = "key", .sequence = 1, .cell = {.kind = RecordKind::put, .value = value}};
     const std::size_t body = LogRecord::bytes_for(record);
     // In memory each page has a page fault. Other file systems may map more of a file at each of them.
     const char* const memory = ::access("/dev/shm", W_OK) == 0 ? "/dev/shm" : nullptr;

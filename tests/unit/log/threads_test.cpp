@@ -14,6 +14,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 TEST_CASE_TEMPLATE("syncs and file preparation run concurrently with the writer", L, log::Mapped, log::Written,
                    log::Buffered) {
@@ -22,7 +23,7 @@ TEST_CASE_TEMPLATE("syncs and file preparation run concurrently with the writer"
     const auto context = [](MemoryWorld& in) {
         return LogContext{.environment = in.environment(), .directory = "d", .identity = 7};
     };
-    laws::LogHarness<L, threads::Many> harness(context(world), laws::small_segments<L>(), 11);
+    laws::detail::LogHarness<L, threads::Many> harness(context(world), laws::small_segments<L>(), 11);
     REQUIRE(harness.recover(0, 0) == "");
     std::atomic<bool> done = false;
     std::atomic<int> wrong = 0;
@@ -63,14 +64,14 @@ TEST_CASE_TEMPLATE("syncs and file preparation run concurrently with the writer"
     REQUIRE(harness.sync());
     CHECK(harness.check_segments() == "");
     const auto after = world.crash(CrashChoice::nothing_unsynced());
-    laws::LogHarness<L, threads::Many> again(context(*after), laws::small_segments<L>(), 11);
+    laws::detail::LogHarness<L, threads::Many> again(context(*after), laws::small_segments<L>(), 11);
     again.model = harness.model;
     CHECK(again.recover() == "");
 }
 
 TEST_CASE("segments in memory can be read while the writer appends") {
     auto log = log::None::Log<threads::Many>::open({}, laws::small_segments<log::None>()).value();
-    const laws::LogContent content(5);
+    const laws::detail::LogContent content(5);
     std::atomic<bool> done = false;
     std::atomic<int> wrong = 0;
     const auto write = [&](std::uint64_t index) {
@@ -100,7 +101,7 @@ TEST_CASE("segment growth does not depend on how fast the next segments are prep
     const auto sizes = [](bool ahead) {
         MemoryWorld world({.file_bytes_max = 1_MiB});
         REQUIRE(world.files().create_directory("d"));
-        laws::LogHarness<log::Mapped, threads::Many> harness(
+        laws::detail::LogHarness<log::Mapped, threads::Many> harness(
             {.environment = world.environment(), .directory = "d", .identity = 7},
             {.segment_bytes_min = 4_KiB, .segment_bytes_max = 128_KiB}, 5);
         REQUIRE(harness.recover(0, 0) == "");
@@ -129,7 +130,7 @@ TEST_CASE_TEMPLATE("the second of two overlapping syncs fails if the first fails
     MemoryWorld world({.file_bytes_max = 1_MiB});
     REQUIRE(world.files().create_directory("d"));
     const LogContext context{.environment = world.environment(), .directory = "d", .identity = 7};
-    laws::LogHarness<L, threads::Many> harness(context, laws::small_segments<L>(), 11);
+    laws::detail::LogHarness<L, threads::Many> harness(context, laws::small_segments<L>(), 11);
     REQUIRE(harness.recover(0, 0) == "");
     REQUIRE(harness.append());
     // The device has refused the first sync, which has not returned yet. Now the second sync has time to overtake it.

@@ -9,6 +9,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 TEST_CASE("radix trees satisfy the memtable laws") {
     MESSAGE("KVILT_SEED=", seed());
@@ -34,7 +35,7 @@ TEST_CASE("a radix tree finds exactly the stored keys including those with long 
     MESSAGE("KVILT_SEED=", seed());
     Epochs<threads::One> epochs;
     memtable::Art<>::Index index({}, epochs);
-    laws::RecordArena arena;
+    laws::detail::RecordArena arena;
     // keys with few different prefixes, which differ after the part of the path that a node stores
     std::vector<std::string> keys;
     for (const std::size_t bytes : {3U, 9U, 20U, 63U, 64U, 65U, 130U})

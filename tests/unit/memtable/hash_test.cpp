@@ -10,6 +10,7 @@
 #include <cstring>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -43,7 +44,7 @@ template <class Index>
 std::size_t bytes_with_agreeing_hashes(Index& index, std::uint64_t keys) {
     const ChosenKeys chosen;
     REQUIRE(hash_key(chosen.of(agreeing_hashes + 7)) == agreeing_hashes + 7);
-    laws::RecordArena arena;
+    laws::detail::RecordArena arena;
     for (std::uint64_t n = 0; n < keys; ++n) index.put(arena.record(chosen.of(agreeing_hashes + n)));
     for (std::uint64_t n = 0; n < keys; n += 100) REQUIRE(index.find(chosen.of(agreeing_hashes + n)) != nullptr);
     CHECK(index.count() == keys);
@@ -120,15 +121,15 @@ TEST_CASE("a hash memtable grows bucket by bucket and shrinks again") {
     Epochs<threads::One> epochs;
     Hash::Index index({}, epochs);
     CHECK(index.bytes_used() < 8_KiB);
-    laws::RecordArena arena;
+    laws::detail::RecordArena arena;
     std::vector<LogRecord*> records;
     for (std::uint64_t i = 0; i < 100'000; ++i) {
-        records.push_back(arena.record(laws::decimal_key(i)));
+        records.push_back(arena.record(laws::detail::decimal_key(i)));
         index.put(records.back());
     }
     CHECK(index.bytes_used() < 100'000 * 40);
     std::size_t found = 0;
-    for (std::uint64_t i = 0; i < 200'000; ++i) found += index.find(laws::decimal_key(i)) != nullptr;
+    for (std::uint64_t i = 0; i < 200'000; ++i) found += index.find(laws::detail::decimal_key(i)) != nullptr;
     CHECK(found == 100'000);
     for (LogRecord* record : records) index.erase(record);
     CHECK(index.count() == 0);
@@ -142,7 +143,7 @@ TEST_CASE("a full bucket's filter passes all its keys and rejects most others") 
     constexpr unsigned slot_bits = 12;
     const kvilt::detail::ZeroedPages memory(Bucket::bytes_for(slot_bits));
     const memtable::detail::HashBucketRef<threads::One, true> bucket(::new (memory.data()) Bucket(0), slot_bits);
-    laws::RecordArena arena;
+    laws::detail::RecordArena arena;
     const LogRecord* const record = arena.record("key");
     const std::uint64_t keys = bucket.used_max();
     for (std::uint64_t n = 0; n < keys; ++n) bucket.add({record, mix(n)}, bucket.directory_bits(mix(n)));
@@ -161,7 +162,7 @@ TEST_CASE("an erase leaves a deleted slot only if a probe has to cross it") {
     constexpr unsigned slot_bits = 3;
     const kvilt::detail::ZeroedPages memory(Bucket::bytes_for(slot_bits));
     const memtable::detail::HashBucketRef<threads::One, true> bucket(::new (memory.data()) Bucket(0), slot_bits);
-    laws::RecordArena arena;
+    laws::detail::RecordArena arena;
     const auto find = [&](Bytes key, std::uint64_t home) { return bucket.find(home << 61, key).slot; };
     const auto add = [&](Bytes key, std::uint64_t home) { bucket.add({arena.record(key), home << 61}, 0); };
     add("neighbor", 6);
@@ -184,7 +185,7 @@ TEST_CASE("an erase leaves a deleted slot only if a probe has to cross it") {
 TEST_CASE("a hash memtable tells the newest records of keys from overwritten and erased ones") {
     Epochs<threads::One> epochs;
     memtable::Hash<>::Index index({}, epochs);
-    laws::RecordArena arena;
+    laws::detail::RecordArena arena;
     std::vector<LogRecord*> records;
     for (std::size_t n = 0; n < 32; ++n) {
         records.push_back(arena.record(std::string(n % 24, 'k')));
@@ -202,9 +203,9 @@ TEST_CASE("a bucket is not split if that would separate no keys") {
 
 TEST_CASE("keys chosen to collide are still spread evenly") {
     Epochs<threads::One> epochs;
-    laws::RecordArena arena;
+    laws::detail::RecordArena arena;
     memtable::Hash<>::Index usual({}, epochs);
-    for (std::uint64_t n = 0; n < 20'000; ++n) usual.put(arena.record(laws::decimal_key(n)));
+    for (std::uint64_t n = 0; n < 20'000; ++n) usual.put(arena.record(laws::detail::decimal_key(n)));
     memtable::Hash<>::Index chosen({}, epochs);
     CHECK(bytes_with_agreeing_hashes(chosen, 20'000) < 2 * usual.bytes_used());
     memtable::Cache<>::Index cache({}, epochs);
@@ -215,7 +216,7 @@ TEST_CASE("a cache gives a second chance to entries that were read since the las
     using Cache = memtable::Cache<>;
     Epochs<threads::One> epochs;
     Cache::Index index({}, epochs);
-    laws::RecordArena arena;
+    laws::detail::RecordArena arena;
     LogRecord* const used = arena.record("used");
     LogRecord* const idle = arena.record("idle");
     index.put(used);
@@ -235,7 +236,7 @@ TEST_CASE("a cache gives a second chance to entries that were read since the las
 TEST_CASE("a cache counts up to three uses and promotes entries that were used or recently refused") {
     Epochs<threads::One> epochs;
     memtable::Cache<>::Index index({}, epochs);
-    laws::RecordArena arena;
+    laws::detail::RecordArena arena;
     LogRecord* const record = arena.record("key");
     index.put(record);
     for (int i = 0; i < 5; ++i) index.find("key");

@@ -6,6 +6,7 @@
 #include "../seed.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 TEST_CASE("skip lists satisfy the memtable laws") {
     MESSAGE("KVILT_SEED=", seed());

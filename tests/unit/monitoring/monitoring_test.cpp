@@ -25,6 +25,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -47,7 +48,7 @@ struct Watched {
     // From now on each sync takes that long.
     void make_syncs_slow(std::uint64_t us) {
         world.on_call([this, us](const Call& call) {
-            if (call.kind == CallKind::sync && call.done) world.clock().advance(from_us(us));
+            if (call.kind == CallKind::sync && call.done) world.clock().advance(detail::from_us(us));
         });
     }
     std::vector<Event> of(EventKind kind) const {
@@ -80,7 +81,7 @@ std::mt19937_64 seeded() {
 TEST_CASE("percentiles exceed the exact values by at most an eighth") {
     auto random = seeded();
     for (int round = 0; round < 50; ++round) {
-        HistogramRecorder<threads::One> recorder;
+        detail::HistogramRecorder<threads::One> recorder;
         std::vector<std::uint64_t> all;
         const std::uint64_t bits = random() % 40 + 1;
         for (std::uint64_t left = random() % 2000 + 1; left > 0; --left) {
@@ -140,7 +141,7 @@ TEST_CASE("an LSM tree emits events for opening and for maintenance and write st
     CHECK(flushed > 3000 * value.size());
     CHECK(watched.of(EventKind::flush).size() == store.stats().flushes);
     REQUIRE(watched.of(EventKind::compaction).size() == store.stats().compactions);
-    CHECK(watched.of(EventKind::compaction).back().bytes == store.stats().table_bytes);
+    CHECK(watched.of(EventKind::compaction).back().bytes == store.stats().sstable_bytes);
     CHECK(watched.of(EventKind::compaction).back().duration >= 3ms);
     store.close().value();
 }
@@ -154,7 +155,7 @@ TEST_CASE("trivial moves are not counted as bytes written by compaction") {
     std::uint64_t written = 0;
     for (const Event& compaction : watched.of(EventKind::compaction)) written += compaction.bytes;
     CHECK(!watched.of(EventKind::compaction).empty());
-    CHECK(written < watched.store->stats().table_bytes / 2);
+    CHECK(written < watched.store->stats().sstable_bytes / 2);
 }
 
 TEST_CASE("a bulk load emits an event") {
@@ -164,7 +165,7 @@ TEST_CASE("a bulk load emits an event") {
     load.commit().value();
     watched.world.run_pending();
     REQUIRE(watched.of(EventKind::load).size() == 1);
-    CHECK(watched.of(EventKind::load)[0].bytes == watched.store->stats().table_bytes);
+    CHECK(watched.of(EventKind::load)[0].bytes == watched.store->stats().sstable_bytes);
 }
 
 TEST_CASE("background failures and the resulting state changes emit events; errors are counted") {
@@ -408,8 +409,8 @@ TEST_CASE("the Prometheus output contains every metric in the exposition format"
           doctest::Approx(static_cast<double>(metrics[StoreCall::put].sum.count()) / 1e9));
     CHECK(samples.at("kvilt_wait_duration_seconds_count{cause=\"sync\"}") > 0);
     CHECK(samples.at("kvilt_errors_total{kind=\"corruption\"}") == 0);
-    CHECK(samples.contains(std::string("kvilt_errors_total{kind=\"") + name_of(Errc::gap) + "\"}"));
-    static_assert(static_cast<std::size_t>(Errc::gap) < error_codes);
+    CHECK(samples.contains(std::string("kvilt_errors_total{kind=\"") + name_of(Errc::history_unavailable) + "\"}"));
+    static_assert(static_cast<std::size_t>(Errc::history_unavailable) < detail::error_codes);
     CHECK(samples.at("kvilt_memtable_keys{shard=\"0\"}") == static_cast<double>(metrics.shards[0].memtable_keys));
     CHECK(samples.at("kvilt_writable{shard=\"1\"}") == 1);
 }

@@ -15,6 +15,7 @@
 #include <set>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 namespace {
 
 constexpr std::size_t key_count = 50'000;
@@ -190,7 +191,7 @@ TEST_CASE("slot partitioning moves exactly the new node's share of keys") {
 
 TEST_CASE("every node is within one slot of its share after any joins and leaves") {
     MESSAGE("KVILT_SEED=", seed());
-    partition::SlotTable table(4096);
+    partition::detail::SlotTable table(4096);
     std::vector<double> capacities;
     std::size_t present = 0;
     for (std::uint64_t n = 0; n < 60; ++n) {
@@ -225,7 +226,7 @@ TEST_CASE("every node is within one slot of its share after any joins and leaves
 
 TEST_CASE("neighboring slots belong to different nodes when capacities are equal") {
     std::string table = "\n| nodes | 3 slots in a row with 3 owners, of 4096 |\n";
-    partition::SlotTable slots(4096);
+    partition::detail::SlotTable slots(4096);
     slots.join(1);
     for (int nodes = 2; nodes <= 64; ++nodes) {
         slots.join(1);

@@ -15,6 +15,7 @@
 #include <limits>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 namespace {
 
 // Two sites, one of them with two racks.
@@ -393,14 +394,14 @@ TEST_CASE("invalid nodes are rejected and the error suggests a fix") {
 }
 
 TEST_CASE("a list with fewer nodes than replicas is rejected if the number of replicas is known") {
-    CHECK(check_nodes<partition::Ring<>>({}, 5));
-    CHECK(check_nodes<partition::Ring<>>({.nodes = 3}, 3));
-    const auto refused = check_nodes<partition::Ring<>>({.nodes = 2}, 3);
+    CHECK(detail::check_nodes<partition::Ring<>>({}, 5));
+    CHECK(detail::check_nodes<partition::Ring<>>({.nodes = 3}, 3));
+    const auto refused = detail::check_nodes<partition::Ring<>>({.nodes = 2}, 3);
     REQUIRE_FALSE(refused);
     CHECK(refused.error().message() == "open: invalid option: partition::Ring: 3 replicas of each key need as many "
                                        "nodes, but there are 2: add nodes, or leave .nodes out");
-    CHECK_FALSE(check_nodes<partition::Single>({.nodes = 2}, 1)); // it has only one engine
-    CHECK_FALSE(check_nodes<partition::Single>({.nodes = {{.directory = "d"}}}, 1));
-    CHECK(check_nodes<partition::Single>({.nodes = 1}, 1));
-    CHECK(check_nodes<partition::Single>({.nodes = 2}, 2));
+    CHECK_FALSE(detail::check_nodes<partition::Single>({.nodes = 2}, 1)); // it has only one engine
+    CHECK_FALSE(detail::check_nodes<partition::Single>({.nodes = {{.directory = "d"}}}, 1));
+    CHECK(detail::check_nodes<partition::Single>({.nodes = 1}, 1));
+    CHECK(detail::check_nodes<partition::Single>({.nodes = 2}, 2));
 }

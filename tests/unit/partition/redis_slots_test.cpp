@@ -8,6 +8,7 @@
 #include "../seed.hpp"
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using partition::detail::crc16;
 using partition::detail::hash_tag;
 namespace {

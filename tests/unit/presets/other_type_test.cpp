@@ -12,6 +12,7 @@
 namespace other_type_tests {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 enum class Role : std::uint8_t { creator, visitor };
 
@@ -28,7 +29,7 @@ template <class S>
 Result<void> use(const Environment& environment, const std::string& directory, Role role) {
     KVILT_TRY_ASSIGN(store, open_as<S>(environment, directory));
     for (const char* key : {"flushed", "logged"}) {
-        if constexpr (S::template has<Capability::tables>) store.flush().value();
+        if constexpr (S::template has<Capability::sstables>) store.flush().value();
         if (role == Role::creator) store.put(key, "1").value();
         CHECK(store.get(key).value() == "1");
         if (role == Role::visitor) store.put("visited", std::string(1000, 'v')).value(); // would be worth compressing
@@ -62,7 +63,7 @@ std::map<std::string, std::string> files_below(MemoryWorld& world, const std::st
 }
 
 TEST_CASE("another store type either leaves a store usable by its owner or is refused without a change") {
-    using namespace presets;
+    using namespace kvilt::presets;
     const std::vector types{&use<Database>, &use_with_ttl,   &use<SimpleKv>, &use<LevelDb>, &use<Bitcask>,
                             &use<Dynamo>,   &use<Cassandra>, &use<DynamoDb>, &use<Riak>,    &use<RedisCluster>};
     for (std::size_t owner = 0; owner < types.size(); ++owner) {

@@ -9,6 +9,7 @@
 #include <string>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -98,7 +99,7 @@ TEST_CASE("keys with the same hash tag have the same leader and its follower can
     CHECK(replicas.size() == 2);
     store.put("{user1000}.following", "ann").value();
     store.put("{user1000}.followers", "bob").value();
-    store.cluster().crash(replicas[0]).value();
+    store.cluster().faults().crash(replicas[0]).value();
     CHECK(store.get("{user1000}.following").value() == "ann");
     store.put("{user1000}.followers", "bob carl").value();
     store.cluster().start(replicas[0]).value();
@@ -111,7 +112,7 @@ TEST_CASE("a ring rejects the keys that are reserved for maps") {
     MemoryWorld world;
     auto store = presets::Cassandra::open("ring", small<presets::Cassandra>(), world.environment()).value();
     auto client = store.via(NodeId{0});
-    const std::string key = std::string(row_marker) + "key";
+    const std::string key = std::string(detail::row_marker) + "key";
     CHECK(store.put(key, "v").error() == Errc::invalid_argument);
     CHECK(store.get(key).error() == Errc::invalid_argument);
     CHECK(store.get_many({key}).error() == Errc::invalid_argument);

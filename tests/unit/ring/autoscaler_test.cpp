@@ -1,7 +1,7 @@
 // Checks that the autoscaler adjusts the number of nodes to the traffic.
 #include <kvilt/ring/autoscaler.hpp>
 #include <kvilt/ring/rebalancer.hpp>
-#include <kvilt/testing/sim/random.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 
 #include "ring.hpp"
 #include <algorithm>
@@ -10,6 +10,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -21,12 +22,12 @@ using Led = LeadersOf<partition::Slots<512>>;
 
 TEST_CASE("the ring size tracks daily traffic without oscillating") {
     AutoscalerOptions options{.requests_per_second_per_node = 1'000, .nodes_min = 3, .nodes_max = 12};
-    ScalingRule rule(options);
+    detail::ScalingRule rule(options);
     std::size_t nodes = 3;
     std::size_t changes = 0;
     std::size_t most = 0;
     double overloaded_minutes = 0;
-    sim::DeterministicRandom random(7);
+    sim::detail::DeterministicRandom random(7);
     for (int minute = 0; minute < 24 * 60; ++minute) {
         const double noise = 0.9 + static_cast<double>(random.below(200)) / 1'000;
         const double requests_per_second = (5'500 - 4'500 * std::cos(minute * 2 * 3.14159265 / (24 * 60))) * noise;
@@ -44,7 +45,7 @@ TEST_CASE("the ring size tracks daily traffic without oscillating") {
 }
 
 TEST_CASE("a sudden burst adds nodes immediately and a short lull removes none") {
-    ScalingRule rule({.requests_per_second_per_node = 1'000, .nodes_min = 3, .nodes_max = 8});
+    detail::ScalingRule rule({.requests_per_second_per_node = 1'000, .nodes_min = 3, .nodes_max = 8});
     CHECK(rule.nodes_for(2'000, 3) == 3);
     CHECK(rule.nodes_for(6'500, 3) == 3); // one step alone changes nothing
     CHECK(rule.nodes_for(6'500, 3) == 7);
@@ -57,7 +58,8 @@ TEST_CASE("a sudden burst adds nodes immediately and a short lull removes none")
 }
 
 TEST_CASE("a busy ring that exceeds the maximum node count keeps its nodes") {
-    ScalingRule rule({.requests_per_second_per_node = 1'000, .nodes_min = 3, .nodes_max = 8, .steps_to_shrink = 1});
+    detail::ScalingRule rule(
+        {.requests_per_second_per_node = 1'000, .nodes_min = 3, .nodes_max = 8, .steps_to_shrink = 1});
     CHECK(rule.nodes_for(10'000, 12) == 12);
     CHECK(rule.nodes_for(5'000, 12) == 11);
 }

@@ -4,6 +4,7 @@
 #include "ring.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -72,10 +73,11 @@ TEST_CASE("peers reject a clock that is far ahead until it is corrected and the 
     const WallTime right = ring.clock(0).wall_time();
     REQUIRE(ring.put(0, "key", "right"));
     ring.clock(0).set_wall_time(right + Duration(year_us));
-    CHECK(put(ring, 0, "ahead") == Errc::unknown);
+    CHECK(put(ring, 0, "ahead") == Errc::outcome_unknown);
     CHECK(ring.at(1, "key") == "right");
     ring.clock(0).set_wall_time(right);
-    CHECK(put(ring, 0, "still ahead") == Errc::unknown); // a clock never returns times before the ones it has given
+    CHECK(put(ring, 0, "still ahead") ==
+          Errc::outcome_unknown); // a clock never returns times before the ones it has given
     for (const std::uint32_t other : {1u, 2u}) {
         auto repair = ring[0].repair_with(NodeId{other});
         ring.finish(repair);

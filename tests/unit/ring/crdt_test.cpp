@@ -1,6 +1,6 @@
 // Tests CRDT counters and sets on a ring whose nodes crash, restart and are partitioned.
 #include <kvilt/ring/crdt.hpp>
-#include <kvilt/testing/laws/test_data.hpp>
+#include <kvilt/testing/detail/laws/test_data.hpp>
 
 #include "../seed.hpp"
 #include "ring.hpp"
@@ -8,11 +8,12 @@
 #include <set>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
 
-using Shop = Of<replication::Quorum<3, 2, 2, Mode::sloppy>, conflict::Crdt>;
+using Shop = Of<replication::Quorum<3, 2, 2, QuorumMode::sloppy>, conflict::Crdt>;
 
 // Every acknowledged change survives a power loss.
 Shop open(MemoryWorld& world) {
@@ -60,7 +61,7 @@ private:
         const NodeId node{static_cast<std::uint32_t>(random_.below(5))};
         switch (random_.below(12)) {
         case 0: // a node dies, and nothing of its disk is lost
-            store_->cluster().crash(node).value();
+            store_->cluster().faults().crash(node).value();
             break;
         case 1:
             store_->cluster().stop(node).value();
@@ -71,8 +72,8 @@ private:
             break;
         case 4: {
             const NodeId other{static_cast<std::uint32_t>(random_.below(5))};
-            store_->cluster().cut(node, other);
-            if (random_.one_in(2)) store_->cluster().cut(other, node);
+            store_->cluster().faults().cut(node, other);
+            if (random_.one_in(2)) store_->cluster().faults().cut(other, node);
             break;
         }
         case 5:
@@ -82,7 +83,7 @@ private:
             if (random_.one_in(2))
                 heal();
             else
-                store_->cluster().heal_all();
+                store_->cluster().faults().heal_all();
             break;
         case 7:
             if (random_.one_in(3)) lose_power();
@@ -127,9 +128,9 @@ private:
     }
 
     bool check_unknown(const Error& error) {
-        unknown_ += error == Errc::unknown;
-        CHECK((error == Errc::unknown || error == Errc::unavailable));
-        return error == Errc::unknown;
+        unknown_ += error == Errc::outcome_unknown;
+        CHECK((error == Errc::outcome_unknown || error == Errc::unavailable));
+        return error == Errc::outcome_unknown;
     }
 
     void lose_power() {
@@ -140,13 +141,13 @@ private:
     }
 
     void heal() {
-        store_->cluster().heal_all();
+        store_->cluster().faults().heal_all();
         for (std::uint32_t n = 0; n < 5; ++n) store_->cluster().start(NodeId{n}).value();
         REQUIRE(store_->cluster().repair().value().skipped.empty());
         for (Item& item : items_) item.everywhere = true;
     }
 
-    laws::TestRandom random_;
+    laws::detail::TestRandom random_;
     std::unique_ptr<MemoryWorld> world_ = std::make_unique<MemoryWorld>();
     std::optional<Shop> store_;
     std::int64_t acknowledged_ = 0;
@@ -187,7 +188,7 @@ TEST_CASE("a counter stays small across crashes") {
     Counters likes(store, "likes/");
     for (std::uint32_t round = 0; round < 30; ++round) {
         for (std::uint32_t node = 0; node < 5; ++node) {
-            store.cluster().crash(NodeId{node}).value();
+            store.cluster().faults().crash(NodeId{node}).value();
             store.cluster().start(NodeId{node}).value();
             likes.add("tea").value();
         }

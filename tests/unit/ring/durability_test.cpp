@@ -43,13 +43,13 @@ TEST_CASE_TEMPLATE("acknowledged writes survive a kill, and a power loss after s
     // failover loses the writes that it has missed.
     if constexpr (std::same_as<Store, presets::RedisCluster>) store.cluster().repair().value();
     SUBCASE("one node is down") {
-        store.cluster().crash(NodeId{0}).value();
+        store.cluster().faults().crash(NodeId{0}).value();
         if constexpr (std::same_as<Store, presets::RedisCluster>) // its followers may still count as behind
             if (!store.sync()) store.cluster().start(NodeId{0}).value();
     }
     SUBCASE("all nodes have restarted") {
         for (std::uint32_t node = 0; node < 3; ++node) {
-            store.cluster().crash(NodeId{node}).value();
+            store.cluster().faults().crash(NodeId{node}).value();
             store.cluster().start(NodeId{node}).value();
         }
     }
@@ -63,12 +63,12 @@ TEST_CASE("writes that an asynchronous follower has missed survive a kill, and s
     SlowWorld world;
     auto store = world.open<Store>({});
     write_old_state(store);
-    for (const NodeId follower : {NodeId{1}, NodeId{2}}) store.cluster().cut(leader, follower);
+    for (const NodeId follower : {NodeId{1}, NodeId{2}}) store.cluster().faults().cut(leader, follower);
     write_new_state(store);
     check_survivors<Store>("kill", world.memory().kill());
 
-    store.cluster().crash(leader).value();
-    store.cluster().heal_all();
+    store.cluster().faults().crash(leader).value();
+    store.cluster().faults().heal_all();
     CHECK(store.sync().error() == Errc::unavailable);
 }
 

@@ -9,6 +9,7 @@
 #include "ring.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using ring::Strict;
 
 TEST_CASE("opening a ring waits at most lock_timeout for the lock") { lock_wait::check_timeout<Strict>(); }

@@ -2,6 +2,7 @@
 #include "ring.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 TEST_CASE_TEMPLATE("a ring reports its hottest keys and shards", S, Strict, Leaders) {
@@ -24,12 +25,12 @@ TEST_CASE_TEMPLATE("a ring reports its hottest keys and shards", S, Strict, Lead
     CHECK(load.hot_keys[0].share == doctest::Approx(0.3).epsilon(0.2));
     CHECK(load.hot_keys[1].key == "imprint");
     CHECK(load.hot_keys[1].share == doctest::Approx(0.1).epsilon(0.3));
-    const auto hottest = std::ranges::max_element(load.shards, {}, &ShardLoad::requests);
+    const auto hottest = std::ranges::max_element(load.shards, {}, &RingLoad::Shard::requests);
     CHECK(hottest->bytes > 900 * hottest->requests);
 }
 
 TEST_CASE("keys that cool down are forgotten and long keys are truncated") {
-    cluster::FrequentKeys keys;
+    detail::ring::FrequentKeys keys;
     const std::string first(100, 'a');
     for (int n = 0; n < 10'000; ++n) keys.add(n % 2 == 0 ? Bytes(first) : Bytes(key(n)));
     REQUIRE(keys.list().size() == 1);

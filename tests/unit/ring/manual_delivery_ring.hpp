@@ -21,11 +21,13 @@
 namespace manual_delivery {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
-using EnginePolicies = engine::EnginePolicies<memtable::Art<>, log::Written, table::None, conflict::LastWriteWins<>>;
-using Ring = cluster::RingParts<EnginePolicies, partition::Ring<1>, replication::Quorum<3, 2, 2>>;
-using Member = cluster::Member<Ring>;
-using HeldMessage = std::unique_ptr<cluster::OwnedMessage>;
+using EnginePolicies =
+    detail::engine::EnginePolicies<memtable::Art<>, log::Written, table::None, conflict::LastWriteWins<>>;
+using Ring = detail::ring::RingParts<EnginePolicies, partition::Ring<1>, replication::Quorum<3, 2, 2>>;
+using Member = detail::ring::Member<Ring>;
+using HeldMessage = std::unique_ptr<detail::ring::OwnedMessage>;
 
 class ManualDeliveryRing final : public Network, public ReplySink {
 public:
@@ -70,12 +72,12 @@ public:
     }
 
     // Delivers a request. Its reply then waits in the network.
-    void deliver(const cluster::OwnedMessage& held) {
+    void deliver(const detail::ring::OwnedMessage& held) {
         members_[held.message().to.number]->receive(held.message(), *this);
     }
 
     // Starts `operation` and delivers all messages, including its replies, until none is left.
-    void finish(cluster::Operation& operation) {
+    void finish(detail::ring::Operation& operation) {
         operation.start();
         while (!in_flight_.empty()) {
             HeldMessage held = std::move(in_flight_.front());
@@ -83,14 +85,15 @@ public:
             deliver_to(operation, *held);
         }
     }
-    void deliver_to(cluster::Operation& operation, const cluster::OwnedMessage& held) {
+    void deliver_to(detail::ring::Operation& operation, const detail::ring::OwnedMessage& held) {
         const Message& message = held.message();
         if (message.kind != MessageKind::reply) return deliver(held);
-        if (cluster::Operation::number_of(message) == operation.number() && !operation.done()) operation.reply(message);
+        if (detail::ring::Operation::number_of(message) == operation.number() && !operation.done())
+            operation.reply(message);
     }
 
     Result<void> put(std::uint32_t via, Bytes key, Bytes value) { return write({.key = key, .value = value}, via); }
-    Result<void> erase(std::uint32_t via, Bytes key) { return write({.key = key, .kind = Kind::tombstone}, via); }
+    Result<void> erase(std::uint32_t via, Bytes key) { return write({.key = key, .kind = RecordKind::tombstone}, via); }
     std::string at(std::uint32_t node, Bytes key) {
         std::string text = "nothing";
         static_cast<void>(members_[node]->replica_store().read(placement_.shard_of(key), key, [&](const Cell& cell) {
@@ -100,28 +103,28 @@ public:
     }
 
     bool send(const Message& request, ReplySink&) override {
-        in_flight_.push_back(std::make_unique<cluster::OwnedMessage>(request));
+        in_flight_.push_back(std::make_unique<detail::ring::OwnedMessage>(request));
         return true;
     }
     bool reachable(NodeId, NodeId) const override { return true; }
     void reply(const Message& message) override {
-        in_flight_.push_back(std::make_unique<cluster::OwnedMessage>(message));
+        in_flight_.push_back(std::make_unique<detail::ring::OwnedMessage>(message));
     }
 
 private:
-    Result<void> write(const cluster::WriteRequest& request, std::uint32_t via) {
+    Result<void> write(const detail::ring::WriteRequest& request, std::uint32_t via) {
         Ring::Write operation(members_[via]->coordinator(), request);
         finish(operation);
         return operation.result();
     }
 
     void open(std::uint32_t node, bool fresh) {
-        engine::OptionsOf<EnginePolicies> options;
+        detail::engine::OptionsOf<EnginePolicies> options;
         options.create = fresh;
         options.log.sync = Sync::every_write;
         const Environment environment = worlds_[node]->environment();
-        auto engine = engine::EngineOf<EnginePolicies>::open(options, "node", environment).value();
-        const cluster::RingContext<Ring> context{placement_, *this, environment};
+        auto engine = detail::engine::EngineOf<EnginePolicies>::open(options, "node", environment).value();
+        const detail::ring::RingContext<Ring> context{placement_, *this, environment};
         members_[node] = Member::open(NodeId{node}, std::move(engine), context).value();
     }
 

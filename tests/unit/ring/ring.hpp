@@ -18,6 +18,7 @@ REGISTER_EXCEPTION_TRANSLATOR(const std::bad_expected_access<kvilt::Error>& refu
 namespace ring {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 // ---- The types of rings
 //
@@ -57,7 +58,7 @@ using ReadOne = SlottedOf<replication::Quorum<3, 1, 3>>;
 using Siblings = assemble<memtable::Art<>, log::Written, table::None, partition::ScatterGather<partition::Slots<8>>,
                           replication::Quorum<3, 2, 2>, conflict::VectorClock<>>;
 // Keeps concurrent values, and fallback nodes take the writes of replicas that are down.
-using Sloppy = Of<replication::Quorum<3, 2, 2, Mode::sloppy>, conflict::VectorClock<>>;
+using Sloppy = Of<replication::Quorum<3, 2, 2, QuorumMode::sloppy>, conflict::VectorClock<>>;
 
 // Merges siblings into the sorted set of their characters.
 struct UniteCharacters {
@@ -146,8 +147,8 @@ void cut_off(Store& store, const std::vector<NodeId>& side) {
     for (const NodeStatus& other : store.cluster().nodes()) {
         if (std::find(side.begin(), side.end(), other.node) != side.end()) continue;
         for (const NodeId node : side) {
-            store.cluster().cut(node, other.node);
-            store.cluster().cut(other.node, node);
+            store.cluster().faults().cut(node, other.node);
+            store.cluster().faults().cut(other.node, node);
         }
     }
 }

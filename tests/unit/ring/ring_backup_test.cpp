@@ -5,6 +5,7 @@
 #include "ring.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {

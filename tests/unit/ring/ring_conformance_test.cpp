@@ -6,6 +6,7 @@
 #include "ring.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using conformance::Operation;
 
 namespace {

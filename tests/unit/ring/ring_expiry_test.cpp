@@ -8,6 +8,7 @@
 #include "ring.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 using Ring = ring::Slotted;
 
@@ -52,9 +53,9 @@ Reclaimed reclaim(S& store) {
 }
 
 bool has_ttl_marker(MemoryWorld& world) {
-    const auto manifest = engine::Manifest::read(world.environment(), "ring").value();
-    return engine::has_format(manifest.state().formats, engine::expiry_format) ||
-           engine::is_expiring_lww(manifest.state().formats);
+    const auto manifest = detail::engine::Manifest::read(world.environment(), "ring").value();
+    return detail::engine::has_format(manifest.state().formats, detail::engine::expiry_format) ||
+           detail::engine::is_expiring_lww(manifest.state().formats);
 }
 
 } // namespace
@@ -128,7 +129,7 @@ TEST_CASE_TEMPLATE("a value that a ring read or scan saw expire stays absent whe
         turn_back(world);
         store.cluster().stop(replicas[1]).value();
         store.cluster().rebuild(replicas[1]).value();
-        store.cluster().crash(replicas[0]).value();
+        store.cluster().faults().crash(replicas[0]).value();
         CHECK_FALSE(store.get("read").value());
         CHECK(store.ttl("unseen").value() == 30min);
     }
@@ -230,10 +231,10 @@ TEST_CASE("maintain() frees the disk space of an idle ring in which most data ha
     for (int i = 0; i < 9; ++i) store.put(ring::key(i), std::string(1_MiB, 'v'), {.expires_in = 30min}).value();
     store.put("stays", "value").value();
     store.flush().value();
-    const std::uint64_t full_bytes = store.stats().table_bytes;
+    const std::uint64_t full_bytes = store.stats().sstable_bytes;
     world.clock().advance(1h);
     CHECK(reclaim(store) == Reclaimed(9, 9));
-    CHECK(store.stats().table_bytes < full_bytes / 4);
+    CHECK(store.stats().sstable_bytes < full_bytes / 4);
     CHECK(store.get("stays").value() == "value");
 }
 
@@ -396,6 +397,6 @@ TEST_CASE("with Ack::async the followers receive the tombstone of an expired val
     world.clock().advance(1h);
     CHECK_FALSE(store.get("key").value());
     turn_back(world);
-    store.cluster().crash(store.cluster().owners("key")[0]).value();
+    store.cluster().faults().crash(store.cluster().owners("key")[0]).value();
     CHECK_FALSE(store.get("key").value());
 }

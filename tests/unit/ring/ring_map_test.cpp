@@ -7,6 +7,7 @@
 #include <algorithm>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -38,7 +39,7 @@ void join(S& other, S& store) {
     auto rows = kvilt::detail::BackendAccess::backend(other).cursor(all(), {}, KeySpace::all);
     while (rows.next())
         kvilt::detail::BackendAccess::backend(store)
-            .write(rows.key(), rows.value(), Always(), RingWriteOptions())
+            .write(rows.key(), rows.value(), Always(), detail::RingWriteOptions())
             .value();
     rows.status().value();
 }
@@ -182,7 +183,7 @@ TEST_CASE("a merge function merges the values of a map and never the catalogue")
     join(other, store);
 
     const auto read_root = [&] {
-        return kvilt::detail::view_value(kvilt::detail::BackendAccess::backend(store), map_catalogue_key, {},
+        return kvilt::detail::view_value(kvilt::detail::BackendAccess::backend(store), detail::map_catalogue_key, {},
                                          [](Bytes) {});
     };
     CHECK(read_root().error() == Errc::siblings);

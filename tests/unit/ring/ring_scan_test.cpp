@@ -8,6 +8,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {

@@ -8,6 +8,7 @@
 #include <map>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -42,7 +43,7 @@ TEST_CASE("the query for January finds two orders and contacts only one partitio
 
     auto& cluster = detail::BackendAccess::backend(store);
     std::string key;
-    for (auto row = cluster.cursor(prefix(table_marker), {}, KeySpace::all); row.next();)
+    for (auto row = cluster.cursor(prefix(detail::table_marker), {}, KeySpace::all); row.next();)
         if (const auto order = decode_value<Order>(row.value()); order && order->user == "1001") key = row.key();
     const std::vector<NodeId> replicas = store.cluster().owners(key);
     REQUIRE(replicas.size() == 3);
@@ -112,7 +113,7 @@ TEST_CASE_TEMPLATE("a table on a ring matches std::map and is hidden from the st
     CHECK(table_names(store).value() == std::vector<std::string>{"orders", "others"});
     CHECK(Table<Order, PrimaryKey<&Order::day>>::open(store, "orders").error() == Errc::incompatible);
 
-    if constexpr (collections::ordered<S>) {
+    if constexpr (detail::collections::ordered<S>) {
         auto expected = model.begin();
         for (const Order& order : orders.scan()) REQUIRE(order == (expected++)->second);
         CHECK(expected == model.end());
@@ -196,15 +197,17 @@ TEST_CASE("a table on a ring keeps unknown fields and migrates rows on read even
     using NotedOrders = Table<Noted, PrimaryKey<&Noted::user, &Noted::day>>;
     MemoryWorld world;
     auto store = Slotted::open("ring", small<Slotted>(), world.environment()).value();
-    const collections::LegacyEntry legacy{"orders", 77, "table", "{user:string,day:i64,}", typed::shape_of<Order>()};
-    const std::string key = collections::catalogue_key(collections::ring_entry_key_prefix, "orders");
+    const detail::collections::LegacyEntry legacy{"orders", 77, "table", "{user:string,day:i64,}",
+                                                  detail::codec::schema_text_of<Order>()};
+    const std::string key = detail::collections::catalogue_key(detail::collections::ring_entry_key_prefix, "orders");
     detail::BackendAccess::backend(store)
-        .write(key, Bytes(ValueBytes<collections::LegacyEntry>(legacy)), Always(), {})
+        .write(key, Bytes(detail::ValueBytes<detail::collections::LegacyEntry>(legacy)), Always(), {})
         .value();
     CHECK(table_names(store).value() == std::vector<std::string>{"orders"});
     auto older = Orders::open_existing(store, "orders").value();
     auto newer = NotedOrders::open(store, "orders").value();
-    CHECK(kvilt::detail::CollectionAccess::row_prefix(newer) == collections::row_prefix(77, table_marker));
+    CHECK(kvilt::detail::CollectionAccess::row_prefix(newer) ==
+          detail::collections::row_prefix(77, detail::table_marker));
     newer.put({"ann", 1, 5, "note"}).value();
     older.put({"ann", 1, 6}).value();
 

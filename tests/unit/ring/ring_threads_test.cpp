@@ -16,7 +16,7 @@ using namespace kvilt;
 namespace {
 
 using Ring = assemble<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, partition::Ring<8>,
-                      replication::Quorum<3, 2, 2, Mode::sloppy>, conflict::LastWriteWins<clocks::ProcessWide>>;
+                      replication::Quorum<3, 2, 2, QuorumMode::sloppy>, conflict::LastWriteWins<clocks::ProcessWide>>;
 
 constexpr int clients = 3;
 constexpr int rounds = 400;
@@ -71,7 +71,7 @@ TEST_CASE("a ring's background thread restarts crashed nodes and runs anti-entro
         const auto nodes = ring.cluster().nodes();
         return std::all_of(nodes.begin(), nodes.end(), [](const NodeStatus& node) { return node.is_up; });
     };
-    const MaintainOptions maintenance{.compare_every = 0s, .check_every = 0s};
+    const MaintainOptions maintenance{.anti_entropy_interval = 0s, .scrub_interval = 0s};
     ring.cluster().maintain_every(100us, maintenance).value();
     std::atomic<int> running{clients};
     std::atomic<int> wrong{0};
@@ -83,7 +83,7 @@ TEST_CASE("a ring's background thread restarts crashed nodes and runs anti-entro
             --running;
         });
     for (std::uint32_t turn = 0; running != 0; ++turn) {
-        wrong += !ring.cluster().crash(NodeId{turn % 5}).has_value();
+        wrong += !ring.cluster().faults().crash(NodeId{turn % 5}).has_value();
         while (!all_live()) (void)ring.cluster().health(); // only the ring's thread starts it
     }
     threads.clear();

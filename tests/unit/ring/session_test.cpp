@@ -1,12 +1,13 @@
 // Tests session guarantees at low consistency levels while nodes stop and are partitioned.
 #include <kvilt/ring/session.hpp>
-#include <kvilt/testing/checkers/sessions.hpp>
-#include <kvilt/testing/laws/test_data.hpp>
+#include <kvilt/testing/detail/checkers/sessions.hpp>
+#include <kvilt/testing/detail/laws/test_data.hpp>
 
 #include "../seed.hpp"
 #include "ring.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -30,7 +31,8 @@ public:
     // The first violation, or an empty string.
     std::string violation() {
         for (int step = 0; step < 150; ++step) act();
-        return sim::check_keys(recorder_.histories(), [](const auto& history) { return sim::check_sessions(history); });
+        return sim::detail::check_keys(recorder_.histories(),
+                                       [](const auto& history) { return sim::detail::check_sessions(history); });
     }
 
     std::size_t answered() const noexcept { return answered_; }
@@ -38,7 +40,7 @@ public:
 private:
     using Client = decltype(detail::client_of(std::declval<const Slotted&>()));
     using Session = kvilt::Session<detail::RingOf<Slotted>>;
-    using Outcome = sim::Operation::Outcome;
+    using Outcome = sim::detail::Operation::Outcome;
 
     void act() {
         const NodeId node{static_cast<std::uint32_t>(random_.below(5))};
@@ -54,7 +56,7 @@ private:
             cut_off(store_, {node});
             break;
         case 4:
-            store_.cluster().heal_all();
+            store_.cluster().faults().heal_all();
             break;
         case 5:
             if (random_.one_in(3)) (void)store_.cluster().repair(); // also removes tombstones
@@ -66,7 +68,7 @@ private:
 
     void call(std::uint32_t number, const std::string& key) {
         auto& client = clients_[number];
-        sim::Operation operation{.client = number};
+        sim::detail::Operation operation{.client = number};
         const std::size_t what = random_.below(8);
         if (what < 5) {
             const auto ticket = recorder_.begin(key, operation, now_us_ += 2);
@@ -76,25 +78,25 @@ private:
             return;
         }
         const ConsistencyLevel level = random_.one_in(2) ? ConsistencyLevel::one : ConsistencyLevel::standard;
-        operation.kind = what == 7 ? sim::Operation::Kind::erase : sim::Operation::Kind::write;
+        operation.kind = what == 7 ? sim::detail::Operation::Kind::erase : sim::detail::Operation::Kind::write;
         if (what != 7) operation.value = ++last_value_;
         const auto ticket = recorder_.begin(key, operation, now_us_ += 2);
         const auto written = what == 7 ? client.erase(key, {.level = level})
                                        : client.put(key, std::to_string(last_value_), {.level = level});
-        const bool unknown = !written && written.error() == Errc::unknown;
+        const bool unknown = !written && written.error() == Errc::outcome_unknown;
         finish(ticket, written ? Outcome::ok : unknown ? Outcome::unknown : Outcome::failed);
     }
 
-    void finish(sim::Recorder::Ticket ticket, Outcome outcome) {
+    void finish(sim::detail::Recorder::Ticket ticket, Outcome outcome) {
         answered_ += outcome == Outcome::ok;
-        sim::Recorder::finish(ticket, outcome, now_us_ += 2);
+        sim::detail::Recorder::finish(ticket, outcome, now_us_ += 2);
     }
 
-    laws::TestRandom random_;
+    laws::detail::TestRandom random_;
     MemoryWorld world_;
     Slotted store_;
     std::vector<std::conditional_t<with_sessions, Session, Client>> clients_{};
-    sim::Recorder recorder_{};
+    sim::detail::Recorder recorder_{};
     std::uint64_t now_us_ = 0;
     std::uint64_t last_value_ = 0;
     std::size_t answered_ = 0;
@@ -127,7 +129,7 @@ TEST_CASE("a session on a leader-based ring falls back to the leader if a replic
     Session session(client);
     cut_off(store, {store.cluster().owners("k")[0]});
     session.put("k", "new").value();
-    store.cluster().heal_all();
+    store.cluster().faults().heal_all();
     CHECK(client.get("k", level::one).value() == "old");
     CHECK(session.get("k", level::one).value() == "new");
 }

@@ -6,6 +6,7 @@
 namespace storage_errors {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 constexpr int keys = 30;
@@ -99,7 +100,7 @@ TEST_CASE_TEMPLATE("a ring that cannot write at all says why and writes nothing"
     Store store = Store::open("ring", small<Store>(3), world.environment()).value();
     overwrite_all(store, 0);
     fail_writes(world, "node-", EROFS);
-    CHECK(store.put(key(0), "in flight").error() == Errc::unknown);
+    CHECK(store.put(key(0), "in flight").error() == Errc::outcome_unknown);
     for (int n = 1; n < keys; ++n) CHECK(store.put(key(n), "refused").error() == Errc::read_only);
     world.clear_faults();
     store.resume().value();

@@ -7,13 +7,14 @@
 namespace ttl_formats {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using documented::TutorialRing;
 
 // The conflict formats in the manifests of the ring and of its three nodes.
 std::set<std::string> conflict_formats(MemoryWorld& world) {
     std::set<std::string> found;
     for (const char* directory : {"ring", "ring/node-0", "ring/node-1", "ring/node-2"}) {
-        const auto manifest = engine::Manifest::read(world.environment(), directory).value();
+        const auto manifest = detail::engine::Manifest::read(world.environment(), directory).value();
         for (const auto& [slot, format] : manifest.state().formats)
             if (slot == "conflict") found.insert(format);
     }

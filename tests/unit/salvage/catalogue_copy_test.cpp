@@ -10,6 +10,7 @@
 #include <doctest/doctest.h>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -77,13 +78,13 @@ struct Machine {
     // Damages the last version of each kind of metadata in turn.
     void check_damage(const std::string& directory, const std::string& kind) {
         const auto names = world.files().list(directory).value();
-        const auto entry = [](const char* name) { return std::string(collections::entry_key_prefix) + name; };
+        const auto entry = [](const char* name) { return std::string(detail::collections::entry_key_prefix) + name; };
         for (const std::string& name : names) {
             if (!name.starts_with(kind)) continue;
             const std::string path = directory + "/" + name;
             const std::string bytes = world.contents(path).value();
             for (const std::string& key :
-                 {entry("drafts"), entry("issues"), entry("texts"), std::string(sequence_key_prefix)}) {
+                 {entry("drafts"), entry("issues"), entry("texts"), std::string(detail::sequence_key_prefix)}) {
                 const std::size_t at = kind == "log-" ? bytes.rfind(key) : bytes.find(key);
                 if (at == bytes.npos) continue;
                 world.flip(path, at, 1).value();
@@ -137,7 +138,7 @@ TEST_CASE_FIXTURE(Machine, "staged rows that reappear are not mistaken for a los
     db.close().value();
     const std::string path = "store/log-000001";
     const std::string bytes = world.contents(path).value();
-    for (const Frame& frame : salvaging::find_frames(bytes, FileHeader::read(bytes, "log")->identity, 1)) {
+    for (const Frame& frame : detail::salvage::find_frames(bytes, FileHeader::read(bytes, "log")->identity, 1)) {
         world.flip(path, frame.position.offset, 1).value();
         const std::string to = "saved" + std::to_string(++salvages);
         salvage<DefaultStore>("store", to, {}, {.environment = environment}).value();

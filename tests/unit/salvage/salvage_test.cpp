@@ -17,6 +17,7 @@
 #include <set>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -35,7 +36,7 @@ std::string key(int number) { return "key" + std::to_string(1000 + number); }
 template <class S>
 typename S::Options small() {
     typename S::Options options{.log = {.segment_bytes_min = 4_KiB}};
-    if constexpr (S::template has<Capability::tables>) options.table.block_bytes = 512;
+    if constexpr (S::template has<Capability::sstables>) options.table.block_bytes = 512;
     if constexpr (S::template has<Capability::sharded>) options.partition.shards = 2;
     return options;
 }
@@ -67,7 +68,7 @@ Content fill(S& store) {
                 batch.put(key(one), content[key(one)] = value);
             store.apply(batch).value();
         }
-        if constexpr (S::template has<Capability::tables>) {
+        if constexpr (S::template has<Capability::sstables>) {
             if (round == 1) {
                 store.erase_range(range(key(40), key(44))).value();
                 content.erase(content.lower_bound(key(40)), content.lower_bound(key(44)));
@@ -136,7 +137,7 @@ Keys keys_around(Bytes file, std::size_t offset) {
         }
         return found;
     }
-    using namespace table_file;
+    using namespace kvilt::detail::sstable;
     const auto footer = Footer::read(file.substr(file.size() - std::min(file.size(), Footer::bytes)), file.size());
     if (!footer || offset >= footer->data_bytes) return found;
     IndexView index;
@@ -323,10 +324,10 @@ TEST_CASE_TEMPLATE("a store that cannot reclaim space because of corruption reje
                    MappedLog) {
     MemoryWorld world(small_files);
     auto options = small<S>();
-    if constexpr (S::template has<Capability::tables>) options.memtable.bytes_max = 64_KiB;
+    if constexpr (S::template has<Capability::sstables>) options.memtable.bytes_max = 64_KiB;
     S store = S::open("store", options, world.environment()).value();
     fill(store);
-    const std::string kind = S::template has<Capability::tables> ? "table-" : "log-";
+    const std::string kind = S::template has<Capability::sstables> ? "table-" : "log-";
     damage(world, kind, "value 67 of round 0");
     Result<void> written;
     int puts = 0;
@@ -362,7 +363,7 @@ TEST_CASE("a persistent I/O error in compaction also makes the store reject writ
     for (int n = 0; written && n < 2'000; ++n) written = store.put(key(n * 7 % keys), std::string(4'000, 'v'));
     world.on_call({});
     check_error(written, Errc::read_only);
-    CHECK(store.stats().table_bytes < 2_MiB);
+    CHECK(store.stats().sstable_bytes < 2_MiB);
     store.resume().value();
     CHECK(store.compact());
 }
@@ -431,7 +432,7 @@ TEST_CASE("salvage reports the keys of a missing or damaged SSTable") {
     }
     SUBCASE("a bad sector") {
         world.on_call([&world, file = path](const Call& call) {
-            if (!call.done || call.path != file || call.bytes != table_file::Footer::bytes) return;
+            if (!call.done || call.path != file || call.bytes != detail::sstable::Footer::bytes) return;
             // The read after the footer fails, and then the third of its sectors.
             for (const std::uint64_t read : {1U, 4U})
                 world.inject({.kind = CallKind::read, .call = read, .path = file});
@@ -630,9 +631,9 @@ TEST_CASE("salvage does not mistake a file of a newer format for a damaged one")
             ++header->version;
             header->write(bytes.data(), "log");
         } else if (kind == "/table-") {
-            const std::size_t at = bytes.size() - table_file::Footer::bytes;
-            auto footer = table_file::Footer::read(Bytes(bytes).substr(at), bytes.size()).value();
-            footer.format_version = table_file::version_with_groups + 1;
+            const std::size_t at = bytes.size() - detail::sstable::Footer::bytes;
+            auto footer = detail::sstable::Footer::read(Bytes(bytes).substr(at), bytes.size()).value();
+            footer.format_version = detail::sstable::version_with_groups + 1;
             bytes.resize(at);
             footer.append_to(bytes);
         }
@@ -646,11 +647,11 @@ TEST_CASE("salvage infers the layout of a sharded store from its shards if the r
     auto options = small<Shards>();
     options.partition.shards = 3;
     Shards::open("store", options, world.environment()).value().close().value();
-    const auto formats = salvaging::stored_formats(world.environment(), "store").value();
+    const auto formats = detail::salvage::stored_formats(world.environment(), "store").value();
     for (const auto& [path, bytes] : files_in(world))
         if (!path.contains("/shard-")) world.files().remove(path).value();
     CHECK_FALSE(formats.empty());
-    CHECK(salvaging::stored_formats(world.environment(), "store").value() == formats);
+    CHECK(detail::salvage::stored_formats(world.environment(), "store").value() == formats);
     remove_files(world, "manifest-");
     check_error(salvage_store<Shards>(world), Errc::incompatible, "more shards than expected");
 }

@@ -12,6 +12,7 @@
 namespace numbered_commits {
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 using Shards = test_stores::MergedShards<test_stores::SharedFeedTree>; // truncates the WAL files that it retires
 using Log = test_stores::SharedExpiringLog;

@@ -11,6 +11,7 @@
 #include <random>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 
 namespace {
@@ -296,7 +297,7 @@ TEST_CASE("a secondary of a sharded store sees rows and index entries that match
         MemoryWorld world;
         auto store = commits::Shards::open("store", options, world.environment()).value();
         // One shard must be copied before the catalogue, and one after it.
-        REQUIRE(detail::BackendAccess::backend(store).shard_index(map_catalogue_key) == 1);
+        REQUIRE(detail::BackendAccess::backend(store).shard_index(detail::map_catalogue_key) == 1);
         Database db = std::move(store);
         // A single row, because the entries of several rows would be one atomic cross-shard batch. Both fields vary,
         // so that the row and its index entry land in varying shards.
@@ -385,7 +386,7 @@ TEST_CASE("a secondary opens while the writer commits a bulk load") {
     const commits::Shards::Options options{.partition = {.shards = 3}};
     MemoryWorld world;
     const auto store = commits::Shards::open("store", options, world.environment()).value();
-    cluster::LoadMarker(world.files(), "store").create().value();
+    detail::shards::LoadMarker(world.files(), "store").create().value();
     CHECK(open_secondary<commits::Shards, Database>("store", options, world.environment()).has_value());
 }
 

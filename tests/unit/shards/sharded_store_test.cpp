@@ -13,6 +13,7 @@
 #include <map>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 namespace {
 
 using Pairs = std::map<std::string, std::string>;

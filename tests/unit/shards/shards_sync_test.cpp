@@ -6,6 +6,7 @@
 #include "../../stores.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 

@@ -8,6 +8,7 @@
 #include <algorithm>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 

@@ -2,7 +2,7 @@
 #include <kvilt/backup.hpp>
 #include <kvilt/database.hpp>
 #include <kvilt/destroy.hpp>
-#include <kvilt/testing/sim/crash_tester.hpp>
+#include <kvilt/testing/detail/sim/crash_tester.hpp>
 
 #include <doctest/doctest.h>
 
@@ -16,6 +16,7 @@
 namespace destroy_tests {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using test_stores::Tree;
 using Shards = test_stores::HashShards<Tree>;
 using Names = std::vector<std::string>;
@@ -136,14 +137,14 @@ TEST_CASE("destroy deletes nothing unless it finds every shard") {
 
 TEST_CASE("destroy reads the number of nodes from every kind of layout") {
     const auto count = [](const char* layout) {
-        return destroying::initial_node_count({{"partition layout", layout}});
+        return detail::removal::initial_node_count({{"partition layout", layout}});
     };
     CHECK(count("range/") == 1);
     CHECK(count("range/g,nodes") == 3);
     CHECK(count("range/g,nodes/nodes/2") == 2);
     CHECK(count("slots/4096/nodes/3:1,2@nodes@site,0.5@@site") == 3);
-    CHECK(destroying::initial_node_count({{"partition layout", "hash_mod/2"}, {"node", "nodes/3"}}) == 3);
-    CHECK(destroying::initial_node_count({{"node", "7"}}) == 1);
+    CHECK(detail::removal::initial_node_count({{"partition layout", "hash_mod/2"}, {"node", "nodes/3"}}) == 3);
+    CHECK(detail::removal::initial_node_count({{"node", "7"}}) == 1);
 }
 
 TEST_CASE("destroy can be repeated if the directory of a shard remains") {
@@ -207,7 +208,7 @@ void interrupt_destroy(const typename S::Options& options) {
         failing->clear_faults();
         REQUIRE(check_interrupted<S>(*failing, options) == "");
     }
-    sim::CrashTester crashes({.every = crash_every()}, [&](const sim::CrashState& crash) {
+    sim::detail::CrashTester crashes({.every = crash_every()}, [&](const sim::detail::CrashState& crash) {
         return check_interrupted<S>(*crash.world(), options);
     });
     crashes.watch(world);

@@ -15,6 +15,7 @@
 #include <ucontext.h>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 namespace {
 

@@ -1,7 +1,7 @@
 // Tests handles that outlive their store, temporaries in range-for loops, and nested loops. Most failures here are
 // use-after-free bugs, which AddressSanitizer reports. dual_store_test.cpp covers rings, remote stores and DualStore.
 #include <kvilt/bulk_load.hpp>
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
@@ -18,6 +18,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 

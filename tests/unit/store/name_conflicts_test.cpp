@@ -1,6 +1,6 @@
 // Checks that a program can combine `using namespace kvilt`, `using namespace std` and the C library's headers, and
 // still use unqualified names. The exceptions are `log` and `partition`; see log_is_ambiguous_with_cmath.cpp and
-// partition_is_ambiguous_with_std.cpp in tests/refusals/store/.
+// partition_is_ambiguous_with_std.cpp in tests/compile_fail/store/.
 #include <kvilt/kvilt.hpp>
 
 #include <doctest/doctest.h>

@@ -2,6 +2,7 @@
 #include "plugin.hpp"
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 extern "C" [[gnu::visibility("default")]] const Plugin plugin;
 const Plugin plugin{.own_process_state = []() -> const void* { return &detail::ThisModule::process; },

@@ -11,7 +11,7 @@ struct Plugin {
     using Numbers = kvilt::Map<int, int>;
 
     const void* (*own_process_state)();
-    void (*while_pinned)(kvilt::Epochs<kvilt::threads::Many>&, const std::function<void()>&);
+    void (*while_pinned)(kvilt::ext::Epochs<kvilt::threads::Many>&, const std::function<void()>&);
     Numbers (*open_numbers)(kvilt::Database&);
     kvilt::Result<void> (*put)(Numbers&);
     kvilt::Result<void> (*close)(kvilt::Database&);

@@ -11,6 +11,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using namespace child_process;
 
 namespace {

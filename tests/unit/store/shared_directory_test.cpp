@@ -1,9 +1,9 @@
 // Tests a store whose directory also holds the user's files, or is used by several users.
 #include <kvilt/backup.hpp>
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/destroy.hpp>
 #include <kvilt/salvage.hpp>
-#include <kvilt/testing/sim/crash_tester.hpp>
+#include <kvilt/testing/detail/sim/crash_tester.hpp>
 
 #include <doctest/doctest.h>
 
@@ -21,6 +21,7 @@
 namespace shared_directory_tests {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 namespace fs = std::filesystem;
 using test_stores::Tree;
 using Feed = test_stores::SharedFeedTree;
@@ -122,7 +123,7 @@ TEST_CASE("symbolic links, directories and another store's files are left alone"
 
 TEST_CASE("every file that a crash leaves behind is recognized") {
     MemoryWorld world({.file_bytes_max = 4_MiB});
-    sim::CrashTester crashes({.every = crash_every()}, [](const sim::CrashState& crash) -> std::string {
+    sim::detail::CrashTester crashes({.every = crash_every()}, [](const sim::detail::CrashState& crash) -> std::string {
         const auto after = crash.world();
         for (const std::string& name : after->files().list("store").value_or(Names()))
             if (kvilt::detail::origin_of(after->files(), "store/" + name) != kvilt::detail::Origin::store) return name;

@@ -5,11 +5,12 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using namespace kvilt::test;
 
 namespace {
 
-using Cache = table_file::BlockCache<threads::Many>;
+using Cache = detail::sstable::BlockCache<threads::Many>;
 
 Cache::Pin block_of(std::size_t bytes, char fill) {
     char* data = nullptr;
@@ -102,7 +103,7 @@ TEST_CASE("reads through a small cache are correct and a large cache reads nothi
     const Records records = edge_case_records(11, 300, 2);
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, Lz4>(records, 12, {.block_bytes = 512});
-    using Reader = table_file::TableReader<filter::Locator, Lz4, reads::Cached>;
+    using Reader = detail::sstable::TableReader<filter::Locator, Lz4, reads::Cached>;
     for (const std::size_t budget : {std::size_t{0}, std::size_t{4000}, std::size_t{4'000'000}}) {
         const auto cache = std::make_shared<Reader::Cache>(budget);
         const auto reader = Reader::open(fixture.context, file, cache);
@@ -125,11 +126,11 @@ TEST_CASE("a cursor that bypasses the cache adds nothing to it") {
     const Records records = edge_case_records(11, 300, 2);
     Fixture fixture;
     const TableFile file = fixture.build<filter::None, Zstd>(records, 12, {.block_bytes = 512});
-    using Reader = table_file::TableReader<filter::None, Zstd, reads::Cached>;
+    using Reader = detail::sstable::TableReader<filter::None, Zstd, reads::Cached>;
     const auto cache = std::make_shared<Reader::Cache>(std::size_t{4'000'000});
     const auto reader = Reader::open(fixture.context, file, cache);
     REQUIRE(reader);
-    Reader::Cursor cursor(**reader, reads::CacheUse::bypass);
+    Reader::Cursor cursor(**reader, detail::sstable::CacheUse::bypass);
     std::size_t at = 0;
     for (cursor.seek_first(); cursor.valid(); cursor.next()) REQUIRE(same(cursor.record(), records[at++]));
     CHECK(at == records.size());
@@ -140,7 +141,7 @@ TEST_CASE_TEMPLATE("many threads can read one file", R, reads::Mapped, reads::Ca
     const Records records = edge_case_records(12, 400, 2);
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, compression::None>(records, 12, {.block_bytes = 512});
-    using Reader = table_file::TableReader<filter::Locator, compression::None, R>;
+    using Reader = detail::sstable::TableReader<filter::Locator, compression::None, R>;
     const auto reader = open_table<Reader>(fixture, file, 20'000); // so small that it always evicts
     std::atomic<int> wrong{0};
     const auto read = [&](std::uint64_t seed) {

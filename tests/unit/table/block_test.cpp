@@ -3,8 +3,9 @@
 #include "table_fixture.hpp"
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using namespace kvilt::test;
-using namespace kvilt::table_file;
+using namespace kvilt::detail::sstable;
 
 namespace {
 
@@ -167,7 +168,7 @@ TEST_CASE("a group is read correctly on either side of every limit of the fast p
                     for (const char letter : {'\xfd', '\xfe', '\xff'})
                         records.push_back({.key = std::string(shared, 'p') + std::string(suffix, letter),
                                            .sequence = 0xd6'a5c3'9e71'b84fULL >> (56 - bits),
-                                           .kind = value == 0 ? Kind::tombstone : Kind::put,
+                                           .kind = value == 0 ? RecordKind::tombstone : RecordKind::put,
                                            .stamp = letter == '\xfe' && bits % 5 == 4 ? "stamp" : "",
                                            .value = std::string(value, letter)});
                     for (const std::size_t slack : {0U, 63U, 64U, 200U}) check_group(records, shared, slack);
@@ -213,7 +214,7 @@ TEST_CASE("decoding and searching a corrupt group is safe") {
 TEST_CASE("the prefix of a collection does not put its rows into groups") {
     const auto restarts = [](std::size_t own_bytes) {
         Records rows = with_prefix(own_bytes, 16);
-        for (OwnedRecord& row : rows) row.key.insert(0, std::string(row_marker) + "map's id.");
+        for (OwnedRecord& row : rows) row.key.insert(0, std::string(detail::row_marker) + "map's id.");
         return Built(rows).count;
     };
     CHECK(restarts(16) == 16);

@@ -5,6 +5,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using namespace kvilt::test;
 
 namespace {
@@ -21,7 +22,7 @@ struct EvenKeys {
         Records records;
         for (std::size_t n = 0; n < keys; ++n) records.push_back({.key = key(2 * n), .sequence = 1});
         file = fixture.build<typename C::Filter, typename C::Compression>(records, 12, {.block_bytes = 4096});
-        footer = table_file::Footer::read(Bytes(fixture.bytes()).substr(file.bytes - 96), file.bytes).value();
+        footer = detail::sstable::Footer::read(Bytes(fixture.bytes()).substr(file.bytes - 96), file.bytes).value();
         budget = footer.filter_bytes * percent / 100;
         cache = cache_of<Reader>(budget);
         reopen();
@@ -38,7 +39,7 @@ struct EvenKeys {
 
     Fixture fixture{};
     TableFile file{};
-    table_file::Footer footer{};
+    detail::sstable::Footer footer{};
     std::size_t budget = 0;
     std::shared_ptr<typename Reader::Cache> cache{};
     std::shared_ptr<Reader> reader{};

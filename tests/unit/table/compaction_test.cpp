@@ -14,11 +14,12 @@
 namespace {
 
 using namespace kvilt;
-using table::CompactionPicker;
-using table::CompactionPlan;
-using table::LevelLimits;
-using table::Retention;
-using table::RunBounds;
+using namespace kvilt::ext;
+using table::detail::CompactionPicker;
+using table::detail::CompactionPlan;
+using table::detail::LevelLimits;
+using table::detail::Retention;
+using table::detail::RunBounds;
 
 // Files and runs, as the tables' current version has them.
 struct Layout {
@@ -37,7 +38,7 @@ struct Layout {
                          .key_last = std::move(last)});
     }
     CompactionPicker picker(const LevelLimits& limits) {
-        std::sort(files.begin(), files.end(), table::run_order);
+        std::sort(files.begin(), files.end(), table::detail::run_order);
         runs.clear();
         for (std::size_t at = 0; at < files.size(); ++at) {
             if (runs.empty() || runs.back().level != files[at].level || runs.back().run != files[at].run)
@@ -65,7 +66,7 @@ constexpr LevelLimits tiered{.ratio = 8, .runs_upper = 7, .runs_last = 7, .level
 
 struct KeptVersion {
     Sequence sequence;
-    Kind kind;
+    RecordKind kind;
     friend bool operator==(const KeptVersion&, const KeptVersion&) = default;
 };
 
@@ -87,8 +88,8 @@ std::vector<KeptVersion> kept(const std::vector<KeptVersion>& versions, std::vec
     return result;
 }
 
-constexpr Kind put = Kind::put;
-constexpr Kind tombstone = Kind::tombstone;
+constexpr RecordKind put = RecordKind::put;
+constexpr RecordKind tombstone = RecordKind::tombstone;
 
 std::optional<Sequence> visible(const std::vector<KeptVersion>& versions, Sequence at) {
     for (const KeptVersion& version : versions)

@@ -5,7 +5,7 @@
 
 using namespace kvilt;
 using namespace kvilt::test;
-using namespace kvilt::table_file;
+using namespace kvilt::detail::sstable;
 
 namespace {
 
@@ -102,7 +102,7 @@ TEST_CASE("separators that end outside the index are rejected") {
     const std::size_t ends = 4 * 16;
     for (const std::uint32_t end : {std::uint32_t{0}, std::uint32_t{500}, ~std::uint32_t{0}}) {
         BuiltIndex changed = built;
-        coding::store(changed.bytes.data() + ends + 8, end); // the end of the third separator
+        detail::coding::store(changed.bytes.data() + ends + 8, end); // the end of the third separator
         CHECK(index.open(changed.bytes, changed.data_bytes, false) != nullptr);
     }
 }

@@ -16,6 +16,7 @@
 namespace {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 constexpr table::Options small{.file_bytes_max = 16_KiB, .level_bytes_base = 64_KiB, .block_bytes = 1_KiB};
 
@@ -63,13 +64,14 @@ struct TablesFixture {
         delete former;
     }
     // Flushes `count` keys, beginning with `from`, in steps of `step`.
-    void flush(std::uint64_t from, std::uint64_t count, std::uint64_t step = 1, Kind kind = Kind::put) {
+    void flush(std::uint64_t from, std::uint64_t count, std::uint64_t step = 1, RecordKind kind = RecordKind::put) {
         std::vector<std::string> keys;
-        for (std::uint64_t at = 0; at < count; ++at) keys.push_back(laws::decimal_key(from + at * step));
+        for (std::uint64_t at = 0; at < count; ++at) keys.push_back(laws::detail::decimal_key(from + at * step));
         const std::string value(100, 'v');
         std::vector<Record> records;
         for (const std::string& key : keys)
-            records.push_back({key, ++sequence, {.kind = kind, .value = kind == Kind::put ? Bytes(value) : Bytes()}});
+            records.push_back(
+                {key, ++sequence, {.kind = kind, .value = kind == RecordKind::put ? Bytes(value) : Bytes()}});
         Source source(std::move(records));
         apply(tables->flush(source, snapshots).value());
     }
@@ -83,8 +85,8 @@ struct TablesFixture {
     }
     bool has(std::uint64_t key, Sequence at = sequence_max) {
         typename Tables::Found found;
-        const bool hit = tables->find(*tables->current(), laws::decimal_key(key), at, found).value();
-        return hit && found.record.cell.kind == Kind::put;
+        const bool hit = tables->find(*tables->current(), laws::detail::decimal_key(key), at, found).value();
+        return hit && found.record.cell.kind == RecordKind::put;
     }
     std::size_t files_on_disk() { return world.files().list("/live").value().size(); }
     TableStats stats() const { return tables->stats(*tables->current()); }
@@ -150,7 +152,7 @@ TEST_CASE("the parts of Lsm can be given in any order and result in the same typ
     static_assert(std::is_same_v<table::Lsm<>, table::Lsm<reads::Mapped, compaction::Fluid<8, 3, 1>>>);
     static_assert(std::is_same_v<table::Lsm<filter::Bloom<10>, compaction::Tiered, reads::Cached>,
                                  table::Lsm<reads::Cached, compaction::Tiered, filter::Bloom<10>>>);
-    static_assert(table::Lsm<reads::Cached>::provides == Capabilities{Capability::tables, Capability::block_cache});
+    static_assert(table::Lsm<reads::Cached>::provides == Capabilities{Capability::sstables, Capability::block_cache});
     CHECK(table::Lsm<>::validate({}).has_value());
     CHECK(table::Lsm<>::validate({.file_bytes_max = 1}).error() == Errc::invalid_option);
     CHECK(table::Lsm<>::validate({.level_bytes_base = 1}).error() == Errc::invalid_option);
@@ -240,7 +242,7 @@ TEST_CASE("a compaction that stops after any subcompaction loses no key and revi
         for (int times = 0; times < 2; ++times) fixture.flush(0, 1000);
         REQUIRE(fixture.compact(true));
         fixture.flush(0, 500, 2);
-        fixture.flush(0, 250, 4, Kind::tombstone);
+        fixture.flush(0, 250, 4, RecordKind::tombstone);
         auto job = fixture.tables->plan_for_space(*fixture.tables->current(), {});
         REQUIRE(job != nullptr);
         int taken = 0;
@@ -288,7 +290,7 @@ TEST_CASE("an erased key never reappears after any sequence of compactions") {
     TablesFixture<table::Lsm<>> fixture;
     for (int times = 0; times < 2; ++times) fixture.flush(0, 300);
     REQUIRE(fixture.compact(true)); // moves the old values to the last level
-    fixture.flush(100, 50, 1, Kind::tombstone);
+    fixture.flush(100, 50, 1, RecordKind::tombstone);
     for (std::uint64_t at = 0; at < 30; ++at) {
         fixture.flush(1000 + at, 60, 31);
         while (fixture.compact())
@@ -305,7 +307,7 @@ TEST_CASE("only the versions that a snapshot sees are kept for it") {
     fixture.flush(0, 100);
     fixture.snapshots = {fixture.sequence};
     for (int times = 0; times < 5; ++times) fixture.flush(0, 50);
-    fixture.flush(0, 100, 1, Kind::tombstone);
+    fixture.flush(0, 100, 1, RecordKind::tombstone);
     REQUIRE(fixture.compact(true));
     CHECK(fixture.stats().entries == 200); // for each key the version of the snapshot, and the tombstone
     CHECK(fixture.has(20, fixture.snapshots.front()));
@@ -350,7 +352,7 @@ TEST_CASE("the files of an old version exist until the last reader has released 
     fixture.tables->apply(job->edit());
     job.reset();
     table::Lsm<>::Tables<threads::One>::Found found;
-    CHECK(fixture.tables->find(*old, laws::decimal_key(7), 120, found).value());
+    CHECK(fixture.tables->find(*old, laws::detail::decimal_key(7), 120, found).value());
     CHECK(found.record.sequence == 108);
     CHECK(fixture.files_on_disk() == 4 + fixture.stats().files);
     delete old;
@@ -360,7 +362,7 @@ TEST_CASE("the files of an old version exist until the last reader has released 
 TEST_CASE("a failed flush changes neither the version nor the directory") {
     TablesFixture<table::Lsm<>> fixture;
     fixture.flush(0, 100);
-    std::vector<Record> unsorted(300, Record{"b", 9, {.kind = Kind::put, .value = "v"}});
+    std::vector<Record> unsorted(300, Record{"b", 9, {.kind = RecordKind::put, .value = "v"}});
     unsorted.push_back({"a", 10, {}});
     Source source(unsorted);
     CHECK(fixture.tables->flush(source, {}).error() == Errc::invalid_argument);
@@ -383,13 +385,13 @@ TEST_CASE("a compaction does not replace its inputs if the new file is damaged o
     fixture.world.on_call([&](const Call& call) { // changes the index of the synced file
         if (call.kind != CallKind::sync || !call.done || call.path.find("table-") == std::string::npos) return;
         std::string bytes = fixture.world.contents(call.path).value();
-        const auto footer =
-            table_file::Footer::read(Bytes(bytes).substr(bytes.size() - table_file::Footer::bytes), bytes.size());
+        const auto footer = detail::sstable::Footer::read(
+            Bytes(bytes).substr(bytes.size() - detail::sstable::Footer::bytes), bytes.size());
         char& byte = bytes[footer->index_offset()];
         byte = static_cast<char>(byte ^ 1);
         fixture.world.replace(call.path, bytes).value();
     });
-    Source source({{"key", 1000, {.kind = Kind::put, .value = "v"}}});
+    Source source({{"key", 1000, {.kind = RecordKind::put, .value = "v"}}});
     const auto flushed = fixture.tables->flush(source, {});
     REQUIRE_FALSE(flushed);
     CHECK(flushed.error() == Errc::corruption);
@@ -429,7 +431,7 @@ TEST_CASE("only new files are verified in advance and corruption is reported onc
 
     fixture.flush(5000, 10);
     const auto number = fixture.tables->files(*fixture.tables->current()).front().number;
-    REQUIRE(fixture.world.flip(fixture.context.directory + "/" + table_file::table_name(number), 100, 1));
+    REQUIRE(fixture.world.flip(fixture.context.directory + "/" + detail::sstable::table_name(number), 100, 1));
     const auto told = fixture.tables->check_ahead(1_MiB);
     REQUIRE_FALSE(told);
     CHECK(told.error() == Errc::corruption);
@@ -476,17 +478,17 @@ TEST_CASE("a manifest that contradicts the directory or itself is rejected with 
     auto deep = files;
     deep[0].level = 4'000'000'000;
     CHECK(refused(deep).find("level") != std::string::npos);
-    REQUIRE(fixture.world.files().remove("/live/" + table_file::table_name(files[0].number)).has_value());
-    CHECK(refused(files).find(table_file::table_name(files[0].number)) != std::string::npos);
+    REQUIRE(fixture.world.files().remove("/live/" + detail::sstable::table_name(files[0].number)).has_value());
+    CHECK(refused(files).find(detail::sstable::table_name(files[0].number)) != std::string::npos);
 }
 
 TEST_CASE("a flush drops tombstones of keys that no run can contain") {
     TablesFixture<table::Lsm<>> fixture;
     fixture.flush(0, 300);
-    fixture.flush(1000, 200, 1, Kind::tombstone);
+    fixture.flush(1000, 200, 1, RecordKind::tombstone);
     CHECK(fixture.stats().files == 300 * 150 / small.file_bytes_max + 1);
     CHECK(fixture.stats().tombstones == 0);
-    fixture.flush(100, 50, 1, Kind::tombstone);
+    fixture.flush(100, 50, 1, RecordKind::tombstone);
     CHECK(fixture.stats().tombstones == 50);
 }
 
@@ -514,8 +516,8 @@ TEST_CASE("after any failed call a flush or compaction leaves no files and the n
         TablesFixture<Lsm> fixture;
         for (int times = 0; times < 4; ++times) fixture.flush(0, 200);
         const std::size_t files = fixture.files_on_disk();
-        const std::string key = laws::decimal_key(1);
-        Source source({{key, 1000, {.kind = Kind::put, .value = "new"}}});
+        const std::string key = laws::detail::decimal_key(1);
+        Source source({{key, 1000, {.kind = RecordKind::put, .value = "new"}}});
         fixture.world.inject(fault);
         const auto flushed = fixture.tables->flush(source, {});
         if (!flushed) REQUIRE(fixture.files_on_disk() == files);
@@ -559,8 +561,8 @@ TEST_CASE("files named by an edit are durable as soon as the edit is returned") 
         return opened.has_value() && (*opened)->verify(*(*opened)->current()).has_value();
     };
     for (std::uint64_t times = 0; times < 6; ++times) {
-        const std::string key = laws::decimal_key(times % 2);
-        Source source({{key, 100 + times, {.kind = Kind::put, .value = "v"}}});
+        const std::string key = laws::detail::decimal_key(times % 2);
+        Source source({{key, 100 + times, {.kind = RecordKind::put, .value = "v"}}});
         const TableEdit edit = fixture.tables->flush(source, {}).value();
         CHECK(survives(edit));
         fixture.apply(edit);
@@ -599,10 +601,10 @@ TEST_CASE("readers find every key during concurrent flushes and compactions") {
     };
     const auto flush = [&](Sequence first) {
         std::vector<std::string> names;
-        for (std::uint64_t key = 0; key < keys; ++key) names.push_back(laws::decimal_key(key));
+        for (std::uint64_t key = 0; key < keys; ++key) names.push_back(laws::detail::decimal_key(key));
         std::vector<Record> records;
         for (std::uint64_t key = 0; key < keys; ++key)
-            records.push_back({names[key], first + key, {.kind = Kind::put, .value = names[key]}});
+            records.push_back({names[key], first + key, {.kind = RecordKind::put, .value = names[key]}});
         Source source(std::move(records));
         install(tables->flush(source, {}).value());
     };
@@ -611,7 +613,7 @@ TEST_CASE("readers find every key during concurrent flushes and compactions") {
     std::atomic<std::uint64_t> wrong{0};
     const auto read = [&] {
         for (std::uint64_t at = 0; !stop; ++at) {
-            const std::string key = laws::decimal_key(at * 7 % keys);
+            const std::string key = laws::detail::decimal_key(at * 7 % keys);
             const Epochs<threads::Many>::Pin pin(epochs);
             Tables::Found found;
             const auto hit = tables->find(*published.load(), key, sequence_max, found);

@@ -14,6 +14,8 @@
 
 namespace kvilt::test {
 
+using namespace ext;
+
 using Content = std::shared_ptr<std::string>;
 
 // Counts the calls to advise(), and sets whether mappings claim to be in memory.

@@ -12,6 +12,7 @@
 namespace {
 
 using namespace kvilt;
+using namespace kvilt::ext;
 
 struct Item {
     std::string key;
@@ -38,7 +39,7 @@ public:
     bool valid() const { return at_ < items_->size() && at_ != broken_at_; }
     Record record() const {
         const Item& item = (*items_)[at_];
-        return {item.key, item.sequence, {.kind = Kind::put, .value = item.key}};
+        return {item.key, item.sequence, {.kind = RecordKind::put, .value = item.key}};
     }
     Result<void> status() const {
         if (at_ == broken_at_) return failure(Errc::corruption, "read", "a source");

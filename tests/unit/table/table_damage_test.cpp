@@ -9,6 +9,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using namespace kvilt::test;
 
 #define COMPOSITIONS                                                                                                   \
@@ -91,10 +92,10 @@ void read_everything(Fixture& fixture, const TableFile& file, const Records& rec
 
 // Recalculates the checksums of a changed file like an attacker would, as far as its sizes allow.
 void forge_checksums(std::string& bytes) {
-    using namespace table_file;
+    using namespace kvilt::detail::sstable;
     if (bytes.size() < Footer::bytes) return;
     char* const end = bytes.data() + bytes.size() - Footer::bytes;
-    coding::store(end + 88, checksum64({end, 88}, 0));
+    detail::coding::store(end + 88, checksum64({end, 88}, 0));
     const auto read = Footer::read({end, Footer::bytes}, bytes.size());
     if (!read || !read->is_supported()) return;
     Footer footer = *read;
@@ -106,7 +107,8 @@ void forge_checksums(std::string& bytes) {
     if (index.open(index_bytes, footer.data_bytes, footer.compression != compression::Kind::none) == nullptr)
         for (std::size_t i = 0; i < index.blocks(); ++i) {
             const std::uint64_t from = index.handle(i).offset, to = index.end(i) - 8;
-            coding::store(bytes.data() + to, checksum64(Bytes(bytes).substr(from, to - from), footer.seed(from)));
+            detail::coding::store(bytes.data() + to,
+                                  checksum64(Bytes(bytes).substr(from, to - from), footer.seed(from)));
         }
     footer.filter_checksum = section(footer.filter_offset(), footer.filter_bytes);
     footer.index_checksum = section(footer.index_offset(), footer.index_bytes);
@@ -145,7 +147,7 @@ TEST_CASE_TEMPLATE(
     const TableFile file =
         fixture.build<typename C::Filter, typename C::Compression>(records, 12, {.block_bytes = 512});
     std::string& bytes = fixture.bytes();
-    const auto footer = table_file::Footer::read(Bytes(bytes).substr(bytes.size() - 96), bytes.size());
+    const auto footer = detail::sstable::Footer::read(Bytes(bytes).substr(bytes.size() - 96), bytes.size());
     REQUIRE(footer);
     for (const std::uint64_t at : {footer->filter_offset(), footer->index_offset(), footer->properties_offset()}) {
         const auto flip = [&] { bytes[at] = static_cast<char>(bytes[at] ^ 1); };
@@ -181,7 +183,7 @@ TEST_CASE_TEMPLATE(
 }
 
 TEST_CASE("only one of many threads verifies an SSTable on first use") {
-    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
+    using Reader = detail::sstable::TableReader<filter::Locator, compression::None, reads::Mapped>;
     Fixture fixture;
     const Records records = edge_case_records(seed_of_run(), 300, 1);
     const TableFile file = fixture.build<filter::Locator, compression::None>(records, 12, {.block_bytes = 512});
@@ -207,7 +209,7 @@ TEST_CASE("only one of many threads verifies an SSTable on first use") {
 
 TEST_CASE_TEMPLATE("corruption is detected whether or not blocks were verified in advance", Filter, filter::Locator,
                    filter::Bloom<10>) {
-    using Reader = table_file::TableReader<Filter, compression::None, reads::Mapped>;
+    using Reader = detail::sstable::TableReader<Filter, compression::None, reads::Mapped>;
     const std::uint64_t seed = seed_of_run();
     INFO("KVILT_SEED=", seed);
     std::mt19937_64 random(seed);
@@ -242,7 +244,7 @@ TEST_CASE_TEMPLATE("corruption is detected whether or not blocks were verified i
 }
 
 TEST_CASE("blocks that are not in memory are not verified in advance") {
-    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
+    using Reader = detail::sstable::TableReader<filter::Locator, compression::None, reads::Mapped>;
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, compression::None>(few_records());
     fixture.bytes()[100] ^= 16;
@@ -314,8 +316,8 @@ TEST_CASE_TEMPLATE("swapped blocks and blocks of another file are detected", C, 
     bytes = fixture.bytes(13).substr(0, 512) + whole.substr(512);
     CHECK(outcome<typename C::Reader>(fixture, file, records) == Outcome::wrong_but_reported);
     bytes = whole;
-    table_file::IndexView index;
-    const auto footer = table_file::Footer::read(Bytes(bytes).substr(bytes.size() - 96), bytes.size());
+    detail::sstable::IndexView index;
+    const auto footer = detail::sstable::Footer::read(Bytes(bytes).substr(bytes.size() - 96), bytes.size());
     REQUIRE(footer);
     REQUIRE(index.open(Bytes(bytes).substr(footer->index_offset(), footer->index_bytes), footer->data_bytes,
                        footer->compression != compression::Kind::none) == nullptr);
@@ -360,7 +362,7 @@ TEST_CASE_TEMPLATE("forged SSTables never crash the reader", C, COMPOSITIONS) {
 }
 
 TEST_CASE("a scan fails if an entry changes on disk after its block was verified") {
-    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
+    using Reader = detail::sstable::TableReader<filter::Locator, compression::None, reads::Mapped>;
     const TemporaryDirectory directory;
     Fixture fixture;
     fixture.context.environment = Environment::system();
@@ -369,12 +371,12 @@ TEST_CASE("a scan fails if an entry changes on disk after its block was verified
     const TableFile file = fixture.build<filter::Locator, compression::None>(records);
     const auto reader = open_table<Reader>(fixture, file);
     Reader::Cursor cursor(*reader);
-    const std::uint64_t second = table_file::entry::bytes(records[0].record()); // the offset of the second entry
+    const std::uint64_t second = detail::sstable::entry::bytes(records[0].record()); // the offset of the second entry
     for (cursor.seek_first(); cursor.valid(); cursor.next()) continue;
     REQUIRE(cursor.status());
 
     auto changed =
-        fixture.context.environment.files->open(table_file::table_path(fixture.context, 12), OpenMode::write);
+        fixture.context.environment.files->open(detail::sstable::table_path(fixture.context, 12), OpenMode::write);
     REQUIRE(changed);
     REQUIRE((*changed)->write_at(second, std::string(8, '\xff')));
     const auto walk = [&](auto step) {
@@ -398,9 +400,9 @@ TEST_CASE("random bytes are rejected as an SSTable") {
     const std::uint64_t seed = seed_of_run();
     INFO("KVILT_SEED=", seed);
     std::mt19937_64 random(seed);
-    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
+    using Reader = detail::sstable::TableReader<filter::Locator, compression::None, reads::Mapped>;
     Fixture fixture;
-    auto& content = fixture.files.files[table_file::table_path(fixture.context, 12)];
+    auto& content = fixture.files.files[detail::sstable::table_path(fixture.context, 12)];
     for (int round = 0; round < 300; ++round) {
         content = std::make_shared<std::string>(random_bytes(random, random() % 2000));
         TableFile file;

@@ -3,6 +3,7 @@
 #include "table_fixture.hpp"
 
 using namespace kvilt;
+using namespace kvilt::ext;
 using namespace kvilt::test;
 
 #define COMPOSITIONS                                                                                                   \
@@ -124,7 +125,7 @@ void check_finds(const Reader& reader, const Records& records, std::uint64_t see
 }
 
 template <class C>
-void check_all(const Records& records, std::uint64_t seed, const table_file::TableFileOptions& options) {
+void check_all(const Records& records, std::uint64_t seed, const detail::sstable::TableFileOptions& options) {
     Fixture fixture;
     const TableFile file = fixture.build<typename C::Filter, typename C::Compression>(records, 12, options);
     CHECK(file.entries == records.size());
@@ -165,7 +166,7 @@ TEST_CASE_TEMPLATE("prefix-compressed keys and their versions are found from eve
             const std::uint64_t draw = mix(records.size());
             records.push_back({.key = key,
                                .sequence = version << 3 * (key.size() % 16),
-                               .kind = draw % 5 == 0 ? Kind::tombstone : Kind::put,
+                               .kind = draw % 5 == 0 ? RecordKind::tombstone : RecordKind::put,
                                .stamp = draw % 7 == 0 ? "stamp" : "",
                                .value = std::string(draw % 5 == 0 ? 0 : draw % (draw % 31 == 0 ? 700 : 12), 'v')});
         }
@@ -197,7 +198,7 @@ TEST_CASE_TEMPLATE("a key survives a step into another block or file", C, COMPOS
 
 // A lookup skips the comparison if the entry's key has the address of the wanted key.
 TEST_CASE("a prefix of a key that a cursor returned is not found") {
-    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped, threads::One>;
+    using Reader = detail::sstable::TableReader<filter::Locator, compression::None, reads::Mapped, threads::One>;
     Fixture fixture;
     const auto reader =
         open_table<Reader>(fixture, fixture.build<filter::Locator, compression::None>({{.key = "key", .sequence = 1}}));
@@ -215,7 +216,7 @@ TEST_CASE("only a file with prefix-compressed keys has format version 2") {
         Records records{{.key = prefix + "1", .sequence = 1}, {.key = prefix + "2", .sequence = 1}};
         records.push_back({.key = "z", .sequence = 1, .value = std::string(5000, 'v')}); // a last block without groups
         fixture.build<filter::Locator, compression::None>(records);
-        return int{fixture.bytes()[fixture.bytes().size() - table_file::Footer::bytes + 8]};
+        return int{fixture.bytes()[fixture.bytes().size() - detail::sstable::Footer::bytes + 8]};
     };
     CHECK(version_with("user/") == 1);
     CHECK(version_with("https://www.example.com/") == 2);
@@ -234,7 +235,7 @@ TEST_CASE_TEMPLATE("keys and stamps of maximum size and large values are stored"
     Records records{{.key = "", .sequence = 1},
                     {.key = long_key, .sequence = sequence_max, .stamp = std::string(stamp_bytes_max, 's')},
                     {.key = long_key + "a", .sequence = 3, .value = std::string(3'000'000, 'v')},
-                    {.key = long_key + "b", .sequence = 0, .kind = Kind::tombstone},
+                    {.key = long_key + "b", .sequence = 0, .kind = RecordKind::tombstone},
                     {.key = "z", .sequence = 9, .value = "after"}};
     check_all<C>(records, 1, {});
 }
@@ -246,7 +247,7 @@ TEST_CASE("the wide locator finds values beyond the limit of the narrow one") {
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, compression::None>(records);
     const auto reader =
-        open_table<table_file::TableReader<filter::Locator, compression::None, reads::Mapped>>(fixture, file);
+        open_table<detail::sstable::TableReader<filter::Locator, compression::None, reads::Mapped>>(fixture, file);
     check_finds(*reader, records, 1);
 }
 
@@ -254,24 +255,25 @@ TEST_CASE("a file can be read with a different filter policy and read policy") {
     const Records records = edge_case_records(3, 200, 2);
     Fixture fixture;
     const TableFile file = fixture.build<filter::Bloom<10>, compression::None>(records);
-    check_finds(*open_table<table_file::TableReader<filter::Locator, compression::None, reads::Mapped>>(fixture, file),
-                records, 1);
-    check_finds(*open_table<table_file::TableReader<filter::None, Lz4, reads::Cached>>(fixture, file), records, 1);
+    check_finds(
+        *open_table<detail::sstable::TableReader<filter::Locator, compression::None, reads::Mapped>>(fixture, file),
+        records, 1);
+    check_finds(*open_table<detail::sstable::TableReader<filter::None, Lz4, reads::Cached>>(fixture, file), records, 1);
 }
 
 TEST_CASE("files of another store or another format version are rejected") {
     Fixture fixture;
     const TableFile file = fixture.build<filter::None, Lz4>(edge_case_records(3, 20, 1));
-    using Right = table_file::TableReader<filter::None, Lz4, reads::Cached>;
+    using Right = detail::sstable::TableReader<filter::None, Lz4, reads::Cached>;
     TableContext other = fixture.context;
     ++other.identity;
     const auto stranger = Right::open(other, file, cache_of<Right>());
     REQUIRE_FALSE(stranger);
     CHECK(stranger.error() == Errc::incompatible);
     std::string& bytes = fixture.bytes();
-    char* const footer = bytes.data() + bytes.size() - table_file::Footer::bytes;
+    char* const footer = bytes.data() + bytes.size() - detail::sstable::Footer::bytes;
     footer[8] = 3;
-    coding::store(footer + 88, checksum64({footer, 88}, 0));
+    detail::coding::store(footer + 88, checksum64({footer, 88}, 0));
     const auto newer = Right::open(fixture.context, file, cache_of<Right>());
     REQUIRE_FALSE(newer);
     CHECK(newer.error() == Errc::incompatible);
@@ -283,7 +285,7 @@ TEST_CASE("a file with another compression is rejected and the error suggests a 
     } else {
         Fixture fixture;
         const TableFile file = fixture.build<filter::None, Lz4>(edge_case_records(3, 20, 1));
-        using Reader = table_file::TableReader<filter::None, Zstd, reads::Cached>;
+        using Reader = detail::sstable::TableReader<filter::None, Zstd, reads::Cached>;
         const auto zstd = Reader::open(fixture.context, file, cache_of<Reader>());
         REQUIRE_FALSE(zstd);
         CHECK(zstd.error() == Errc::incompatible);
@@ -294,7 +296,7 @@ TEST_CASE("a file with another compression is rejected and the error suggests a 
 TEST_CASE("a file that is not the one in the manifest is rejected") {
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, compression::None>(edge_case_records(3, 20, 2));
-    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
+    using Reader = detail::sstable::TableReader<filter::Locator, compression::None, reads::Mapped>;
     const auto refused = [&](auto change) {
         TableFile wrong = file;
         change(wrong);
@@ -310,8 +312,8 @@ TEST_CASE("a file that is not the one in the manifest is rejected") {
     CHECK(refused([](TableFile& wrong) { wrong.key_first += 'x'; }));
     CHECK(refused([](TableFile& wrong) { wrong.key_last += 'x'; }));
     CHECK_FALSE(refused([](TableFile& wrong) { wrong.level = 5, wrong.run = 9; }));
-    fixture.files.files[table_file::table_path(fixture.context, 13)] =
-        fixture.files.files[table_file::table_path(fixture.context, 12)];
+    fixture.files.files[detail::sstable::table_path(fixture.context, 13)] =
+        fixture.files.files[detail::sstable::table_path(fixture.context, 12)];
     CHECK(refused([](TableFile& wrong) { wrong.number = 13; }));
     TableFile missing = file;
     missing.number = 14;
@@ -320,7 +322,7 @@ TEST_CASE("a file that is not the one in the manifest is rejected") {
 
 TEST_CASE("a builder rejects invalid records and never overwrites a file") {
     Fixture fixture;
-    using Builder = table_file::TableBuilder<filter::Locator, compression::None>;
+    using Builder = detail::sstable::TableBuilder<filter::Locator, compression::None>;
     {
         auto builder = Builder::create(fixture.context, 12);
         REQUIRE(builder);
@@ -342,7 +344,7 @@ TEST_CASE("a builder rejects invalid records and never overwrites a file") {
 }
 
 TEST_CASE("scans ask the kernel to read ahead but rarely if all pages are in memory") {
-    using Reader = table_file::TableReader<filter::None, compression::None, reads::Mapped, threads::One>;
+    using Reader = detail::sstable::TableReader<filter::None, compression::None, reads::Mapped, threads::One>;
     Fixture fixture;
     Records records;
     for (std::size_t n = 0; n < 100; ++n)
@@ -370,7 +372,7 @@ TEST_CASE("scans ask the kernel to read ahead but rarely if all pages are in mem
 
 TEST_CASE_TEMPLATE("a file in memory makes no requests and a file on disk requests each range", Filter, filter::Locator,
                    filter::None) {
-    using Reader = table_file::TableReader<Filter, compression::None, reads::Mapped, threads::One>;
+    using Reader = detail::sstable::TableReader<Filter, compression::None, reads::Mapped, threads::One>;
     using namespace std::chrono_literals;
     std::size_t value_bytes = 0;
     SUBCASE("small values") { value_bytes = 100; }
@@ -412,7 +414,7 @@ TEST_CASE_TEMPLATE("a file in memory makes no requests and a file on disk reques
 }
 
 TEST_CASE("single lookups notice that a verified file has left memory") {
-    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped, threads::One>;
+    using Reader = detail::sstable::TableReader<filter::Locator, compression::None, reads::Mapped, threads::One>;
     using namespace std::chrono_literals;
     Fixture fixture;
     Records records;
@@ -435,7 +437,7 @@ TEST_CASE("single lookups notice that a verified file has left memory") {
 }
 
 TEST_CASE("a file on disk skips its locator only while nearly all lookups find their key") {
-    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped, threads::One>;
+    using Reader = detail::sstable::TableReader<filter::Locator, compression::None, reads::Mapped, threads::One>;
     using namespace std::chrono_literals;
     const Records records = edge_case_records(3, 300, 3);
     Fixture fixture;
@@ -461,7 +463,7 @@ TEST_CASE("a file on disk skips its locator only while nearly all lookups find t
 }
 
 TEST_CASE("a compaction reads ahead in small windows and requests evicted pages again") {
-    using Reader = table_file::TableReader<filter::None, compression::None, reads::Mapped, threads::One>;
+    using Reader = detail::sstable::TableReader<filter::None, compression::None, reads::Mapped, threads::One>;
     constexpr std::size_t file_bytes = 4_MiB;
     for (const std::size_t value_bytes : {std::size_t{100}, 64_KiB}) {
         Fixture fixture;
@@ -471,7 +473,7 @@ TEST_CASE("a compaction reads ahead in small windows and requests evicted pages 
         const auto reader = open_table<Reader>(fixture, fixture.build<filter::None, compression::None>(records));
         reader->load().value();
         fixture.files.advised = {.will_need = 0, .in_memory = false};
-        Reader::Cursor cursor(*reader, reads::CacheUse::bypass);
+        Reader::Cursor cursor(*reader, detail::sstable::CacheUse::bypass);
         for (cursor.seek_first(); cursor.valid();) cursor.next();
         CHECK(fixture.files.advised.largest_bytes <= 1_MiB);
         if (value_bytes == 100) CHECK(fixture.files.advised.will_need >= file_bytes / 128_KiB);
@@ -479,7 +481,7 @@ TEST_CASE("a compaction reads ahead in small windows and requests evicted pages 
 }
 
 TEST_CASE("verify reads many blocks from the device at once") {
-    using Reader = table_file::TableReader<filter::None, compression::None, reads::Mapped, threads::One>;
+    using Reader = detail::sstable::TableReader<filter::None, compression::None, reads::Mapped, threads::One>;
     Fixture fixture;
     Records records;
     for (std::size_t n = 0; n < 300; ++n) // each has a block of its own
@@ -509,16 +511,16 @@ TEST_CASE("files are written in aligned 2 MiB chunks plus a remainder") {
 
 TEST_CASE("with direct I/O only whole chunks of blocks bypass the page cache and the file is identical") {
     Fixture fixture;
-    table_file::DirectWriter writer;
+    detail::sstable::DirectWriter writer;
     const auto build = [&](bool direct) {
         fixture.files.files.clear();
         fixture.files.writes.clear();
         auto builder =
-            table_file::TableBuilder<filter::Locator, compression::None>::create(fixture.context, 12).value();
+            detail::sstable::TableBuilder<filter::Locator, compression::None>::create(fixture.context, 12).value();
         if (direct) builder.use_direct_io(writer);
         const std::string value(100, 'v');
         for (int i = 0; i < 100'000; ++i)
-            builder.add({std::to_string(100'000 + i), 1, {.kind = Kind::put, .value = value}}).value();
+            builder.add({std::to_string(100'000 + i), 1, {.kind = RecordKind::put, .value = value}}).value();
         builder.finish().value();
         return fixture.bytes();
     };
@@ -526,7 +528,8 @@ TEST_CASE("with direct I/O only whole chunks of blocks bypass the page cache and
     for (const Written& write : fixture.files.writes) CHECK_FALSE(write.direct);
     CHECK(build(true) == expected);
     const std::uint64_t data_bytes =
-        table_file::Footer::read(Bytes(expected).substr(expected.size() - table_file::Footer::bytes), expected.size())
+        detail::sstable::Footer::read(Bytes(expected).substr(expected.size() - detail::sstable::Footer::bytes),
+                                      expected.size())
             ->data_bytes;
     for (const Written& write : fixture.files.writes) CHECK(write.direct == (write.offset + 2_MiB <= data_bytes));
     CHECK(data_bytes > 4_MiB);
@@ -535,7 +538,7 @@ TEST_CASE("with direct I/O only whole chunks of blocks bypass the page cache and
 TEST_CASE("an obsolete file is deleted when its last reader finishes") {
     Fixture fixture;
     const TableFile file = fixture.build<filter::Locator, compression::None>({{.key = "a", .sequence = 1}});
-    using Reader = table_file::TableReader<filter::Locator, compression::None, reads::Mapped>;
+    using Reader = detail::sstable::TableReader<filter::Locator, compression::None, reads::Mapped>;
     auto reader = open_table<Reader>(fixture, file);
     auto second = reader;
     reader->mark_obsolete();

@@ -45,7 +45,7 @@ inline std::uint64_t seed_of_run() { return test_seed(); }
 struct OwnedRecord {
     std::string key{};
     Sequence sequence = 0;
-    Kind kind = Kind::put;
+    RecordKind kind = RecordKind::put;
     std::string stamp{};
     std::string value{};
 
@@ -98,9 +98,9 @@ inline Records edge_case_records(std::uint64_t seed, std::size_t keys, std::size
         for (std::size_t left = 1 + random() % versions_max; left > 0; --left) {
             OwnedRecord record{.key = key, .sequence = sequence};
             sequence -= 1 + random() % 300;
-            record.kind = random() % 5 == 0 ? Kind::tombstone : Kind::put;
+            record.kind = random() % 5 == 0 ? RecordKind::tombstone : RecordKind::put;
             if (random() % 4 == 0) record.stamp = random_bytes(random, random() % 200);
-            if (record.kind == Kind::put)
+            if (record.kind == RecordKind::put)
                 record.value = random() % 3 == 0 ? std::string(random() % 300, 'v')
                                                  : random_bytes(random, random() % (random() % 50 == 0 ? 9000 : 60));
             records.push_back(std::move(record));
@@ -129,8 +129,8 @@ struct Fixture {
 
     template <class Filter, class Compression>
     TableFile build(const Records& records, std::uint64_t number = 12,
-                    const kvilt::table_file::TableFileOptions& options = {}) {
-        auto builder = kvilt::table_file::TableBuilder<Filter, Compression>::create(context, number, options);
+                    const kvilt::detail::sstable::TableFileOptions& options = {}) {
+        auto builder = kvilt::detail::sstable::TableBuilder<Filter, Compression>::create(context, number, options);
         REQUIRE(builder);
         for (const OwnedRecord& record : records) {
             const auto added = builder->add(record.record());
@@ -142,7 +142,7 @@ struct Fixture {
     }
 
     std::string& bytes(std::uint64_t number = 12) {
-        return *files.files.at(kvilt::table_file::table_path(context, number));
+        return *files.files.at(kvilt::detail::sstable::table_path(context, number));
     }
 };
 
@@ -163,8 +163,8 @@ template <class F, class C, class R, class T = threads::Many>
 struct Composition {
     using Filter = F;
     using Compression = C;
-    using Builder = kvilt::table_file::TableBuilder<F, C>;
-    using Reader = kvilt::table_file::TableReader<F, C, R, T>;
+    using Builder = kvilt::detail::sstable::TableBuilder<F, C>;
+    using Reader = kvilt::detail::sstable::TableReader<F, C, R, T>;
 };
 
 } // namespace kvilt::test

@@ -6,6 +6,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -32,19 +33,20 @@ struct BuggyDriver : MemoryDriver {
     }
     explicit BuggyDriver(const Options& options) : MemoryDriver(options.real), bug(options.bug) {}
 
-    Result<std::vector<remote::Entry>> get_many(std::span<const Bytes> keys, Snapshot* at) {
+    Result<std::vector<remote::ext::Entry>> get_many(std::span<const Bytes> keys, Snapshot* at) {
         return MemoryDriver::get_many(keys, bug == Bug::reads_latest ? nullptr : at);
     }
-    Result<remote::Page> scan_page(const remote::PageRequest& request, Snapshot& at) {
+    Result<remote::ext::Page> scan_page(const remote::ext::PageRequest& request, Snapshot& at) {
         auto page = MemoryDriver::scan_page(request, at);
         if (bug == Bug::ends_pages_early && request.reverse) page->more = false;
         return page;
     }
-    Result<bool> commit(remote::Guards guards, remote::Mutations writes, Snapshot* at) {
+    Result<bool> commit(remote::ext::Guards guards, remote::ext::Mutations writes, Snapshot* at) {
         if (bug == Bug::forgets_deadlines)
-            for (remote::Mutation& write : writes.keys) write.deadline = no_deadline;
+            for (remote::ext::Mutation& write : writes.keys) write.deadline = no_deadline;
         if (bug == Bug::ignores_absence)
-            std::erase_if(guards.keys, [](const auto& one) { return one.wants == remote::KeyGuard::Wants::absence; });
+            std::erase_if(guards.keys,
+                          [](const auto& one) { return one.wants == remote::ext::KeyGuard::Wants::absence; });
         if (bug == Bug::ignores_ranges) guards.ranges.clear();
         if (bug == Bug::ignores_range_erases) writes.erased_ranges.clear();
         if (bug == Bug::checks_then_writes ? !guards.keys.empty()

@@ -74,7 +74,7 @@ template <class A, class B>
 std::string show(const std::pair<A, B>& value);
 template <class T>
 std::string show(const std::map<std::string, T>& value);
-template <typed::StructWithMembers T>
+template <detail::codec::StructWithMembers T>
 std::string show(const T& value);
 
 template <class Range>
@@ -113,13 +113,13 @@ std::string show(const std::map<std::string, T>& value) {
     for (const auto& [key, one] : value) text += (text.empty() ? "" : ",") + show(key) + ":" + show(one);
     return "{" + text + "}";
 }
-template <typed::StructWithMembers T>
+template <detail::codec::StructWithMembers T>
 std::string show(const T& value) {
     std::string text;
-    typed::with_members<T>([&](auto... members) {
+    detail::codec::with_members<T>([&](auto... members) {
         std::vector<std::string> names{std::string(members.name)...};
         auto name = names.begin();
-        typed::for_each_member(
+        detail::codec::for_each_member(
             value, [&](const auto& one) { text += (text.empty() ? "\"" : ",\"") + *name++ + "\":" + show(one); });
     });
     return "{" + text + "}";
@@ -129,7 +129,7 @@ std::string show(const T& value) {
 
 template <class Parts, class Format>
 void check(const std::string& shape, const std::string& bytes, const std::string& expected) {
-    const auto tree = typed::SchemaTree::parse(shape).value();
+    const auto tree = detail::codec::SchemaTree::parse(shape).value();
     std::string text;
     REQUIRE(tool::JsonWriter<Parts>(bytes).write(tree.root(), text));
     REQUIRE(text == expected);
@@ -144,18 +144,18 @@ void check(const std::string& shape, const std::string& bytes, const std::string
 template <class T>
 void check_value(const T& value) {
     std::string bytes;
-    typed::ValuePart<T>::append(bytes, value);
-    check<tool::ValueParts, tool::ValueFormat>(typed::shape_of<T>(), bytes, show(value));
+    detail::codec::ValuePart<T>::append(bytes, value);
+    check<tool::ValueParts, tool::ValueFormat>(detail::codec::schema_text_of<T>(), bytes, show(value));
 }
 template <class T>
 void check_key(const T& key) {
     std::string bytes;
-    typed::append_key_part(bytes, key);
-    check<tool::KeyParts, tool::KeyFormat>(typed::key_shape_of<T>(), bytes, show(key));
+    detail::codec::append_key_part(bytes, key);
+    check<tool::KeyParts, tool::KeyFormat>(detail::codec::key_schema_text_of<T>(), bytes, show(key));
 }
 
 std::string refusal_of(const std::string& shape, const std::string& text) {
-    const auto tree = typed::SchemaTree::parse(shape).value();
+    const auto tree = detail::codec::SchemaTree::parse(shape).value();
     std::string bytes;
     return tool::JsonReader<tool::ValueFormat>(bytes).read(Json::parse(text).value(), tree.root()).value_or("none");
 }
@@ -215,12 +215,12 @@ TEST_CASE("JSON of the wrong type is rejected with its location") {
 
 TEST_CASE("corrupt bytes of any schema are rejected or printed safely") {
     samples::Random random(samples::seed());
-    const auto tree = typed::SchemaTree::parse(typed::shape_of<Everything>()).value();
+    const auto tree = detail::codec::SchemaTree::parse(detail::codec::schema_text_of<Everything>()).value();
     std::size_t shown = 0;
     for (int n = 0; n < 5'000; ++n) {
         std::string bytes;
-        typed::ValuePart<Everything>::append(bytes,
-                                             {.tags = random.one<std::map<std::string, std::set<std::int32_t>>>()});
+        detail::codec::ValuePart<Everything>::append(
+            bytes, {.tags = random.one<std::map<std::string, std::set<std::int32_t>>>()});
         bytes[random.below(bytes.size())] = static_cast<char>(random.next());
         std::string text;
         shown += tool::JsonWriter<tool::ValueParts>(bytes).write(tree.root(), text);
@@ -228,11 +228,11 @@ TEST_CASE("corrupt bytes of any schema are rejected or printed safely") {
     }
     CHECK(shown > 0);
     for (const char* shape : {"array(() 4611686018427387904)", "array(array(() 1000000000) 1000000000)"}) {
-        const auto huge = typed::SchemaTree::parse(shape).value();
+        const auto huge = detail::codec::SchemaTree::parse(shape).value();
         std::string text;
         CHECK(!tool::JsonWriter<tool::ValueParts>("").write(huge.root(), text));
     }
-    const auto endless = typed::SchemaTree::parse("{a:sequence(^1),}").value();
+    const auto endless = detail::codec::SchemaTree::parse("{a:sequence(^1),}").value();
     std::string text;
     CHECK(!tool::JsonWriter<tool::ValueParts>(std::string(1'000'000, '\1')).write(endless.root(), text));
 }

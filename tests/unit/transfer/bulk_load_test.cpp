@@ -4,9 +4,9 @@
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
+#include <kvilt/testing/detail/sim/crash_tester.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 #include <kvilt/testing/memory_world.hpp>
-#include <kvilt/testing/sim/crash_tester.hpp>
-#include <kvilt/testing/sim/random.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
@@ -20,6 +20,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
@@ -61,7 +62,7 @@ std::string key_of(std::uint64_t number) {
 TEST_CASE("a store with bulk loads matches std::map") {
     const std::uint64_t seed = from_environment("KVILT_SEED", 1);
     INFO("KVILT_SEED=", seed);
-    sim::DeterministicRandom random(seed);
+    sim::detail::DeterministicRandom random(seed);
     MemoryWorld world;
     std::optional<One> store = One::open("store", small<One>(), world.environment()).value();
     Content model;
@@ -233,19 +234,20 @@ TEST_CASE("a bulk load is atomic across a crash") {
     for (std::uint64_t n = 20; n < 90; ++n) loaded[key_of(n)] = "new";
     loaded["unsynced"] = "old";
     bool committed = false;
-    sim::CrashTester crashes({.every = crash_every()}, [&](const sim::CrashState& crash) -> std::string {
-        const auto world = crash.world();
-        auto store = One::open("store", small<One>(), world->environment());
-        if (!store) return "opening fails: " + store.error().message();
-        const std::vector<std::string> names = world->environment().files->list("store").value();
-        for (const std::string& name : names)
-            if (name.ends_with(".new")) return "a file is left over, or has kept its first name: " + name;
-        Content found = content_of(*store);
-        if (found == loaded) return "";
-        if (committed) return "a committed load is lost";
-        found.erase("unsynced");
-        return found == old ? "" : "a load is there in part";
-    });
+    sim::detail::CrashTester crashes(
+        {.every = crash_every()}, [&](const sim::detail::CrashState& crash) -> std::string {
+            const auto world = crash.world();
+            auto store = One::open("store", small<One>(), world->environment());
+            if (!store) return "opening fails: " + store.error().message();
+            const std::vector<std::string> names = world->environment().files->list("store").value();
+            for (const std::string& name : names)
+                if (name.ends_with(".new")) return "a file is left over, or has kept its first name: " + name;
+            Content found = content_of(*store);
+            if (found == loaded) return "";
+            if (committed) return "a committed load is lost";
+            found.erase("unsynced");
+            return found == old ? "" : "a load is there in part";
+        });
     for (const bool sorted : {true, false}) {
         CAPTURE(sorted);
         MemoryWorld world({.file_bytes_max = 1_MiB});
@@ -258,7 +260,7 @@ TEST_CASE("a bulk load is atomic across a crash") {
         load.commit().value();
         committed = true;
         crashes.point(world, "after the commit");
-        sim::CrashTester::unwatch(world);
+        sim::detail::CrashTester::unwatch(world);
         REQUIRE(crashes.violation() == "");
     }
     MESSAGE(crashes.points() << " crash points, " << crashes.crash_states() << " crashes");
@@ -271,7 +273,7 @@ TEST_CASE("a crash never leaves a load in some shards without open() saying so")
     options.partition.shards = 2;
     bool committed = false;
     int partial = 0; // few crash points lie between the two shards, so none may be skipped
-    sim::CrashTester crashes({.every = 1}, [&](const sim::CrashState& crash) -> std::string {
+    sim::detail::CrashTester crashes({.every = 1}, [&](const sim::detail::CrashState& crash) -> std::string {
         const auto world = crash.world();
         auto store = Shards::open("store", options, world->environment());
         if (store) {
@@ -291,12 +293,12 @@ TEST_CASE("a crash never leaves a load in some shards without open() saying so")
     load.commit().value();
     committed = true;
     crashes.point(world, "after the commit");
-    sim::CrashTester::unwatch(world);
+    sim::detail::CrashTester::unwatch(world);
     CHECK(crashes.violation() == "");
     CHECK(partial > 0);
 
     store.close().value();
-    cluster::LoadMarker(world.files(), "store").create().value();
+    detail::shards::LoadMarker(world.files(), "store").create().value();
     destroy("store", {.environment = world.environment()}).value();
     CHECK(Shards::open("store", options, world.environment()));
 }

@@ -14,6 +14,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 
 namespace {
@@ -40,9 +41,9 @@ template <class S>
 std::map<std::string, std::string> content(S& store) {
     std::map<std::string, std::string> pairs;
     auto& node = kvilt::detail::BackendAccess::backend(store);
-    const Bytes hidden = collections::copy_state_key;
-    for (std::size_t shard = 0; shard < collections::shard_count(node); ++shard) {
-        auto rows = collections::shard_cursor(node, shard, all());
+    const Bytes hidden = detail::collections::copy_state_key;
+    for (std::size_t shard = 0; shard < detail::collections::shard_count(node); ++shard) {
+        auto rows = detail::collections::shard_cursor(node, shard, all());
         while (rows.next())
             if (rows.key() != hidden)
                 pairs[std::string(rows.key())] = std::string(rows.cell().stamp) + std::string(rows.value());

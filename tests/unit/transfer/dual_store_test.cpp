@@ -2,13 +2,13 @@
 #include <kvilt/copy.hpp>
 #include <kvilt/database.hpp>
 #include <kvilt/dual_store.hpp>
-#include <kvilt/env/manual_clock.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/remote/store.hpp>
 #include <kvilt/ring.hpp>
 #include <kvilt/ring/session.hpp>
 #include <kvilt/table.hpp>
+#include <kvilt/testing/memory_world/manual_clock.hpp>
 
 #include <doctest/doctest.h>
 
@@ -22,6 +22,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 
 namespace {
@@ -35,7 +36,7 @@ struct Distant {
     class Backend {
     public:
         using ReadPoint = NoReadPoint;
-        using PutOptions = ExpiringWriteOptions;
+        using PutOptions = detail::ExpiringWriteOptions;
         using EraseOptions = WriteOptions;
         using WriteResult = Result<void>;
         static constexpr Capabilities provides{
@@ -120,7 +121,7 @@ struct Distant {
             const bool answers = !fails(1);
             if (answers || calls_ % 2 == 0) write_now();
             if (answers) return {};
-            return failure(Errc::unknown, "put", "the server has not answered");
+            return failure(Errc::outcome_unknown, "put", "the server has not answered");
         }
 
         mutable std::mutex mutex_{};
@@ -154,13 +155,13 @@ template <class S>
 std::map<std::string, std::string> content(S& store) {
     std::map<std::string, std::string> pairs;
     std::vector<std::string> keys;
-    collections::StoreKeys<S>::visit(store, {}, [&](Bytes key) {
+    detail::collections::StoreKeys<S>::visit(store, {}, [&](Bytes key) {
         keys.emplace_back(key);
         return Visit::more;
     }).value();
-    const auto values = collections::read_current(store, keys).value();
+    const auto values = detail::collections::read_current(store, keys).value();
     for (std::size_t n = 0; n < keys.size(); ++n)
-        if (!is_row_key(keys[n]))
+        if (!detail::is_row_key(keys[n]))
             pairs[keys[n]] = *values[n].value + (values[n].deadline == no_deadline ? "" : " expires");
     return pairs;
 }
@@ -423,14 +424,14 @@ TEST_CASE("a copy replays a range erase in order on a target that cannot erase r
     const auto check = [](auto& to, int count) {
         for (int n = 0; n < count; ++n) to.put("b" + std::to_string(n), "old").value();
         for (const char* key : {"a", "c", "y", "z"}) to.put(key, "old").value();
-        collections::CopyTarget target(to);
+        detail::collections::CopyTarget target(to);
         Batch changes; // as a LiveCopy reads them from the change feed
         changes.put("b-before", "new");
-        changes.add({.key = "b", .cell = {.kind = Kind::range_tombstone, .value = "c"}});
+        changes.add({.key = "b", .cell = {.kind = RecordKind::range_tombstone, .value = "c"}});
         changes.put("b-after", "new");
         target.write(changes, {}, {.kind = "live copy"}).value();
         changes.clear();
-        changes.add({.key = "z", .cell = {.kind = Kind::range_tombstone}}); // no upper bound
+        changes.add({.key = "z", .cell = {.kind = RecordKind::range_tombstone}}); // no upper bound
         target.write(changes).value();
         using Content = std::map<std::string, std::string>;
         CHECK(content(to) == Content{{"a", "old"}, {"b-after", "new"}, {"c", "old"}, {"y", "old"}});
@@ -449,11 +450,12 @@ TEST_CASE("a table with an index cannot be copied to a ring") {
         Table<Order, PrimaryKey<&Order::user, &Order::id>, Index<&Order::cents>>::open(sorted, "orders").value();
     }
     SUBCASE("in the catalogue of kvilt 0.6.0") {
-        const collections::LegacyIndex index{"{cents:i32}", false, 3, true};
-        const collections::LegacyList list{
+        const detail::collections::LegacyIndex index{"{cents:i32}", false, 3, true};
+        const detail::collections::LegacyList list{
             3, {{"counts", 1, "map", "i32", "i32"}, {"orders", 2, "table", "i32", "{cents:i32}", {}, {index}}}};
         kvilt::detail::BackendAccess::backend(sorted)
-            .write(map_catalogue_key, Bytes(ValueBytes<collections::LegacyList>(list)), Always(), {})
+            .write(detail::map_catalogue_key, Bytes(detail::ValueBytes<detail::collections::LegacyList>(list)),
+                   Always(), {})
             .value();
     }
     MemoryWorld world;
@@ -461,7 +463,8 @@ TEST_CASE("a table with an index cannot be copied to a ring") {
     const auto refused = copy(sorted, ring);
     REQUIRE(error_of(refused) == Errc::incompatible);
     CHECK(refused.error().subject.starts_with("this ring cannot hold the table orders"));
-    CHECK(!collections::scan_all(kvilt::detail::BackendAccess::backend(ring), all()).next()); // nothing was written
+    CHECK(!detail::collections::scan_all(kvilt::detail::BackendAccess::backend(ring), all())
+               .next()); // nothing was written
 }
 
 TEST_CASE("a value that expires while it is being copied from a ring does not lose its TTL") {
@@ -483,7 +486,7 @@ TEST_CASE("a value that expires while it is being copied from a ring does not lo
     int present = 0;
     for (int n = 1; n <= attempts; ++n) { // the value expires at each step of the read in turn
         from.put("key", "value", {.expires_in = n * 1ms}).value();
-        const auto current = collections::read_current(from, {"key"}).value().at(0);
+        const auto current = detail::collections::read_current(from, {"key"}).value().at(0);
         present += current.value.has_value();
         if (current.value) CHECK(current.deadline != no_deadline);
     }

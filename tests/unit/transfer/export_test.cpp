@@ -28,6 +28,7 @@ struct kvilt::ValueCodec<export_test::Opaque> {
 namespace export_test {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 
 using Shards = test_stores::MergedShards<test_stores::SharedFeedTree>;
@@ -48,7 +49,7 @@ template <class S>
 std::string export_of(S& store, MemoryWorld& world, const std::string& directory) {
     std::ostringstream text;
     tool::ExportWriter writer(text);
-    writer.begin(engine::Manifest::read(world.environment(), directory).value().state().formats).value();
+    writer.begin(detail::engine::Manifest::read(world.environment(), directory).value().state().formats).value();
     auto& backend = kvilt::detail::BackendAccess::backend(store);
     for (std::size_t shard = 0; shard < backend.engine_count(); ++shard) {
         auto rows = backend.engine_at(shard).cursor(all(), {}, KeySpace::all);
@@ -79,7 +80,7 @@ TEST_CASE("an imported store has the collections, older schemas, TTLs and unknow
     MemoryWorld world;
     std::string bytes = "\\\\\"\\udc80\xed\xb2\x80\xc3\xa9\xc3";
     for (int byte = 0; byte < 256; ++byte) bytes.push_back(static_cast<char>(byte));
-    const std::string unknown_key = collections::catalogue_key(Bytes("\xffkvilt:m\0\xf8\0?", 12), "users");
+    const std::string unknown_key = detail::collections::catalogue_key(Bytes("\xffkvilt:m\0\xf8\0?", 12), "users");
     auto original = Shards::open("old", three_shards, world.environment()).value();
     original.put(bytes, bytes).value();
     original.put("", "", {.expires_in = 10min}).value();

@@ -1,12 +1,12 @@
 // Tests the reads, writes and retries of transactions.
-#include <kvilt/env/manual_clock.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 #include <kvilt/testing/laws/cursor.hpp>
 #include <kvilt/testing/memory_world.hpp>
-#include <kvilt/testing/sim/random.hpp>
+#include <kvilt/testing/memory_world/manual_clock.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
@@ -25,6 +25,7 @@
 #include <variant>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace collections_test;
 
 namespace {
@@ -154,7 +155,7 @@ TEST_CASE("a transaction that fails or throws writes nothing") {
           }).error() == Errc::invalid_argument);
     CHECK(transact(store, [&](auto& t) {
               t.put("a", 1);
-              t.put(row_marker, 1);
+              t.put(detail::row_marker, 1);
           }).error() == Errc::invalid_argument);
     CHECK(transact(store, [&](auto& t) { t.put("a", 1), t.put(std::string(70'000, 'x'), 1); }).error() ==
           Errc::invalid_argument);
@@ -318,7 +319,8 @@ TEST_CASE("a long transaction succeeds despite many concurrent writes outside it
                         store.put("other" + std::to_string(n % 500), std::string(200, 'x')).value();
                     if (runs == 1) store.put(changed, 7).value();
                 }).join();
-                if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::tables>) store.flush().value();
+                if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::sstables>)
+                    store.flush().value();
                 t.put("written", runs);
             }).value();
             return runs;
@@ -395,7 +397,7 @@ TEST_CASE("tables support transactions even across unordered shards") {
 
 TEST_CASE("random operations in transactions match std::map") {
     const auto check = [](auto store) {
-        sim::DeterministicRandom random(1);
+        sim::detail::DeterministicRandom random(1);
         std::map<int, int> stored;
         for (int n = 0; n < 400; ++n) {
             std::map<int, int> pairs = stored;
@@ -583,22 +585,22 @@ TEST_CASE("a function that waits for another writer neither deadlocks nor overwr
 
 TEST_CASE("time spent waiting for a lease to expire does not lengthen the next lease") {
     constexpr std::chrono::milliseconds lease(20);
-    engine::WriteGate<threads::Many> gate;
-    const auto begin = engine::LeaseClock::now();
+    detail::engine::WriteGate<threads::Many> gate;
+    const auto begin = detail::engine::LeaseClock::now();
     const detail::WorkTimer timer;
     gate.close(lease);
     std::thread([&] { CHECK((!gate.admits() && gate.wait_if_turned_away())); }).join();
     const auto work = timer.elapsed();
-    CHECK(work + lease <= engine::LeaseClock::now() - begin); // holds on a machine of any speed
+    CHECK(work + lease <= detail::engine::LeaseClock::now() - begin); // holds on a machine of any speed
 }
 
 namespace {
 
 using TreePolicies =
-    engine::EnginePolicies<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, conflict::Overwrite>;
+    detail::engine::EnginePolicies<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, conflict::Overwrite>;
 
 // An engine in which something happens before each lookup of a revalidation.
-struct InterruptedEngine : engine::Engine<TreePolicies> {
+struct InterruptedEngine : detail::engine::Engine<TreePolicies> {
     using Engine::Engine;
 
     template <class Use>
@@ -621,12 +623,12 @@ struct InterruptedEngine : engine::Engine<TreePolicies> {
 TEST_CASE("a commit finishes even if flushes keep freeing the log it validates against") {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     const auto options = detail::engine_options<SharedTree::Composition, TreePolicies>({});
-    auto recovery = engine::Recovery<TreePolicies>::begin(options, "store", world.environment()).value();
+    auto recovery = detail::engine::Recovery<TreePolicies>::begin(options, "store", world.environment()).value();
     const auto node = std::make_unique<InterruptedEngine>(recovery.finish().value());
     const auto commit = [&] {
-        engine::OptimisticCommit<InterruptedEngine> attempt(*node);
+        detail::engine::OptimisticCommit<InterruptedEngine> attempt(*node);
         attempt.snapshot();
-        engine::ReadSet reads;
+        detail::engine::ReadSet reads;
         reads.add("read");
         Batch batch;
         batch.put("written", "");
@@ -726,7 +728,7 @@ TEST_CASE("clear() across shards finds an entry that moves between them") {
 // ---- large transactions
 
 TEST_CASE("a read set does not grow when the same keys are read repeatedly") {
-    engine::ReadSet reads;
+    detail::engine::ReadSet reads;
     reads.add("first");
     for (int n = 0; n < 20'000; ++n) reads.add(std::to_string(n % 10));
     CHECK(reads.keys().size() == 11);
@@ -777,7 +779,7 @@ namespace {
 
 // The node of a store, which counts the steps of its scans.
 struct CountingNode {
-    using Node = collections::BackendOf<InMemory>;
+    using Node = detail::collections::BackendOf<InMemory>;
     using ReadPoint = Node::ReadPoint;
     struct Cursor : Node::ScanCursor {
         std::size_t* steps;
@@ -801,9 +803,9 @@ TEST_CASE("each queue pop within a transaction has constant cost") {
     for (const bool reverse : {false, true})
         for (const std::size_t kept : {std::size_t{0}, std::size_t{1}}) { // at the front, where the scans begin
             const CountingNode node{&detail::BackendAccess::backend(store)};
-            const SnapshotGuard snapshot(*node.node);
+            const detail::SnapshotGuard snapshot(*node.node);
             kvilt::detail::WriteSet writes;
-            engine::ReadSet reads;
+            detail::engine::ReadSet reads;
             std::size_t taken = 0;
             for (;; ++taken) {
                 kvilt::detail::TransactionScan<CountingNode, CountingNode::Cursor, false> scan(
@@ -821,7 +823,7 @@ TEST_CASE("each queue pop within a transaction has constant cost") {
 TEST_CASE("the read set of a cursor covers exactly the keys that its steps have passed") {
     const std::uint64_t seed = from_environment("KVILT_SEED", 1);
     INFO("KVILT_SEED=", seed);
-    laws::TestRandom random(seed);
+    laws::detail::TestRandom random(seed);
     const std::vector<std::string> keys = laws::cursor_test_keys();
     const auto index_of = [&](Bytes key) {
         return static_cast<std::size_t>(std::lower_bound(keys.begin(), keys.end(), key) - keys.begin());
@@ -836,11 +838,11 @@ TEST_CASE("the read set of a cursor covers exactly the keys that its steps have 
             writes.write(keys[n], random.one_in(2) ? std::optional<Bytes>("own") : std::nullopt);
     }
     const CountingNode node{&detail::BackendAccess::backend(store)};
-    const SnapshotGuard snapshot(*node.node);
+    const detail::SnapshotGuard snapshot(*node.node);
     for (int round = 0; round < 300; ++round) {
         const std::size_t from = random.below(keys.size());
         const std::size_t to = from + random.below(keys.size() - from);
-        engine::ReadSet reads;
+        detail::engine::ReadSet reads;
         kvilt::detail::TransactionScan<CountingNode, CountingNode::Cursor, false> scan(
             {&node, snapshot.mark(), &writes, kvilt::detail::WriteSet::Reader(writes)}, reads, {},
             {keys[from], keys[to]});
@@ -885,7 +887,7 @@ TEST_CASE("scans that skip a transaction's own erases match std::map") {
     INFO("KVILT_SEED=", seed);
     const auto check = [&](auto store) {
         constexpr int keys = 300;
-        sim::DeterministicRandom random(seed);
+        sim::detail::DeterministicRandom random(seed);
         const auto below = [&](int end) { return static_cast<int>(random.below(static_cast<std::uint64_t>(end))); };
         std::map<int, int> model;
         for (int key = 0; key < keys; key += 1 + below(2)) store.put(kvilt::key<int>(key), model[key] = -1).value();

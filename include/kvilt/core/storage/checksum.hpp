@@ -10,15 +10,21 @@
 #endif
 #include <xxhash.h>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
+
+namespace ext {
 
 /// Returns the 64-bit XXH3 checksum of `bytes`. To chain checksums, pass the previous result as `seed`.
 inline std::uint64_t checksum64(Bytes bytes, std::uint64_t seed) noexcept {
     return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed);
 }
 
+} // namespace ext
+
 /// Returns the hash of a key that filters and partitioners use. It is part of the on-disk format and must not change.
 inline std::uint64_t hash_key(Bytes key) noexcept { return XXH3_64bits(key.data(), key.size()); }
+
+namespace ext {
 
 /// Mixes two numbers into one with the SplitMix64 finalizer, for example to derive a seed.
 constexpr std::uint64_t mix(std::uint64_t a, std::uint64_t b = 0) noexcept {
@@ -28,6 +34,8 @@ constexpr std::uint64_t mix(std::uint64_t a, std::uint64_t b = 0) noexcept {
     return x ^ (x >> 31);
 }
 
-} // namespace kvilt
+} // namespace ext
+
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

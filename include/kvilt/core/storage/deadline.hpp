@@ -10,13 +10,15 @@
 #include <array>
 #include <bit>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The time at which a record's TTL runs out, in microseconds since the Unix epoch. The record is expired from that
 /// instant on.
 using Deadline = std::uint64_t;
 /// The deadline of a record that never expires.
 inline constexpr Deadline no_deadline = ~Deadline{0};
+
+namespace ext {
 
 /// A Deadline encoded as a record's stamp. The stamp is eight bytes long, or empty if the record has no TTL.
 class DeadlineStamp {
@@ -27,7 +29,7 @@ public:
     DeadlineStamp() = default;
     /// Encodes `deadline`. The stamp is empty for `no_deadline`.
     explicit DeadlineStamp(Deadline deadline) noexcept : size_(deadline == no_deadline ? 0 : bytes_max) {
-        coding::store(text_.data(), deadline);
+        detail::coding::store(text_.data(), deadline);
     }
 
     /// Returns the encoded stamp. The view is valid as long as this object is.
@@ -35,7 +37,7 @@ public:
 
     /// Decodes the deadline of `cell`, or returns `no_deadline` if its stamp is not eight bytes long.
     static Deadline read(const Cell& cell) noexcept {
-        return cell.stamp.size() == bytes_max ? coding::load<Deadline>(cell.stamp.data()) : no_deadline;
+        return cell.stamp.size() == bytes_max ? detail::coding::load<Deadline>(cell.stamp.data()) : no_deadline;
     }
 
 private:
@@ -127,6 +129,8 @@ private:
     std::array<std::size_t, (64 - fraction_bits + 1) * steps> expiring_{};
 };
 
-} // namespace kvilt
+} // namespace ext
+
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

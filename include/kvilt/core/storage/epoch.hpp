@@ -26,7 +26,7 @@
 
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/process/thread_number.hpp>
 
@@ -39,12 +39,14 @@
 #include <mutex>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// A value of the counter in Epochs. It starts at 1 and grows each time an object is retired.
 using ReclaimEpoch = std::uint64_t;
 
-namespace detail {
+} // namespace kvilt::inline KVILT_ABI::ext
+
+namespace kvilt::inline KVILT_ABI::detail {
 
 // The slots in which threads publish their short pins. A single thread needs only one slot.
 template <class Threads>
@@ -164,7 +166,9 @@ private:
     std::array<std::atomic<Block*>, ThreadNumber::blocks_max> blocks_{};
 };
 
-} // namespace detail
+} // namespace kvilt::inline KVILT_ABI::detail
+
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// Epoch-based memory reclamation, which lets readers traverse a data structure without locks.
 ///
@@ -399,6 +403,6 @@ KVILT_PRECOMPILED(Epochs<threads::One>);
 KVILT_PRECOMPILED(Epochs<threads::Many>);
 /// @endcond
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::ext
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -17,7 +17,7 @@
 #include <compare>
 #include <optional>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// A position in the write-ahead log (WAL).
 struct LogPosition {
@@ -69,7 +69,9 @@ struct Frame {
     }
 };
 
-namespace detail {
+} // namespace kvilt::inline KVILT_ABI::ext
+
+namespace kvilt::inline KVILT_ABI::detail {
 
 inline std::uint64_t frame_seed(std::uint64_t identity, LogPosition position) noexcept {
     return mix(identity, position.packed());
@@ -96,7 +98,9 @@ inline bool records_well_formed(Bytes records) noexcept {
     return true;
 }
 
-} // namespace detail
+} // namespace kvilt::inline KVILT_ABI::detail
+
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// Completes a frame by writing its header. The checksum is stored last, with release ordering.
 ///
@@ -106,14 +110,16 @@ inline bool records_well_formed(Bytes records) noexcept {
 [[KVILT_ALWAYS_INLINE]] inline void seal_frame(char* at, std::uint64_t identity, LogPosition position,
                                                LogPosition synced, FrameKind kind, std::size_t length) noexcept {
     const std::uint64_t synced_and_kind = synced.packed() | static_cast<std::uint8_t>(kind);
-    coding::store(at + 4, static_cast<std::uint32_t>(length));
-    coding::store(at + 8, synced_and_kind);
+    detail::coding::store(at + 4, static_cast<std::uint32_t>(length));
+    detail::coding::store(at + 8, synced_and_kind);
     const std::uint32_t sum = detail::frame_checksum(detail::frame_seed(identity, position), synced_and_kind,
                                                      {at + Frame::header_bytes, length});
     KVILT_STORE_RELEASE(*reinterpret_cast<std::uint32_t*>(at), sum);
 }
 
-namespace detail {
+} // namespace kvilt::inline KVILT_ABI::ext
+
+namespace kvilt::inline KVILT_ABI::detail {
 
 // The second half of frame_at(), for callers that have already loaded the two header words. `rest` starts at the
 // header.
@@ -132,7 +138,9 @@ namespace detail {
     return Frame{position, synced, static_cast<FrameKind>(kind), records};
 }
 
-} // namespace detail
+} // namespace kvilt::inline KVILT_ABI::detail
+
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// Validates and returns the frame at `position.offset` in `file`, which must be 8-byte aligned.
 ///
@@ -143,8 +151,8 @@ inline std::optional<Frame> frame_at(Bytes file, std::uint64_t identity, LogPosi
     if (position.offset % 8 != 0 || file.size() < position.offset) return std::nullopt;
     const Bytes rest = file.substr(position.offset);
     if (rest.size() < Frame::header_bytes) return std::nullopt;
-    return detail::frame_with_header(rest, identity, position, coding::load<std::uint64_t>(rest.data()),
-                                     coding::load<std::uint64_t>(rest.data() + 8));
+    return detail::frame_with_header(rest, identity, position, detail::coding::load<std::uint64_t>(rest.data()),
+                                     detail::coding::load<std::uint64_t>(rest.data() + 8));
 }
 
 /// The first 64 bytes of every WAL segment and manifest.
@@ -169,12 +177,12 @@ struct FileHeader {
         std::memset(to, 0, bytes);
         std::memcpy(to, "kvilt", 5);
         std::memcpy(to + 5, kind.data(), 3);
-        coding::store(to + 8, version);
-        coding::store(to + 12, number);
-        coding::store(to + 16, identity);
-        coding::store(to + 24, synced.packed());
-        coding::store(to + 32, previous_end);
-        coding::store(to + checked_bytes, checksum64({to, checked_bytes}, 0));
+        detail::coding::store(to + 8, version);
+        detail::coding::store(to + 12, number);
+        detail::coding::store(to + 16, identity);
+        detail::coding::store(to + 24, synced.packed());
+        detail::coding::store(to + 32, previous_end);
+        detail::coding::store(to + checked_bytes, checksum64({to, checked_bytes}, 0));
     }
 
     /// Decodes the header at the start of `from`. The caller must check the version.
@@ -182,20 +190,21 @@ struct FileHeader {
     /// @return The header, or `std::nullopt` if the bytes are not a valid header of the given `kind`.
     static std::optional<FileHeader> read(Bytes from, Bytes kind) noexcept {
         if (from.size() < bytes || from.substr(0, 5) != "kvilt" || from.substr(5, 3) != kind) return std::nullopt;
-        const auto sum = coding::load<std::uint64_t>(from.data() + checked_bytes);
+        const auto sum = detail::coding::load<std::uint64_t>(from.data() + checked_bytes);
         if (sum != checksum64(from.substr(0, checked_bytes), 0)) return std::nullopt;
         for (const char rest : from.substr(checked_bytes + 8, bytes - checked_bytes - 8))
             if (rest != 0) return std::nullopt;
-        return FileHeader{coding::load<std::uint32_t>(from.data() + 8), coding::load<std::uint32_t>(from.data() + 12),
-                          coding::load<std::uint64_t>(from.data() + 16),
-                          LogPosition::unpack(coding::load<std::uint64_t>(from.data() + 24)),
-                          coding::load<std::uint32_t>(from.data() + 32)};
+        return FileHeader{detail::coding::load<std::uint32_t>(from.data() + 8),
+                          detail::coding::load<std::uint32_t>(from.data() + 12),
+                          detail::coding::load<std::uint64_t>(from.data() + 16),
+                          LogPosition::unpack(detail::coding::load<std::uint64_t>(from.data() + 24)),
+                          detail::coding::load<std::uint32_t>(from.data() + 32)};
     }
 
 private:
     static constexpr std::size_t checked_bytes = 40;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::ext
 
 #include <kvilt/detail/core/restore_macros.def>

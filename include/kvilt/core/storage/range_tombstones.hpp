@@ -1,11 +1,11 @@
 // Range tombstones, which are kept for as long as they cover any record. See
-// docs/decisions/0034-a-range-is-erased-by-one-record.md.
+// docs/decisions/0034-delete-key-ranges-with-range-tombstones.md.
 #pragma once
 
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/storage/record.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/search.hpp>
 
@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// Marks the key range [`from`, `to`) as deleted. It hides every record in the range that has a lower sequence number.
 struct RangeTombstone {
@@ -24,7 +24,7 @@ struct RangeTombstone {
 
     /// Creates a tombstone that spans all keys but, with sequence number 0, hides nothing.
     RangeTombstone() = default;
-    /// Copies the range from a WAL record of kind Kind::range_tombstone.
+    /// Copies the range from a WAL record of kind RecordKind::range_tombstone.
     explicit RangeTombstone(const LogRecord& record)
         : from(record.key()), to(record.value()), sequence(record.sequence()) {}
 
@@ -66,7 +66,8 @@ public:
         const std::size_t pieces = pieces_up_to(key);
         if (pieces == 0) return false;
         const std::vector<Sequence>& sequences = pieces_[pieces - 1].sequences;
-        const std::size_t newer = first_index(sequences.size(), [&](std::size_t n) { return sequences[n] > sequence; });
+        const std::size_t newer =
+            detail::first_index(sequences.size(), [&](std::size_t n) { return sequences[n] > sequence; });
         return newer != sequences.size() && sequences[newer] <= at;
     }
 
@@ -80,7 +81,7 @@ private:
 
     // Counts the pieces that begin at or before `key`.
     std::size_t pieces_up_to(Bytes key) const noexcept {
-        return first_index(pieces_.size(), [&](std::size_t n) { return pieces_[n].from > key; });
+        return detail::first_index(pieces_.size(), [&](std::size_t n) { return pieces_[n].from > key; });
     }
 
     KVILT_DECL void add(std::size_t element);
@@ -99,11 +100,15 @@ private:
 /// A shared set of range tombstones. A null pointer represents the empty set.
 using RangeTombstonesPtr = std::shared_ptr<const RangeTombstones>;
 
+} // namespace kvilt::inline KVILT_ABI::ext
+
+namespace kvilt::inline KVILT_ABI::detail {
+
 /// Builds a set from `elements`, which must be sorted by ascending sequence number. Returns null if `elements` is
 /// empty.
 KVILT_DECL RangeTombstonesPtr set_of(std::vector<RangeTombstone> elements);
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/core/storage/range_tombstones.ipp>

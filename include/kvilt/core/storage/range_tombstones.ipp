@@ -4,7 +4,7 @@
 #include <kvilt/core/storage/range_tombstones.hpp>
 #include <kvilt/detail/core/assert.hpp>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::ext {
 
 KVILT_DECL RangeTombstones::RangeTombstones(std::vector<RangeTombstone> elements) : elements_(std::move(elements)) {
     for (std::size_t at = 0; at < elements_.size(); ++at) add(at);
@@ -47,11 +47,16 @@ KVILT_DECL void RangeTombstones::simplify(Sequence first_reader) {
 }
 
 KVILT_DECL void RangeTombstones::drop_first(std::vector<Sequence>& sequences, Sequence first_reader) noexcept {
-    const std::size_t later = first_index(sequences.size(), [&](std::size_t n) { return sequences[n] > first_reader; });
+    const std::size_t later =
+        detail::first_index(sequences.size(), [&](std::size_t n) { return sequences[n] > first_reader; });
     if (later < 2) return;
     for (std::size_t n = later - 1; n < sequences.size(); ++n) sequences[n - (later - 1)] = sequences[n];
     for (std::size_t n = 1; n < later; ++n) sequences.pop_back();
 }
+
+} // namespace kvilt::inline KVILT_ABI::ext
+
+namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL RangeTombstonesPtr set_of(std::vector<RangeTombstone> elements) {
     RangeTombstonesPtr set;
@@ -59,4 +64,4 @@ KVILT_DECL RangeTombstonesPtr set_of(std::vector<RangeTombstone> elements) {
     return set;
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -9,33 +9,45 @@
 
 #include <cstring>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 /// The 56-bit sequence number that orders commits within one engine and drives MVCC. The first commit has number 1, so
 /// 0 precedes every commit.
 using Sequence = std::uint64_t;
+
+namespace ext {
+
 /// The largest sequence number. A read at this number sees every commit.
 inline constexpr Sequence sequence_max = (Sequence{1} << 56) - 1;
 
+} // namespace ext
+
 /// The type of a record. The values are part of the on-disk format.
-enum class Kind : std::uint8_t {
+enum class RecordKind : std::uint8_t {
     tombstone = 0, ///< Deletes the key, hiding all of its older records.
     put = 1,       ///< Sets the value of the key.
     /// Deletes all keys from the record's key up to, but not including, its value. An empty value means that the range
     /// is unbounded. This kind occurs only in logs.
     range_tombstone = 2
 };
-/// The number of Kind values.
+
+namespace ext {
+
+/// The number of RecordKind values.
 inline constexpr std::uint8_t record_kinds = 3;
+
+} // namespace ext
 
 /// One version of a key: a value or a tombstone, with its conflict resolution metadata. A cell does not own its bytes.
 struct Cell {
-    Kind kind = Kind::put; ///< Whether the cell is a value or a tombstone.
+    RecordKind kind = RecordKind::put; ///< Whether the cell is a value or a tombstone.
     /// Metadata defined by the conflict policy, such as a timestamp or a vector clock. It is empty for Overwrite, which
     /// orders writes by sequence number.
     Bytes stamp{};
     Bytes value{}; ///< The encoded value.
 };
+
+namespace ext {
 
 /// A Cell together with its key and sequence number. A record does not own its bytes.
 struct Record {
@@ -45,6 +57,9 @@ struct Record {
 };
 
 /// @cond
+
+} // namespace ext
+
 namespace detail {
 
 // Whether the key directly precedes the value (as in the WAL) or the stamp (as in an SSTable), and so lives as long as
@@ -55,6 +70,9 @@ namespace detail {
 }
 
 } // namespace detail
+
+namespace ext {
+
 /// @endcond
 
 /// A record as it is laid out in a WAL segment; see docs/formats/log.md.
@@ -72,7 +90,7 @@ public:
 
     /// Returns the size of a record, including header and padding, whose stamp, key and value have these lengths.
     static constexpr std::size_t bytes_for(std::size_t stamp, std::size_t key, std::size_t value) noexcept {
-        return round_up(header_bytes + stamp + key + value, 8);
+        return detail::round_up(header_bytes + stamp + key + value, 8);
     }
     /// Returns the number of bytes that write() needs for `record`.
     static std::size_t bytes_for(const Record& record) noexcept {
@@ -94,7 +112,7 @@ public:
 
     /// Writes only the header and the padding of a record, and returns the address at which the caller must write the
     /// stamp, the key and the value, in that order.
-    [[KVILT_ALWAYS_INLINE]] static char* write_header(char* at, Kind kind, Sequence sequence, std::size_t stamp,
+    [[KVILT_ALWAYS_INLINE]] static char* write_header(char* at, RecordKind kind, Sequence sequence, std::size_t stamp,
                                                       std::size_t key, std::size_t value) noexcept {
         const std::size_t end = bytes_for(stamp, key, value);
         std::memset(at + end - 8, 0, 8); // zeroes the padding; the data may overwrite part of this word
@@ -107,10 +125,10 @@ public:
     }
 
     /// Prefetches the first three cache lines of a record. Safe to call with any address.
-    static void prefetch(const LogRecord* record) noexcept { prefetch_lines(record, 3); }
+    static void prefetch(const LogRecord* record) noexcept { detail::prefetch_lines(record, 3); }
 
     /// Returns the type of the record.
-    Kind kind() const noexcept { return static_cast<Kind>(tag_ & 0xff); }
+    RecordKind kind() const noexcept { return static_cast<RecordKind>(tag_ & 0xff); }
     /// Returns the sequence number.
     Sequence sequence() const noexcept {
 #ifdef KVILT_THREAD_SANITIZER
@@ -194,6 +212,8 @@ static_assert(sizeof(LogRecord) == LogRecord::header_bytes);
 static_assert(key_bytes_max + key_prefix_bytes_max < (std::size_t{1} << 17) &&
               stamp_bytes_max < (std::size_t{1} << 15));
 
-} // namespace kvilt
+} // namespace ext
+
+} // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -7,11 +7,11 @@
 
 #include <string_view>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 class FileSystem;
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Valid while the store is open.
 struct CataloguePlace {
@@ -33,4 +33,4 @@ CataloguePlace catalogue_place([[maybe_unused]] B& backend) {
     return {};
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -4,7 +4,7 @@
 
 #include <kvilt/backend/backend.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Returns the microseconds to add to a system clock time to get the store's time: see engine::ExpiryClock.
 template <class B>
@@ -17,4 +17,4 @@ std::int64_t clock_shift([[maybe_unused]] B& backend) {
         return 0;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

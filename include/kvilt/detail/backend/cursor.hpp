@@ -1,5 +1,5 @@
 // The Cursor concept, and the state machine shared by the cursors of all backends.
-// docs/design/backend.md, docs/decisions/0060-a-seek-moves-to-a-gap.md
+// docs/design/backend.md, docs/decisions/0060-seek-cursors-to-the-gap-between-entries.md
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -10,7 +10,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Iterates over the entries of a key range [from, to) in either direction, at one read point. A cursor is either on an
 // entry or in a gap between entries. testing/laws/cursor.hpp checks these rules:
@@ -127,4 +127,4 @@ private:
     unsigned char moving_backward_ = 0;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

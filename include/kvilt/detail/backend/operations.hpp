@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Returns Errc::invalid_argument if this thread is inside a callback or transaction of the store.
 template <class B>
@@ -232,4 +232,4 @@ decltype(auto) as_put_options(const Options& options) {
         return PutOptions{.sync = options.sync};
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

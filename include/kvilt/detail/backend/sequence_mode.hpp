@@ -1,7 +1,9 @@
 // How one transaction raises the id sequences of tables; see detail/collections/id_sequence.hpp.
 #pragma once
 
-namespace kvilt::detail {
+#include <kvilt/detail/core/namespaces.hpp>
+
+namespace kvilt::inline KVILT_ABI::detail {
 
 enum class SequenceMode : unsigned char {
     undecided,
@@ -9,4 +11,4 @@ enum class SequenceMode : unsigned char {
     outside, // directly in the store
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,5 +1,5 @@
 // Times a transaction's function. The result determines how long the transaction may block other writers (its lease).
-// docs/decisions/0051-a-starving-transaction-holds-back-writers.md
+// docs/decisions/0051-prevent-transaction-starvation-with-a-leased-write-gate.md
 #pragma once
 
 #include <kvilt/detail/core/process/process.hpp>
@@ -8,7 +8,7 @@
 #include <atomic>
 #include <mutex> // provides the clocks, and compiles faster than <chrono>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 using LeaseClock = std::chrono::steady_clock;
 
@@ -32,4 +32,4 @@ private:
     LeaseClock::time_point begin_ = now();
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -5,7 +5,7 @@
 
 #include <cstdint>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // The sum of the shards' sequence numbers. A put or erase adds 1, and a range tombstone adds 1 per shard. Maintenance,
 // expiry and reopening add nothing.
@@ -27,4 +27,4 @@ WriteCount write_count([[maybe_unused]] B& backend) {
     return count;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -3,13 +3,14 @@
 #pragma once
 
 #include <kvilt/detail/codec/signatures.hpp>
+#include <kvilt/detail/core/namespaces.hpp>
 
 #include <cstddef>
 #include <string_view>
 #include <tuple>
 #include <type_traits>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 // Larger structs, and classes that are not aggregates, must be described with BOOST_HANA_DEFINE_STRUCT.
 inline constexpr std::size_t plain_members_max = 16;
@@ -134,7 +135,7 @@ inline constexpr NeverConstructed<T> never_constructed{};
 
 template <class T>
 inline constexpr auto member_addresses =
-    typed::bind_members(Count<count_members<T>()>(), never_constructed<T>.object,
+    codec::bind_members(Count<count_members<T>()>(), never_constructed<T>.object,
                         [](const auto&... members) { return std::tuple(&members...); });
 
 // A compiler writes a name with letters outside ASCII in the encoding of string literals, which has to be UTF-8.
@@ -154,8 +155,8 @@ struct FieldProbe {
     } second_2;
 };
 KVILT_CHECK_REFLECTION(count_members<FieldProbe>() == 2 &&
-                       member_name<typed::bind_members(Count<2>(), never_constructed<FieldProbe>.object,
+                       member_name<codec::bind_members(Count<2>(), never_constructed<FieldProbe>.object,
                                                        [](const auto&, const auto& last) { return &last; })>() ==
                            "second_2");
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

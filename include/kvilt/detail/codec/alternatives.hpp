@@ -8,7 +8,7 @@
 #pragma once
 
 #include <kvilt/detail/codec/schema_writers.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <algorithm>
 #include <cstddef>
@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 // Returns the schema as kvilt 0.6 wrote it, without the `Name=` before each alternative.
 inline std::string without_alternative_names(std::string_view shape) {
@@ -205,4 +205,4 @@ private:
     detail::LeanVector<std::size_t> places_;
 };
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

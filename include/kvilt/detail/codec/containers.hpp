@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/codec/value_parts.hpp>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 template <class T>
 concept Container = std::default_initializable<T> && !BytesLike<T> && requires(T& container) {
@@ -14,7 +14,8 @@ concept Container = std::default_initializable<T> && !BytesLike<T> && requires(T
 };
 
 // Whether T may be the element type of a container. For class types, this does not check that T can be stored: a struct
-// may contain itself through a container, and the concept would then depend on itself. shape() makes that check later.
+// may contain itself through a container, and the concept would then depend on itself. write_schema() makes that check
+// later.
 template <class T>
 concept ElementOfValue = std::default_initializable<T> && ((std::is_class_v<T> && !BytesLike<T>) || PartOfValue<T>);
 
@@ -49,10 +50,10 @@ template <Sequence T>
 struct ValuePart<T> {
     using Element = typename T::value_type;
     static constexpr std::size_t bytes_min = 1;
-    static constexpr void shape(auto& to) {
+    static constexpr void write_schema(auto& to) {
         static_cast<void>(NeedsValueCodec<Element>());
         to += "sequence(";
-        Part<Element>::shape(to);
+        Part<Element>::write_schema(to);
         to += ')';
     }
 
@@ -93,10 +94,10 @@ template <Set T>
 struct ValuePart<T> {
     using Key = typename T::key_type;
     static constexpr std::size_t bytes_min = 1;
-    static constexpr void shape(auto& to) {
+    static constexpr void write_schema(auto& to) {
         static_cast<void>(NeedsValueCodec<Key>());
         to += "set(";
-        Part<Key>::shape(to);
+        Part<Key>::write_schema(to);
         to += ')';
     }
     static void append(auto& to, const T& value) {
@@ -120,13 +121,13 @@ struct ValuePart<T> {
     using Key = typename T::key_type;
     using Mapped = typename T::mapped_type;
     static constexpr std::size_t bytes_min = 1;
-    static constexpr void shape(auto& to) {
+    static constexpr void write_schema(auto& to) {
         static_cast<void>(NeedsValueCodec<Key>());
         static_cast<void>(NeedsValueCodec<Mapped>());
         to += "map(";
-        Part<Key>::shape(to);
+        Part<Key>::write_schema(to);
         to += ' ';
-        Part<Mapped>::shape(to);
+        Part<Mapped>::write_schema(to);
         to += ')';
     }
     static void append(auto& to, const T& value) {
@@ -150,4 +151,4 @@ struct ValuePart<T> {
     }
 };
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/codec/decode_failure.hpp>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 KVILT_DECL std::unexpected<Error> malformed_key(std::size_t size) {
     return failure(Errc::incompatible, "decode key",
@@ -22,4 +22,4 @@ KVILT_DECL std::unexpected<Error> schema_mismatch(const std::string& shape) {
                        ": read it with the type that wrote it, or, if it is in a map or table, reopen the collection");
 }
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

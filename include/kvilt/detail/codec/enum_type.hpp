@@ -7,14 +7,14 @@
 #include <kvilt/codec/enumerators.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/codec/type_names.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <cstdint>
 #include <string>
 #include <utility>
 #include <vector>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 struct Enumerator {
     std::uint64_t number = 0; // sign-extended if the enum is signed; char counts as unsigned
@@ -78,7 +78,7 @@ void add_enum(detail::LeanVector<EnumType>& to) {
     if constexpr (is_standard_type<T>)
         add_spelled_enum(to, {});
     else
-        add_spelled_enum(to, {name, typed::spell_candidates<T>(std::make_index_sequence<count>()),
+        add_spelled_enum(to, {name, codec::spell_candidates<T>(std::make_index_sequence<count>()),
                               renamed_enumerators<T>, unstored_enumerators<T>, sizeof(T), sorts_signed<T>()});
 }
 
@@ -99,7 +99,7 @@ void add_key_enums([[maybe_unused]] detail::LeanVector<EnumType>& to) {
         add_key_enums<typename T::value_type>(to);
 }
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/codec/enum_type.ipp>

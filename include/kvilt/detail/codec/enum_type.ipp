@@ -2,9 +2,9 @@
 #pragma once
 
 #include <kvilt/detail/codec/enum_type.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 // Removes and returns the first identifier of `text`. Returns "" if there is none.
 inline std::string_view take_identifier(std::string_view& text) noexcept {
@@ -43,4 +43,4 @@ KVILT_DECL void add_spelled_enum(detail::LeanVector<EnumType>& to, const Spelled
     }
 }
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

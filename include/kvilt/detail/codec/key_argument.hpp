@@ -11,7 +11,7 @@
 #include <tuple>
 #include <utility>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 // The field types of a composite key, as a std::tuple.
 template <class T>
@@ -71,7 +71,7 @@ void append_key_prefix(std::string& to, std::string_view text) {
     if constexpr (std::same_as<T, std::string>)
         to.append(text);
     else
-        typed::append_with_codec<T>(to, [&](std::string& bytes) { KeyCodec<T>::append_prefix(bytes, text); });
+        codec::append_with_codec<T>(to, [&](std::string& bytes) { KeyCodec<T>::append_prefix(bytes, text); });
 }
 
 // Whether an argument is within the range of the key type. If one field of a composite key is out of range, the
@@ -97,7 +97,7 @@ Fit fit_first_members(std::string& to, const Arguments&... arguments) {
     Fit fit = Fit::exact;
     [&]<std::size_t... n>(std::index_sequence<n...>) {
         static_cast<void>(
-            (((fit = typed::fit_part<std::tuple_element_t<n, Members>>(to, arguments)) == Fit::exact) && ...));
+            (((fit = codec::fit_part<std::tuple_element_t<n, Members>>(to, arguments)) == Fit::exact) && ...));
     }(std::index_sequence_for<Arguments...>());
     return fit;
 }
@@ -124,7 +124,7 @@ std::optional<T> convert_key(const Argument& argument) {
             if constexpr (std::integral<CountOf<T>>) { // one tick of the argument is then a whole number of T's ticks
                 constexpr auto ticks = std::ratio_divide<typename Argument::period, typename T::period>::num;
                 CountOf<T> count{};
-                if (detail::product_overflows(typed::count_of(argument), ticks, count)) return std::nullopt;
+                if (detail::product_overflows(codec::count_of(argument), ticks, count)) return std::nullopt;
             }
         }
         return T{argument};
@@ -145,7 +145,7 @@ struct CheckedInteger {
     template <std::integral Argument>
     CheckedInteger(Argument argument) // NOLINT: implicit, to accept an integer in braces
         : value(static_cast<T>(argument)),
-          fit(typed::convert_key<T>(argument) ? Fit::exact : typed::side_of(argument)) {}
+          fit(codec::convert_key<T>(argument) ? Fit::exact : codec::side_of(argument)) {}
 
     T value;
     Fit fit;
@@ -181,33 +181,33 @@ struct BracedKeyOf<std::pair<A, B>> {
 template <class T, class Argument>
 Fit fit_part(std::string& to, const Argument& argument) {
     if constexpr (std::same_as<T, Argument>) {
-        typed::append_key_part(to, argument);
+        codec::append_key_part(to, argument);
     } else if constexpr (WrapsKey<T>) {
         std::string bytes;
         const Fit fit = KeyWrapper<T>::fit(bytes, argument);
         fit == Fit::exact ? append_escaped(to, bytes) : append_unterminated(to, bytes);
         return fit;
     } else if constexpr (is_checked_integer<Argument>) {
-        return argument.fit == Fit::exact ? typed::fit_part<T>(to, argument.value) : argument.fit;
+        return argument.fit == Fit::exact ? codec::fit_part<T>(to, argument.value) : argument.fit;
     } else if constexpr (std::same_as<T, std::string> && BytesLike<Argument>) {
         append_escaped(to, Bytes(argument));
     } else if constexpr (CompositeKey<T> && is_tuple<Argument>) {
         static_assert(std::tuple_size_v<Argument> == std::tuple_size_v<typename MembersOf<T>::type>,
                       "kvilt: this tuple does not have the same number of fields as the key.");
-        return std::apply([&](const auto&... members) { return typed::fit_first_members<T>(to, members...); },
+        return std::apply([&](const auto&... members) { return codec::fit_first_members<T>(to, members...); },
                           argument);
     } else if constexpr (CompositeKey<T> && is_tuple<T> && std::is_arithmetic_v<Argument>) {
-        return typed::fit_part<T>(to, std::tuple(argument));
+        return codec::fit_part<T>(to, std::tuple(argument));
     } else if constexpr (is_optional<T> && !UserKey<T> && is_optional<Argument>) {
-        return argument ? typed::fit_part<T>(to, *argument) : typed::fit_part<T>(to, T());
+        return argument ? codec::fit_part<T>(to, *argument) : codec::fit_part<T>(to, T());
     } else if constexpr (is_optional<T> && !UserKey<T> &&
                          (std::is_arithmetic_v<Argument> || Time<Argument> || is_tuple<Argument>)) {
         to.push_back('\1'); // see KeyPart<std::optional<T>>
-        return typed::fit_part<typename T::value_type>(to, argument);
+        return codec::fit_part<typename T::value_type>(to, argument);
     } else {
-        const std::optional<T> converted = typed::convert_key<T>(argument);
-        if (!converted) return typed::side_of(argument);
-        typed::append_key_part(to, *converted);
+        const std::optional<T> converted = codec::convert_key<T>(argument);
+        if (!converted) return codec::side_of(argument);
+        codec::append_key_part(to, *converted);
     }
     return Fit::exact;
 }
@@ -220,11 +220,11 @@ Fit fit_key(std::string& to, const Argument& argument) {
     } else if constexpr (WrapsKey<T>) {
         return KeyWrapper<T>::fit(to, argument);
     } else if constexpr (std::same_as<T, std::string> || UserKey<T>) {
-        const std::optional<T> converted = typed::convert_key<T>(argument);
-        if (!converted) return typed::side_of(argument);
-        typed::append_with_codec<T>(to, [&](std::string& bytes) { KeyCodec<T>::append(bytes, *converted); });
+        const std::optional<T> converted = codec::convert_key<T>(argument);
+        if (!converted) return codec::side_of(argument);
+        codec::append_with_codec<T>(to, [&](std::string& bytes) { KeyCodec<T>::append(bytes, *converted); });
     } else {
-        return typed::fit_part<T>(to, argument);
+        return codec::fit_part<T>(to, argument);
     }
     return Fit::exact;
 }
@@ -232,11 +232,11 @@ Fit fit_key(std::string& to, const Argument& argument) {
 // These two functions return false if the argument is out of range for the key type.
 template <class T, class Argument>
 bool append_part_as(std::string& to, const Argument& argument) {
-    return typed::fit_part<T>(to, argument) == Fit::exact;
+    return codec::fit_part<T>(to, argument) == Fit::exact;
 }
 template <class T, class Argument>
 bool append_key_as(std::string& to, const Argument& argument) {
-    return typed::fit_key<T>(to, argument) == Fit::exact;
+    return codec::fit_key<T>(to, argument) == Fit::exact;
 }
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

@@ -23,7 +23,7 @@
 #include <tuple>
 #include <vector>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 // The codec for one part of a key. It has append(to, key) and, if T can be constructed, bool read(from, key).
 template <class T>
@@ -116,7 +116,7 @@ template <Scalar T>
 struct KeyPart<T> {
     static void append(std::string& to, const T& key) {
         const std::uint64_t sorted =
-            coding::byte_swap(std::uint64_t{typed::to_sortable(key)} << (64 - 8 * stored_bytes<T>));
+            coding::byte_swap(std::uint64_t{codec::to_sortable(key)} << (64 - 8 * stored_bytes<T>));
         to.append(reinterpret_cast<const char*>(&sorted), stored_bytes<T>);
     }
     static bool read(coding::Reader& from, T& key) {
@@ -124,13 +124,13 @@ struct KeyPart<T> {
             static_cast<Bits<T>>(coding::byte_swap(from.fixed<Bits<T>>()) >> (64 - 8 * stored_bytes<T>));
         if (is_bool<T> && sorted > 1) return false;
         key = from_sortable<T>(sorted);
-        return from.ok() && typed::to_sortable(key) == sorted; // rejects -0, other NaNs, and a long that does not fit
+        return from.ok() && codec::to_sortable(key) == sorted; // rejects -0, other NaNs, and a long that does not fit
     }
 };
 
 template <Time T>
 struct KeyPart<T> {
-    static void append(std::string& to, const T& key) { KeyPart<CountOf<T>>::append(to, typed::count_of(key)); }
+    static void append(std::string& to, const T& key) { KeyPart<CountOf<T>>::append(to, codec::count_of(key)); }
     static bool read(coding::Reader& from, T& key) {
         CountOf<T> count{};
         const bool good = KeyPart<CountOf<T>>::read(from, count);
@@ -143,7 +143,7 @@ template <PartOfKey T>
 struct KeyPart<std::optional<T>> {
     static void append(std::string& to, const std::optional<T>& key) {
         to.push_back(key ? '\1' : '\0');
-        if (key) typed::append_key_part(to, *key);
+        if (key) codec::append_key_part(to, *key);
     }
     static bool read(coding::Reader& from, std::optional<T>& key)
         requires ReadableKeyPart<T>
@@ -151,7 +151,7 @@ struct KeyPart<std::optional<T>> {
         key.reset();
         const auto present = from.fixed<std::uint8_t>();
         if (present > 1 || !from.ok()) return false;
-        return present == 0 || typed::read_key_part(from, key.emplace());
+        return present == 0 || codec::read_key_part(from, key.emplace());
     }
 };
 
@@ -161,7 +161,7 @@ struct KeyPart<std::vector<T, Allocator>> {
     static void append(std::string& to, const Key& key) {
         for (const T& element : key) {
             to.push_back('\1');
-            typed::append_key_part(to, element);
+            codec::append_key_part(to, element);
         }
         to.push_back('\0');
     }
@@ -174,7 +174,7 @@ struct KeyPart<std::vector<T, Allocator>> {
             if (more > 1 || !from.ok()) return false;
             if (more == 0) return true;
             T element{};
-            if (!typed::read_key_part(from, element)) return false;
+            if (!codec::read_key_part(from, element)) return false;
             key.push_back(std::move(element));
         }
     }
@@ -183,47 +183,47 @@ struct KeyPart<std::vector<T, Allocator>> {
 // Encodes the fields in order.
 template <class... Members>
 void append_key_members(std::string& to, const Members&... members) {
-    (typed::append_key_part(to, members), ...);
+    (codec::append_key_part(to, members), ...);
 }
 template <class... Members>
 bool read_key_members(coding::Reader& from, Members&... members) {
-    return (typed::read_key_part(from, members) && ...);
+    return (codec::read_key_part(from, members) && ...);
 }
 
 template <PartOfKey... Ts>
 struct KeyPart<std::tuple<Ts...>> {
     static void append(std::string& to, const std::tuple<Ts...>& key) {
-        std::apply([&](const Ts&... members) { typed::append_key_members(to, members...); }, key);
+        std::apply([&](const Ts&... members) { codec::append_key_members(to, members...); }, key);
     }
     static bool read(coding::Reader& from, std::tuple<Ts...>& key)
         requires(ReadableKeyPart<Ts> && ...)
     {
-        return std::apply([&](Ts&... members) { return typed::read_key_members(from, members...); }, key);
+        return std::apply([&](Ts&... members) { return codec::read_key_members(from, members...); }, key);
     }
 };
 
 template <PartOfKey A, PartOfKey B>
 struct KeyPart<std::pair<A, B>> {
     static void append(std::string& to, const std::pair<A, B>& key) {
-        typed::append_key_members(to, key.first, key.second);
+        codec::append_key_members(to, key.first, key.second);
     }
     static bool read(coding::Reader& from, std::pair<A, B>& key)
         requires ReadableKeyPart<A> && ReadableKeyPart<B>
     {
-        return typed::read_key_members(from, key.first, key.second);
+        return codec::read_key_members(from, key.first, key.second);
     }
 };
 
 template <PartOfKey T, std::size_t count>
 struct KeyPart<std::array<T, count>> {
     static void append(std::string& to, const std::array<T, count>& key) {
-        for (const T& element : key) typed::append_key_part(to, element);
+        for (const T& element : key) codec::append_key_part(to, element);
     }
     static bool read(coding::Reader& from, std::array<T, count>& key)
         requires ReadableKeyPart<T>
     {
         for (T& element : key)
-            if (!typed::read_key_part(from, element)) return false;
+            if (!codec::read_key_part(from, element)) return false;
         return true;
     }
 };
@@ -263,11 +263,11 @@ struct KeyPart<T> {
 template <StructOfKeyParts T>
 struct KeyPart<T> {
     static void append(std::string& to, const T& key) {
-        typed::for_each_member(key, [&](const auto& member) { typed::append_key_part(to, member); });
+        codec::for_each_member(key, [&](const auto& member) { codec::append_key_part(to, member); });
     }
     static bool read(coding::Reader& from, T& key) {
         bool good = true;
-        typed::for_each_member(key, [&](auto& member) { good = good && typed::read_key_part(from, member); });
+        codec::for_each_member(key, [&](auto& member) { good = good && codec::read_key_part(from, member); });
         return good;
     }
 };
@@ -298,4 +298,4 @@ consteval bool is_terminated() {
     }
 }
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

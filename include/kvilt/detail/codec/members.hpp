@@ -17,7 +17,7 @@
 #include <concepts>
 #include <utility>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 template <class T>
 concept DescribedStruct = std::is_class_v<T> && boost::hana::Struct<T>::value;
@@ -35,7 +35,7 @@ template <class T, class Visitor>
 constexpr void for_each_member(T& object, Visitor visit) {
     using Struct = std::remove_const_t<T>;
     if constexpr (PlainStruct<Struct>)
-        typed::bind_members(Count<count_members<Struct>()>(), object, [&](auto&... members) { (visit(members), ...); });
+        codec::bind_members(Count<count_members<Struct>()>(), object, [&](auto&... members) { (visit(members), ...); });
     else
         boost::hana::for_each(boost::hana::accessors<Struct>(),
                               [&](auto accessor) { visit(boost::hana::second(accessor)(object)); });
@@ -94,10 +94,10 @@ struct MemberWithoutCodec {
 template <class Struct, class Codable, class First, class... Rest>
 constexpr auto refuse_member(Codable codable, First first, Rest... rest) {
     if constexpr (decltype(codable(first))::value)
-        return typed::refuse_member<Struct>(codable, rest...);
+        return codec::refuse_member<Struct>(codable, rest...);
     else
         return std::type_identity<
             MemberWithoutCodec<Struct, Text<First::name.size()>(First::name), typename First::type>>();
 }
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

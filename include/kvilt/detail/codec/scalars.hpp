@@ -10,7 +10,7 @@
 #include <string_view>
 #include <type_traits>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 template <std::size_t bytes>
 struct UnsignedOf;
@@ -95,9 +95,9 @@ constexpr Bits<T> to_sortable(const T& value) noexcept {
         if (magnitude == 0) return sign_bit<T>;
         return (bits & sign_bit<T>) != 0 ? static_cast<Bits<T>>(~bits) : static_cast<Bits<T>>(bits | sign_bit<T>);
     } else if constexpr (sorts_signed<T>()) {
-        return static_cast<Bits<T>>(typed::to_bits(value) ^ sign_bit<T>);
+        return static_cast<Bits<T>>(codec::to_bits(value) ^ sign_bit<T>);
     } else {
-        return typed::to_bits(value);
+        return codec::to_bits(value);
     }
 }
 
@@ -120,4 +120,4 @@ inline constexpr bool is_bool = std::same_as<T, bool>;
 template <FixedEnum T>
 inline constexpr bool is_bool<T> = std::same_as<std::underlying_type_t<T>, bool>;
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

@@ -5,7 +5,7 @@
 
 #include <string>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 // Returns, for example, "a string" or "an int32_t".
 inline std::string type_name(const SchemaPart& part) {
@@ -50,4 +50,4 @@ inline std::string type_name(const SchemaPart& part) {
     return {};
 }
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

@@ -6,7 +6,7 @@
 #include <kvilt/detail/codec/schema_names.hpp>
 #include <kvilt/detail/codec/schema_tree.hpp>
 #include <kvilt/detail/codec/translation.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <algorithm>
 #include <cstdlib>
@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 // Every rule converts values as a C++ programmer would expect, and keeps them distinct, apart from times that are
 // less than a microsecond apart. A change that no rule covers is an error that names the field.
@@ -383,4 +383,4 @@ private:
     bool drops_fields_ = false;
 };
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

@@ -7,7 +7,7 @@
 
 #include <string>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 // The schema of a compound key type.
 template <class T>
@@ -15,7 +15,7 @@ struct KeySchema;
 
 // Like a value codec, a user-defined key codec names its schema with `static constexpr std::string_view schema`.
 template <PartOfKey T>
-void append_key_shape(std::string& to) {
+void append_key_schema(std::string& to) {
     if constexpr (UserKey<T>) {
         to += "user(";
         if constexpr (WrapsKey<T>)
@@ -26,38 +26,38 @@ void append_key_shape(std::string& to) {
             static_cast<void>(NeedsCodecName<KeyCodec<T>>());
         to += ')';
     } else if constexpr (Scalar<T> || Time<T> || std::same_as<T, std::string>) {
-        ValuePart<T>::shape(to);
+        ValuePart<T>::write_schema(to);
     } else {
         KeySchema<T>::append(to);
     }
 }
 
 template <PartOfKey T>
-std::string key_shape_of() {
+std::string key_schema_text_of() {
     std::string text;
-    append_key_shape<T>(text);
+    append_key_schema<T>(text);
     return text;
 }
 
 template <class T>
 struct KeySchema<std::optional<T>> {
-    static void append(std::string& to) { to.append("optional(").append(key_shape_of<T>()).append(")"); }
+    static void append(std::string& to) { to.append("optional(").append(key_schema_text_of<T>()).append(")"); }
 };
 template <class T, class Allocator>
 struct KeySchema<std::vector<T, Allocator>> {
-    static void append(std::string& to) { to.append("sequence(").append(key_shape_of<T>()).append(")"); }
+    static void append(std::string& to) { to.append("sequence(").append(key_schema_text_of<T>()).append(")"); }
 };
 template <class T, std::size_t count>
 struct KeySchema<std::array<T, count>> {
     static void append(std::string& to) {
-        to.append("array(").append(key_shape_of<T>()).append(" ").append(std::to_string(count)).append(")");
+        to.append("array(").append(key_schema_text_of<T>()).append(" ").append(std::to_string(count)).append(")");
     }
 };
 template <class... Ts>
 struct KeySchema<std::tuple<Ts...>> {
     static void append(std::string& to) {
         to += '(';
-        (to.append(key_shape_of<Ts>()).append(","), ...);
+        (to.append(key_schema_text_of<Ts>()).append(","), ...);
         to += ')';
     }
 };
@@ -69,17 +69,17 @@ struct KeySchema<T> {
     static void append(std::string& to) {
         to += '{';
         with_members<T>([&]<class... M>(M...) {
-            (to.append(M::name).append(":").append(key_shape_of<typename M::type>()).append(","), ...);
+            (to.append(M::name).append(":").append(key_schema_text_of<typename M::type>()).append(","), ...);
         });
         to += '}';
     }
 };
 
 template <class T>
-std::string value_shape_of() {
+std::string value_schema_text_of() {
     SchemaText shape;
-    Part<T>::shape(shape);
+    Part<T>::write_schema(shape);
     return std::move(shape.text);
 }
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

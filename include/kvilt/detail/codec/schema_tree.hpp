@@ -4,7 +4,7 @@
 
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/codec/schema_writers.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 struct SchemaNode;
 
@@ -314,4 +314,4 @@ inline Result<SchemaTree> SchemaTree::parse(std::string text) {
                        " levels deep: " + tree.text_->substr(0, 200));
 }
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

@@ -3,13 +3,14 @@
 #pragma once
 
 #include <kvilt/detail/codec/signatures.hpp>
+#include <kvilt/detail/core/namespaces.hpp>
 
 #include <cstddef>
 #include <cstdint>
 #include <string>
 #include <string_view>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 // A struct whose fields are being written.
 struct OpenStruct {
@@ -100,4 +101,4 @@ struct SchemaText : SchemaWriter {
     void append_name(std::string_view part) { *this += part; }
 };
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

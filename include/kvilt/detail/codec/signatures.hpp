@@ -9,6 +9,7 @@
 //   MSVC   auto __cdecl f<struct bank::Deposit>(void)
 #pragma once
 
+#include <kvilt/detail/core/namespaces.hpp>
 #include <kvilt/detail/env/os/compiler.hpp>
 
 #include <cstddef>
@@ -18,7 +19,7 @@
     static_assert(__VA_ARGS__, "kvilt: this compiler spells names in an unknown way, so it would store a different "   \
                                "schema than other compilers do. Use g++, clang or a supported version of MSVC.")
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 constexpr bool is_name_character(char c) noexcept {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '.' ||
@@ -87,4 +88,4 @@ constexpr std::string_view take_value(std::string_view& list) noexcept {
     return value;
 }
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

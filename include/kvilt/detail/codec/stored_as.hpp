@@ -10,7 +10,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 template <class Conversion>
 bool can_convert([[maybe_unused]] const typename Conversion::Stored& stored) {
@@ -25,11 +25,11 @@ template <class T, class Conversion>
 struct StoredAsPart {
     using Stored = typename Conversion::Stored;
     static constexpr std::size_t bytes_min = Part<Stored>::bytes_min;
-    static constexpr void shape(auto& to) { Part<Stored>::shape(to); }
+    static constexpr void write_schema(auto& to) { Part<Stored>::write_schema(to); }
     static void append(auto& to, const T& value) { Part<Stored>::append(to, Conversion::to_stored(value)); }
     static bool read(ValueReader& from, T& value) {
         Stored stored{};
-        if (!Part<Stored>::read(from, stored) || !typed::can_convert<Conversion>(stored)) return false;
+        if (!Part<Stored>::read(from, stored) || !codec::can_convert<Conversion>(stored)) return false;
         value = Conversion::from_stored(std::move(stored));
         return true;
     }
@@ -46,7 +46,7 @@ struct StoredAsCodec {
     }
     static Result<T> decode(Bytes bytes) {
         KVILT_TRY_ASSIGN(stored, ValueCodec<Stored>::decode(bytes));
-        if (!typed::can_convert<Conversion>(stored))
+        if (!codec::can_convert<Conversion>(stored))
             return failure(Errc::incompatible, "decode value",
                            "this system cannot represent the value: read it as a string");
         return Conversion::from_stored(std::move(stored));
@@ -61,4 +61,4 @@ struct Unwrap {
     static Wrapper from_stored(Stored&& stored) { return Wrapper(std::move(stored)); }
 };
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

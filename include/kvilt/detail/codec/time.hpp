@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <utility>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 template <class T>
 concept DurationLike = requires(const T& duration) {
@@ -38,7 +38,7 @@ constexpr auto count_of(const T& time) noexcept {
 }
 
 template <Time T>
-using CountOf = decltype(typed::count_of(std::declval<const T&>()));
+using CountOf = decltype(codec::count_of(std::declval<const T&>()));
 
 template <Time T>
 constexpr T from_count(CountOf<T> count) noexcept {
@@ -72,4 +72,4 @@ constexpr bool convert_ticks(std::int64_t& count, LibraryTicks to) noexcept {
     return count >= INT32_MIN && count <= INT32_MAX;
 }
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

@@ -4,8 +4,8 @@
 
 #include <kvilt/detail/codec/time.hpp>
 #include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/floats.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
 
 #include <bit>
 #include <cstdint>
@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 // The stored representation of a number.
 struct NumberFormat {
@@ -192,4 +192,4 @@ private:
     std::uint32_t first_;
 };
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <type_traits>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 // The compiler's own spelling.
 template <class T>
@@ -34,17 +34,24 @@ template <class T>
 consteval std::string_view scope_name() {
     std::string_view text = spelling_of<T>();
     text.remove_suffix(last_identifier(text).size());
-    return text.ends_with("::") ? last_identifier(text.substr(0, text.size() - 2)) : std::string_view();
+    if (!text.ends_with("::")) return {};
+    text.remove_suffix(2);
+    // Some compilers spell out kvilt's inline namespace, whose name changes with every release.
+    if (text.starts_with("kvilt::v") && text.rfind(':') == 6 && text[8] >= '0' && text[8] <= '9') return "kvilt";
+    return last_identifier(text);
 }
 
 template <class T>
 inline constexpr bool is_standard_type = spelling_of<T>().starts_with("std::");
 
 namespace probe {
+
 struct Plain;
 template <class>
 class Nested;
+
 } // namespace probe
+
 KVILT_CHECK_REFLECTION(unqualified_name<probe::Nested<probe::Nested<probe::Plain>>>() == "Nested" &&
                        unqualified_name<probe::Plain>() == "Plain" && scope_name<probe::Plain>() == "probe" &&
                        is_standard_type<std::string_view> && !is_standard_type<probe::Plain>);
@@ -116,4 +123,4 @@ consteval bool has_qualifiers() {
     return any;
 }
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

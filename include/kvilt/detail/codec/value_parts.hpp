@@ -26,7 +26,7 @@
 #include <tuple>
 #include <variant>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 // A reader that also reports the error returned by a user-defined codec. The error is stored elsewhere, so that the
 // reader itself can stay in registers.
@@ -38,7 +38,7 @@ struct ValueReader : coding::Reader {
 
 // The codec of one part of a value:
 //   static constexpr std::size_t bytes_min    the size of the shortest encoding
-//   static constexpr void shape(auto& to)     appends the text that describes the type in the schema
+//   static constexpr void write_schema(auto& to)     appends the text that describes the type in the schema
 //   static void append(auto& to, const T& value)    `to` is a std::string or a SmallBuffer
 //   static bool read(ValueReader& from, T& value)
 template <class T>
@@ -64,7 +64,7 @@ concept PartOfValue = std::default_initializable<T> && (UserValue<T> || BuiltInV
 template <class T>
 struct UserValuePart {
     static constexpr std::size_t bytes_min = 1;
-    static constexpr void shape(auto& to) {
+    static constexpr void write_schema(auto& to) {
         if constexpr (requires { to.defaults; }) static_cast<void>(NeedsCodecName<ValueCodec<T>>()); // for a catalogue
         to += "user(";
         if constexpr (requires { std::string_view(ValueCodec<T>::schema); }) to += ValueCodec<T>::schema;
@@ -95,11 +95,11 @@ template <Scalar T>
 struct ValuePart<T> {
     static constexpr std::size_t bytes_min = stored_bytes<T>;
 
-    static constexpr void shape(auto& to) {
+    static constexpr void write_schema(auto& to) {
         if constexpr (std::is_enum_v<T>) {
             if constexpr (requires { to.enums; }) to.template begin_enum<T>();
             to += "enum ";
-            ValuePart<std::underlying_type_t<T>>::shape(to);
+            ValuePart<std::underlying_type_t<T>>::write_schema(to);
         } else if constexpr (is_bool<T>) {
             to += "bool";
         } else if constexpr (std::same_as<T, char>) {
@@ -111,13 +111,13 @@ struct ValuePart<T> {
             to += static_cast<char>('0' + width % 10);
         }
     }
-    static void append(auto& to, T value) { coding::append(to, typed::to_bits(value)); }
+    static void append(auto& to, T value) { coding::append(to, codec::to_bits(value)); }
     static bool read(ValueReader& from, T& value) {
         const auto bits = from.template fixed<Bits<T>>();
         if (is_bool<T> && bits > 1) return false;
         value = from_bits<T>(bits);
         if constexpr (stored_bytes<T> != sizeof(T))
-            if (typed::to_bits(value) != bits) return false;
+            if (codec::to_bits(value) != bits) return false;
         return from.ok();
     }
 };
@@ -125,7 +125,7 @@ struct ValuePart<T> {
 template <>
 struct ValuePart<std::string> {
     static constexpr std::size_t bytes_min = 1;
-    static constexpr void shape(auto& to) { to += "string"; }
+    static constexpr void write_schema(auto& to) { to += "string"; }
     static void append(auto& to, const std::string& value) {
         if (value.size() >= 0x80) return coding::append_length_prefixed(to, value);
         to.push_back(static_cast<char>(value.size())); // a one-byte varint
@@ -154,7 +154,7 @@ struct ValuePart<T> {
     using ForeignCount = std::conditional_t<ticks == LibraryTicks::wide_days, std::int32_t, std::int64_t>;
     static constexpr std::size_t bytes_min = ticks == LibraryTicks::wide_days ? sizeof(ForeignCount) : Count::bytes_min;
 
-    static constexpr void shape(auto& to) {
+    static constexpr void write_schema(auto& to) {
         bool is_foreign = false;
         if constexpr (requires { to.own_ticks; }) {
             to.own_ticks |= tick_bit;
@@ -168,10 +168,10 @@ struct ValuePart<T> {
         to += '/';
         append_decimal(to, is_foreign ? foreign_den : static_cast<std::size_t>(T::period::den));
         to += ':';
-        is_foreign ? ValuePart<ForeignCount>::shape(to) : Count::shape(to);
+        is_foreign ? ValuePart<ForeignCount>::write_schema(to) : Count::write_schema(to);
         to += ')';
     }
-    static void append(auto& to, const T& value) { Count::append(to, typed::count_of(value)); }
+    static void append(auto& to, const T& value) { Count::append(to, codec::count_of(value)); }
     static bool read(ValueReader& from, T& value) {
         if constexpr (tick_bit != 0) {
             if ((from.foreign_ticks & tick_bit) != 0) [[unlikely]] {
@@ -191,9 +191,9 @@ struct ValuePart<T> {
 template <PartOfValue T>
 struct ValuePart<std::optional<T>> {
     static constexpr std::size_t bytes_min = 1;
-    static constexpr void shape(auto& to) {
+    static constexpr void write_schema(auto& to) {
         to += "optional(";
-        Part<T>::shape(to);
+        Part<T>::write_schema(to);
         to += ')';
     }
     static void append(auto& to, const std::optional<T>& value) {
@@ -211,7 +211,7 @@ struct ValuePart<std::optional<T>> {
 template <>
 struct ValuePart<std::monostate> {
     static constexpr std::size_t bytes_min = 0;
-    static constexpr void shape(auto& to) { to += "()"; }
+    static constexpr void write_schema(auto& to) { to += "()"; }
     static void append(auto&, std::monostate) {}
     static bool read(ValueReader&, std::monostate&) { return true; }
 };
@@ -220,9 +220,9 @@ template <PartOfValue... Ts>
 struct ValuePart<std::variant<Ts...>> {
     using Value = std::variant<Ts...>;
     static constexpr std::size_t bytes_min = 1;
-    static constexpr void shape(auto& to) {
+    static constexpr void write_schema(auto& to) {
         to += "variant(";
-        (alternative_shape<Ts>(to), ...);
+        (alternative_schema<Ts>(to), ...);
         to += ')';
     }
     // Throws std::bad_variant_access if the variant is valueless by exception.
@@ -239,7 +239,7 @@ private:
     // Two alternatives may have the same schema, so user-defined types are labelled with their names. If two types
     // share a name, as Amount<In> and Amount<Out> or two vectors of structs do, their qualifiers are appended.
     template <class T>
-    static constexpr void alternative_shape(auto& to) {
+    static constexpr void alternative_schema(auto& to) {
         constexpr std::string_view name = unqualified_name<T>();
         constexpr bool is_named =
             std::is_enum_v<T> || UserValue<T> || (StructWithMembers<T> && !std::same_as<T, std::monostate>);
@@ -254,7 +254,7 @@ private:
                 });
             to.append_name("=");
         }
-        Part<T>::shape(to);
+        Part<T>::write_schema(to);
         to += '|';
     }
 
@@ -268,9 +268,9 @@ private:
 template <PartOfValue... Ts>
 struct ValuePart<std::tuple<Ts...>> {
     static constexpr std::size_t bytes_min = (std::size_t{0} + ... + Part<Ts>::bytes_min);
-    static constexpr void shape(auto& to) {
+    static constexpr void write_schema(auto& to) {
         to += '(';
-        ((Part<Ts>::shape(to), to += ','), ...);
+        ((Part<Ts>::write_schema(to), to += ','), ...);
         to += ')';
     }
     static void append(auto& to, const std::tuple<Ts...>& value) {
@@ -284,7 +284,7 @@ struct ValuePart<std::tuple<Ts...>> {
 template <PartOfValue A, PartOfValue B>
 struct ValuePart<std::pair<A, B>> {
     static constexpr std::size_t bytes_min = Part<A>::bytes_min + Part<B>::bytes_min;
-    static constexpr void shape(auto& to) { ValuePart<std::tuple<A, B>>::shape(to); }
+    static constexpr void write_schema(auto& to) { ValuePart<std::tuple<A, B>>::write_schema(to); }
     static void append(auto& to, const std::pair<A, B>& value) {
         Part<A>::append(to, value.first);
         Part<B>::append(to, value.second);
@@ -297,9 +297,9 @@ struct ValuePart<std::pair<A, B>> {
 template <PartOfValue T, std::size_t count>
 struct ValuePart<std::array<T, count>> {
     static constexpr std::size_t bytes_min = count * Part<T>::bytes_min;
-    static constexpr void shape(auto& to) {
+    static constexpr void write_schema(auto& to) {
         to += "array(";
-        Part<T>::shape(to);
+        Part<T>::write_schema(to);
         to += ' ';
         append_decimal(to, count);
         to += ')';
@@ -327,13 +327,13 @@ template <class T>
 concept StructOfValueParts = StructWithMembers<T> && decltype(with_members<T>(are_parts_of_value))::value;
 
 template <BuiltInValue T>
-constexpr SchemaHash hash_shape() noexcept {
+constexpr SchemaHash hash_schema() noexcept {
     SchemaHash hash;
-    ValuePart<T>::shape(hash);
+    ValuePart<T>::write_schema(hash);
     return hash;
 }
 template <BuiltInValue T>
-inline constexpr bool contains_itself = hash_shape<T>().contains_itself;
+inline constexpr bool contains_itself = hash_schema<T>().contains_itself;
 
 // Recursive values, and corrupt ones, can nest arbitrarily deep. This limit prevents a stack overflow.
 inline constexpr std::size_t value_levels_max = 128;
@@ -366,7 +366,7 @@ struct ValuePart<T> {
     static constexpr std::size_t bytes_min = with_members<T>(
         [](auto... members) { return (std::size_t{0} + ... + Part<typename decltype(members)::type>::bytes_min); });
 
-    static constexpr void shape(auto& to) {
+    static constexpr void write_schema(auto& to) {
         if (const std::size_t levels = to.levels_up_to(&type_mark<T>); levels > 0) {
             to += '^';
             return append_decimal(to, levels);
@@ -379,7 +379,7 @@ struct ValuePart<T> {
             [[maybe_unused]] const auto add = [&]<class M>(M) {
                 to += M::name;
                 to += ':';
-                Part<typename M::type>::shape(to);
+                Part<typename M::type>::write_schema(to);
                 to += ',';
             };
             (add(members), ...);
@@ -409,13 +409,13 @@ struct ValuePart<T> {
 
 private:
     static void append_members(auto& to, const T& value) {
-        typed::for_each_member(value, [&]<class M>(const M& member) { Part<M>::append(to, member); });
+        codec::for_each_member(value, [&]<class M>(const M& member) { Part<M>::append(to, member); });
     }
     static bool read_members(ValueReader& from, T& value) {
         bool good = true;
-        typed::for_each_member(value, [&]<class M>(M& member) { good = good && Part<M>::read(from, member); });
+        codec::for_each_member(value, [&]<class M>(M& member) { good = good && Part<M>::read(from, member); });
         return good;
     }
 };
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

@@ -4,12 +4,12 @@
 
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/detail/codec/enum_type.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <string>
 #include <vector>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 // Writes a schema, and records the encoded fields of a value-initialized object for each struct in it. These are the
 // defaults for fields that older rows lack.
@@ -26,7 +26,7 @@ struct SchemaWithDefaults : SchemaText {
     void begin_struct() {
         add_struct();
         const T object{};
-        typed::for_each_member(object, [&]<class M>(const M& member) { Part<M>::append(add_member(), member); });
+        codec::for_each_member(object, [&]<class M>(const M& member) { Part<M>::append(add_member(), member); });
     }
 
     KVILT_DECL void add_struct();
@@ -40,11 +40,11 @@ inline constexpr bool has_schema = BuiltInValueCodec<T> && requires { ValueCodec
 template <class T>
 SchemaWithDefaults describe_value_type() {
     SchemaWithDefaults type;
-    Part<T>::shape(type);
+    Part<T>::write_schema(type);
     return type;
 }
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/codec/value_type.ipp>

@@ -3,10 +3,10 @@
 
 #include <kvilt/detail/codec/value_type.hpp>
 
-namespace kvilt::typed {
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
 KVILT_DECL void SchemaWithDefaults::add_struct() { defaults.emplace_back(); }
 
 KVILT_DECL std::string& SchemaWithDefaults::add_member() { return defaults.back().emplace_back(); }
 
-} // namespace kvilt::typed
+} // namespace kvilt::inline KVILT_ABI::detail::codec

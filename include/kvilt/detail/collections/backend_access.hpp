@@ -20,15 +20,13 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
-
-namespace collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 template <class S>
 inline constexpr bool ordered =
     S::template has<Capability::ordered_keys> && S::template has<Capability::ordered_placement>;
 template <class S>
-inline constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::tables>;
+inline constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::sstables>;
 
 // Whether the backend supports conditional multi-key commits. Leaderless rings, Redis and DualStore do not.
 template <class Backend>
@@ -137,6 +135,4 @@ Result<WriteOptions> without_level(const Options& options) {
     return WriteOptions{.sync = options.sync};
 }
 
-} // namespace collections
-
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::detail::collections

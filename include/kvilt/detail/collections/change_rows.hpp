@@ -1,5 +1,5 @@
 // Changes many rows in few commits while other threads or processes may write to them.
-// docs/decisions/0078-an-upgrade-is-one-commit.md
+// docs/decisions/0078-publish-an-upgrade-of-several-collections-in-one-commit.md
 #pragma once
 
 #include <kvilt/detail/collections/collection.hpp>
@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Adds the writes for one row to a batch, or nothing if the row needs no change.
 using AddRowChange = detail::FunctionRef<Result<void>(Bytes key, const detail::StoredValue& row, Batch& batch)>;
@@ -115,16 +115,16 @@ Result<std::uint64_t> change_rows(Backend& backend, [[maybe_unused]] const Defin
         const bool batches = actual.has(Capability::conditional_batches) &&
                              !actual.has(Capability::partition_commits) && !current.entry.builds_unique_index();
         BatchSize size(collections::is_remote(backend) ? remote_batch_rows_max : keys.size());
-        while (batches && !keys.empty() && current.fence.holds()) {
+        while (batches && !keys.empty() && current.schema_check.holds()) {
             std::span<const std::string> some = keys.first(std::min(size.rows(), keys.size()));
             Batch batch;
-            batch.require(current.fence);
+            batch.require(current.schema_check);
             const bool is_single = some.size() == 1;
             if (is_single) KVILT_TRY(change_one(some.front()));
             const Result<bool> committed = is_single ? true : collections::commit_rows(backend, batch, some, add);
             // commit_rows() may have shortened `some` to one row, which change_one() has yet to try.
             const std::size_t tried = committed == true ? some.size() : std::max<std::size_t>(some.size(), 2);
-            if (!size.adapt(tried, committed) && current.fence.holds()) KVILT_TRY(committed);
+            if (!size.adapt(tried, committed) && current.schema_check.holds()) KVILT_TRY(committed);
             if (committed != true) continue;
             records += batch.count();
             keys = keys.subspan(some.size());
@@ -134,4 +134,4 @@ Result<std::uint64_t> change_rows(Backend& backend, [[maybe_unused]] const Defin
     return records;
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -1,5 +1,5 @@
-// Single-row writes for collections without indexes. Each write is fenced against schema changes (see collection.hpp).
-// docs/decisions/0049-schema-changes.md
+// Single-row writes for collections without indexes. Each write is checked against schema changes (see collection.hpp).
+// docs/decisions/0049-make-schema-changes-safe-with-write-schema checks-and-staged-migrations.md
 #pragma once
 
 #include <kvilt/core/duration.hpp>
@@ -12,29 +12,29 @@
 #include <type_traits>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
-// Writes a row only if `current` is still the collection's definition. Backends without fences skip the check.
+// Writes a row only if `current` is still the collection's definition. Backends without schema checks skip the check.
 template <class Backend, class Condition, class Options>
-[[KVILT_ALWAYS_INLINE]] inline auto write_fenced(Backend& backend, [[maybe_unused]] const Definition& current,
-                                                 Bytes key, std::optional<Bytes> value, const Condition& condition,
-                                                 const Options& options) {
-    if constexpr (Provides<Backend, Capability::fences>)
-        return backend.write(key, value, condition, options, current.fence);
+[[KVILT_ALWAYS_INLINE]] inline auto write_checked(Backend& backend, [[maybe_unused]] const Definition& current,
+                                                  Bytes key, std::optional<Bytes> value, const Condition& condition,
+                                                  const Options& options) {
+    if constexpr (Provides<Backend, Capability::schema_checks>)
+        return backend.write(key, value, condition, options, current.schema_check);
     else
         return backend.write(key, value, condition, options);
 }
 
 template <class Backend, class Options>
 auto erase_value(Backend& backend, const Definition& current, Bytes key, const Options& options) {
-    return collections::write_fenced(backend, current, key, std::nullopt, Always(), options);
+    return collections::write_checked(backend, current, key, std::nullopt, Always(), options);
 }
 
 template <class Backend, class Options>
 Result<bool> swap_value(Backend& backend, const Definition& current, Bytes key, std::optional<Bytes> expected,
                         std::optional<Bytes> desired, const Options& options) {
-    KVILT_TRY(current.fence.check());
-    return collections::write_fenced(backend, current, key, desired, Equals{expected}, options);
+    KVILT_TRY(current.schema_check.check());
+    return collections::write_checked(backend, current, key, desired, Equals{expected}, options);
 }
 
 // Reads the row that a write is about to replace. Fails with Errc::conflict if its schema is newer than `current`.
@@ -45,7 +45,7 @@ Result<std::optional<std::string>> read_replaced(const Backend& backend, const C
     KVILT_TRY(detail::copy_value(backend, key, stored));
     if (!stored || collection.is_plain(*stored)) return stored;
     KVILT_TRY(collection.recognize(*stored));
-    KVILT_TRY(current.fence.check());
+    KVILT_TRY(current.schema_check.check());
     return stored;
 }
 
@@ -59,7 +59,7 @@ Result<std::string> merge_over_siblings(const Backend& backend, const Collection
     std::string row = plain;
     for (const std::string& one : siblings) {
         KVILT_TRY(collection.recognize(one));
-        KVILT_TRY(current.fence.check());
+        KVILT_TRY(current.schema_check.check());
         KVILT_TRY_ASSIGN(merged, current.keep_unknown_fields(std::string(plain), Bytes(one)));
         if (merged == plain || merged == row) continue;
         if (row != plain)
@@ -106,12 +106,13 @@ typename StoreTraits<S>::WriteResult put_value(BackendOf<S>& backend, const Coll
                                                const Definition& current, Bytes key, const Value& value,
                                                const Options& options) {
     using Backend = BackendOf<S>;
-    constexpr bool sees_changes = Provides<Backend, Capability::fences> || Provides<Backend, Capability::replicated>;
+    constexpr bool sees_changes =
+        Provides<Backend, Capability::schema_checks> || Provides<Backend, Capability::replicated>;
     const auto row = current.encode(value);
-    if constexpr (typed::has_schema<Value>)
+    if constexpr (codec::has_schema<Value>)
         if (!sees_changes || current.has_unknown_fields) [[unlikely]]
             return collections::put_over<S>(backend, collection, current, key, std::string(Bytes(row)), options);
-    return collections::write_fenced(backend, current, key, Bytes(row), Always(), options);
+    return collections::write_checked(backend, current, key, Bytes(row), Always(), options);
 }
 
 // Optimistic read-modify-write of one row. `change` receives the current value as a std::optional<Value>&, may modify
@@ -148,4 +149,4 @@ extern template Result<void> put_over<Database>(detail::DatabaseBackend&, const 
                                                 const std::string&, ExpiringWriteOptions);
 #endif
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

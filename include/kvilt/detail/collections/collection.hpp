@@ -1,15 +1,15 @@
 // The type-erased state of an open map or table, and the fencing that keeps writes consistent with its schema.
-// docs/decisions/0049-schema-changes.md
+// docs/decisions/0049-make-schema-changes-safe-with-write-schema checks-and-staged-migrations.md
 #pragma once
 
 #include <kvilt/core/batch.hpp>
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/collections/schema/declaration.hpp>
-#include <kvilt/detail/core/fence.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
+#include <kvilt/detail/core/containers/small_buffer.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
-#include <kvilt/detail/core/small_buffer.hpp>
+#include <kvilt/detail/core/schema_check.hpp>
 #include <kvilt/front/scan_range.hpp>
 
 #include <atomic>
@@ -21,11 +21,13 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::typed {
-class SchemaTree;
-} // namespace kvilt::typed
+namespace kvilt::inline KVILT_ABI::detail::codec {
 
-namespace kvilt::collections {
+class SchemaTree;
+
+} // namespace kvilt::inline KVILT_ABI::detail::codec
+
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 class ReservedIds;
 class SchemaHistory;
@@ -42,13 +44,14 @@ class SchemaHistory;
 // Invariants:
 //   1. An entry changes only by compare-and-set, and every change increases its generation. Entries are never erased,
 //      so generations keep increasing across drops. (A replica's catalogue is instead overwritten with its source's,
-//      which breaks all fences.)
+//      which breaks all schema checks.)
 //   2. A program records its schema in the entry before it writes a row, and rows are tagged with their schema (strings
 //      and user-encoded values have no tag). A reader that finds an unknown tag reloads the entry.
-//   3. A write carries the fence of the Definition that it was prepared for. If the entry has changed, the write fails
+//   3. A write carries the schema check of the Definition that it was prepared for. If the entry has changed, the write
+//   fails
 //      with Errc::conflict, and Collection::write() retries it with the new Definition. etcd compares the entry inside
 //      the transaction; local engines compare an in-memory generation (CollectionsInUse). Redis and leaderless rings
-//      have no fences, but they have no indexes or upgrades either.
+//      have no schema checks, but they have no indexes or upgrades either.
 //   4. A thread that reads a newer entry raises the in-memory generation before it writes a row for that entry.
 //   5. A write preserves the fields and maintains the indexes that the program does not declare. If it cannot, it fails
 //      with Errc::incompatible.
@@ -69,7 +72,7 @@ KVILT_DECL Result<CatalogueEntry> declare(const CatalogueEntry& stored, const De
 struct UnknownIndex {
     CatalogueIndex index;
     std::string prefix;
-    std::shared_ptr<const typed::SchemaTree> members;
+    std::shared_ptr<const codec::SchemaTree> members;
 };
 
 // The encoding of a value that has a schema. Most rows fit in the inline storage, so that a put does not allocate.
@@ -77,13 +80,13 @@ struct EncodedRow : detail::SmallBuffer<256> {
     template <class Value>
     EncodedRow(std::uint32_t tag, const Value& value) {
         coding::append(*this, tag);
-        typed::ValuePart<Value>::append(*this, value);
+        codec::ValuePart<Value>::append(*this, value);
     }
 };
 
 // One generation of a catalogue entry, interpreted for one program. Immutable once published.
 struct Definition {
-    detail::Fence fence{};
+    detail::SchemaCheck schema_check{};
     CatalogueEntry entry{};
     std::shared_ptr<const SchemaHistory> history{};
     detail::LeanVector<UnknownIndex> unknown_indexes{};
@@ -93,9 +96,9 @@ struct Definition {
     std::uint32_t tag = 0;
     bool is_tagged = false;
     bool has_unknown_fields = false;
-    std::shared_ptr<CollectionsInUse> in_use{}; // owns fence.newest
-    // Keeps the collection registered as in use. A batch shares ownership of this Definition through the fence, so the
-    // registration lasts for as long as the batch exists.
+    std::shared_ptr<CollectionsInUse> in_use{}; // owns schema check.newest
+    // Keeps the collection registered as in use. A batch shares ownership of this Definition through the schema check,
+    // so the registration lasts for as long as the batch exists.
     CollectionUse use{};
     mutable std::atomic<std::uint64_t> reserved_id{0}; // caches the result of CatalogueCopy::reserve()
 
@@ -125,7 +128,7 @@ struct Definition {
     // Encodes a value as a row of the program's schema.
     template <class Value>
     auto encode(const Value& value) const {
-        if constexpr (typed::has_schema<Value>)
+        if constexpr (codec::has_schema<Value>)
             return EncodedRow(tag, value);
         else
             return ValueBytes<Value>(value);
@@ -144,7 +147,7 @@ struct Definition {
     // Like encode(), but preserves the unknown fields of `replaced`.
     template <class Value>
     Result<std::string> encode_over(const Value& value, std::optional<Bytes> replaced) const {
-        if constexpr (typed::has_schema<Value>) {
+        if constexpr (codec::has_schema<Value>) {
             std::string row;
             if (replaced) row.reserve(replaced->size()); // rows rarely change much in size
             ValueCodec<Value>::append(row, value);
@@ -221,12 +224,13 @@ public:
 
     // ---- writing
 
-    // Calls attempt(const Definition&), and retries with a fresh definition if the fence was broken (invariant 3).
+    // Calls attempt(const Definition&), and retries with a fresh definition if the schema check was broken (invariant
+    // 3).
     template <class Attempt>
     std::invoke_result_t<Attempt&, const Definition&> write(Attempt attempt) const {
         for (;;) {
             const Definition* current = &definition();
-            if (current->write_error || !current->fence.holds()) [[unlikely]] {
+            if (current->write_error || !current->schema_check.holds()) [[unlikely]] {
                 KVILT_TRY_ASSIGN(fresh, writable());
                 current = fresh;
             }
@@ -238,7 +242,7 @@ public:
 
     // Returns the definition to use for a write that is added to a batch. If the write depends on the row that it
     // replaces, sets the batch's completion to `complete_rows`.
-    KVILT_DECL Result<const Definition*> for_batch(Batch& batch, Kind kind,
+    KVILT_DECL Result<const Definition*> for_batch(Batch& batch, RecordKind kind,
                                                    detail::BatchCompletion complete_rows) const;
 
     // Rereads the catalogue entry. Fails with Errc::not_found if the collection was dropped.
@@ -283,7 +287,7 @@ private:
     CollectionUse use_;
     std::uint64_t opened_generation_ = 0;
     mutable std::atomic<const Definition*> current_{nullptr};
-    const std::atomic<std::uint64_t>* newest_ = nullptr; // as in the fences
+    const std::atomic<std::uint64_t>* newest_ = nullptr; // as in the schema checks
     mutable std::atomic<std::uint64_t> exists_below_{0}; // the collection is readable while *newest_ is lower
     mutable std::mutex mutex_{};
     mutable detail::LeanVector<std::shared_ptr<Definition>> definitions_{}; // other threads may still use old ones
@@ -306,10 +310,11 @@ Result<Value> decode_row(const Collection& collection, Bytes key, Bytes stored) 
     return decode_value<Value>(upgraded);
 }
 
-// Stores without fences do not notice that a collection has been dropped.
+// Stores without schema checks do not notice that a collection has been dropped.
 template <class Backend>
-concept MayLoseCollections = (!Provides<Backend, Capability::replicated> || Provides<Backend, Capability::fences>) &&
-                             !Provides<Backend, Capability::lists_keys>;
+concept MayLoseCollections =
+    (!Provides<Backend, Capability::replicated> || Provides<Backend, Capability::schema_checks>) &&
+    !Provides<Backend, Capability::lists_keys>;
 
 template <class Backend>
 [[KVILT_ALWAYS_INLINE]] inline bool surely_exists(const Collection& collection, ReadAtOf<Backend> at) noexcept {
@@ -408,7 +413,7 @@ Answer<std::optional<Value>> read_row(const Backend& backend, Bytes key, const C
     return row;
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/collection.ipp>

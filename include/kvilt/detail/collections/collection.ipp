@@ -12,7 +12,7 @@
 #include <algorithm>
 #include <set>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 inline std::unexpected<Error> older_program(const std::string& why) {
     return failure(Errc::incompatible, "open", "a newer version of the program has " + why + ": use that version");
@@ -33,25 +33,25 @@ inline Result<void> check_not_outdated(const CatalogueEntry& entry, const std::s
 }
 
 // Whether `field` of a row is a wider version of `member` of an index.
-inline bool outgrows(const typed::SchemaPart& field, const typed::SchemaPart& member) {
+inline bool outgrows(const codec::SchemaPart& field, const codec::SchemaPart& member) {
     const IndexedName name(member.name);
     if (name.is_computed || name.field != field.name) return false;
     if (name.is_multi_valued && field.type->parts.size() != 1) return false;
     const std::string_view type = name.is_multi_valued ? field.type->parts[0].text : field.text;
-    const std::string indexed = stored_shape_of(member.text);
+    const std::string indexed = stored_schema_text_of(member.text);
     return type != indexed && fit_of(indexed, type) == Fit::lossless;
 }
 
 // Disables the indexes whose field has been widened, because their keys cannot represent the new values.
 inline void disable_outgrown_indexes(CatalogueEntry& entry, const Declaration& program) {
     if (entry.indexes.empty()) return;
-    const auto row = typed::SchemaTree::parse(program.type.text);
+    const auto row = codec::SchemaTree::parse(program.type.text);
     for (CatalogueIndex& index : entry.indexes) {
         if (index.state != IndexState::readable || program.declares(index)) continue;
-        const auto members = typed::SchemaTree::parse(index.members);
+        const auto members = codec::SchemaTree::parse(index.members);
         if (!row || !members) continue;
-        for (const typed::SchemaPart& member : members->root().type->parts)
-            for (const typed::SchemaPart& field : row->root().type->parts)
+        for (const codec::SchemaPart& member : members->root().type->parts)
+            for (const codec::SchemaPart& field : row->root().type->parts)
                 if (outgrows(field, member)) index.state = IndexState::disabled;
     }
 }
@@ -90,11 +90,11 @@ KVILT_DECL std::shared_ptr<Definition> Definition::of(const Catalogue& catalogue
     made->in_use = catalogue.in_use();
     made->use = std::move(user);
     if (stored.entry.staging != 0 && stored.entry.upgrader.empty()) made->catalogue = catalogue;
-    made->fence.key = stored.key;
-    made->fence.value = stored.bytes;
-    made->fence.newest = &made->in_use->observe(stored.entry.number, stored.entry.generation);
-    made->fence.generation = std::max(stored.entry.generation, stored.newest);
-    made->fence.owner = made;
+    made->schema_check.key = stored.key;
+    made->schema_check.value = stored.bytes;
+    made->schema_check.newest = &made->in_use->observe(stored.entry.number, stored.entry.generation);
+    made->schema_check.generation = std::max(stored.entry.generation, stored.newest);
+    made->schema_check.owner = made;
     return made;
 }
 
@@ -104,7 +104,9 @@ KVILT_DECL void Definition::set_history(std::shared_ptr<const SchemaHistory> sch
     has_unknown_fields = history->has_unknown_fields();
 }
 
-KVILT_DECL StoredEntry Definition::stored() const { return {entry, fence.key, fence.value, fence.generation}; }
+KVILT_DECL StoredEntry Definition::stored() const {
+    return {entry, schema_check.key, schema_check.value, schema_check.generation};
+}
 
 KVILT_DECL void Definition::reserve_id(Bytes key, Bytes id) const {
     if (CatalogueCopy::id_number(id) <= reserved_id.load(std::memory_order_acquire)) return;
@@ -150,7 +152,7 @@ KVILT_DECL Collection::Collection(Catalogue catalogue, std::shared_ptr<const Dec
     may_have_predecessor_ = stored.entry.number != derive_number({.name = stored.entry.name}, "rows");
     opened_generation_ = stored.entry.generation;
     catalogue_.in_use()->note_opened(stored.entry.number, catalogue_key(entry_key_prefix, program_->name));
-    newest_ = install(stored, std::move(history))->fence.newest;
+    newest_ = install(stored, std::move(history))->schema_check.newest;
 }
 
 KVILT_DECL void Collection::make_draft(std::optional<Error> restriction) {
@@ -176,10 +178,10 @@ KVILT_DECL Result<std::string> Collection::upgrade(Bytes key, Bytes stored) cons
 
 KVILT_DECL Result<void> Collection::check_exists() const {
     const Definition* current = &definition();
-    bool is_stale = !current->fence.holds();
+    bool is_stale = !current->schema_check.holds();
     if (!is_stale && program_->is_shared) { // one request, whereas reload() needs two
-        KVILT_TRY_ASSIGN(bytes, catalogue_.read(current->fence.key));
-        is_stale = bytes != current->fence.value;
+        KVILT_TRY_ASSIGN(bytes, catalogue_.read(current->schema_check.key));
+        is_stale = bytes != current->schema_check.value;
     }
     if (is_stale) {
         KVILT_TRY_ASSIGN(fresh, reload());
@@ -195,9 +197,9 @@ KVILT_DECL Result<void> Collection::check_exists_in(detail::FunctionRef<Result<C
     Result<void> now = check_exists();
     if (now ? !is_snapshot || !may_have_predecessor_ : now.error() != Errc::not_found) return now;
     const Definition& current = definition();
-    KVILT_TRY_ASSIGN(bytes, read(current.fence.key));
-    if (bytes == current.fence.value) return {};
-    if (!bytes || current.fence.key == map_catalogue_key) return now;
+    KVILT_TRY_ASSIGN(bytes, read(current.schema_check.key));
+    if (bytes == current.schema_check.value) return {};
+    if (!bytes || current.schema_check.key == map_catalogue_key) return now;
     KVILT_TRY_ASSIGN(then, decode_entry(*bytes));
     if (!then.kind.empty() && then.number == current.entry.number) return {};
     if (!now || then.kind.empty()) return now;
@@ -208,21 +210,21 @@ KVILT_DECL Result<void> Collection::check_exists_in(detail::FunctionRef<Result<C
 
 KVILT_DECL Result<void> Collection::check_index(std::size_t position) const {
     if (is_draft_) KVILT_TRY(writable());
-    if (program_->is_shared || !definition().fence.holds()) KVILT_TRY(reload());
+    if (program_->is_shared || !definition().schema_check.holds()) KVILT_TRY(reload());
     return check_index(definition().entry, position);
 }
 
-KVILT_DECL Result<const Definition*> Collection::for_batch(Batch& batch, Kind kind,
+KVILT_DECL Result<const Definition*> Collection::for_batch(Batch& batch, RecordKind kind,
                                                            detail::BatchCompletion complete_rows) const {
     return write([&](const Definition& current) -> Result<const Definition*> {
-        if (current.has_unknown_entries || (kind == Kind::put && current.has_unknown_fields)) {
+        if (current.has_unknown_entries || (kind == RecordKind::put && current.has_unknown_fields)) {
             if (current.has_unknown_sequence)
                 return failure(Errc::incompatible, "write",
                                "another program uses this table with kvilt::AutoIncrement, and a batch cannot maintain "
                                "the sequence: use kvilt::transact(), or declare kvilt::AutoIncrement for a bulk load");
             batch.set_completion(complete_rows);
         }
-        batch.require(current.fence);
+        batch.require(current.schema_check);
         return &current;
     });
 }
@@ -230,13 +232,14 @@ KVILT_DECL Result<const Definition*> Collection::for_batch(Batch& batch, Kind ki
 KVILT_DECL Result<const Definition*> Collection::reload() const {
     const Definition& known = definition();
     if (is_draft_) {
-        KVILT_TRY(known.fence.check());
+        KVILT_TRY(known.schema_check.check());
         return &known;
     }
-    const std::uint64_t newest = known.fence.newest->load();
+    const std::uint64_t newest = known.schema_check.newest->load();
     KVILT_TRY_ASSIGN(stored, catalogue_.find_again(known.entry));
-    if (known.fence.holds() && stored.key == known.fence.key && stored.bytes == known.fence.value) return &known;
-    known.fence.broken.store(true);
+    if (known.schema_check.holds() && stored.key == known.schema_check.key && stored.bytes == known.schema_check.value)
+        return &known;
+    known.schema_check.broken.store(true);
     stored.newest = newest;
     return install(stored, nullptr);
 }
@@ -256,7 +259,7 @@ KVILT_DECL bool Collection::may_disable(const CatalogueIndex& index) const {
 }
 
 KVILT_DECL bool Collection::must_retry(const Definition& current, Errc error) const {
-    if (error == Errc::conflict) return !current.fence.holds();
+    if (error == Errc::conflict) return !current.schema_check.holds();
     if (!program_->is_shared || current.entry.upgrader.empty()) return false;
     const bool may_be_upgrade = error == Errc::incompatible ||
                                 error == Errc::invalid_argument || // an entry of the new index may be too long
@@ -274,7 +277,7 @@ KVILT_DECL Result<bool> Collection::cancel_lapsed_upgrade(const Definition& curr
     CatalogueEntry entry = current.entry;
     entry.cancel_upgrade();
     KVILT_TRY(catalogue_.replace(stored, std::move(entry)));
-    current.fence.broken.store(true);
+    current.schema_check.broken.store(true);
     return true;
 }
 
@@ -338,10 +341,10 @@ KVILT_DECL Result<void> Collection::complete(Definition& next, bool needs_histor
             return failure(Errc::incompatible, "write",
                            "it has the index " + index.members +
                                ", which this program cannot maintain: declare it, or destroy the handles that use it");
-        KVILT_TRY_ASSIGN(members, typed::SchemaTree::parse(index.members));
+        KVILT_TRY_ASSIGN(members, codec::SchemaTree::parse(index.members));
         if (members.root().type->parts.empty()) return damaged_catalogue();
         next.unknown_indexes.push_back(
-            {index, entries_of_index(entry, index), std::make_shared<const typed::SchemaTree>(std::move(members))});
+            {index, entries_of_index(entry, index), std::make_shared<const codec::SchemaTree>(std::move(members))});
     }
     next.has_unknown_sequence = !program_->has_sequence && program_->maintains_indexes &&
                                 !program_->has_local_indexes && has_sequence_note(entry);
@@ -358,7 +361,7 @@ KVILT_DECL const Definition* Collection::install(const StoredEntry& stored,
     const std::lock_guard lock(mutex_);
     definitions_.push_back(next);
     const bool is_readable = stored.entry.kind == program_->kind && stored.entry.key == program_->key;
-    exists_below_.store(is_readable && !program_->is_shared ? next->fence.generation + 1 : 0);
+    exists_below_.store(is_readable && !program_->is_shared ? next->schema_check.generation + 1 : 0);
     current_.store(next.get(), std::memory_order_release);
     return next.get();
 }
@@ -366,8 +369,8 @@ KVILT_DECL const Definition* Collection::install(const StoredEntry& stored,
 KVILT_DECL Result<void> Collection::check_index_in(const std::optional<std::string>& entry,
                                                    std::size_t position) const {
     const Definition& current = definition();
-    if (entry == current.fence.value) return check_index(current.entry, position);
-    if (entry && current.fence.key != map_catalogue_key) {
+    if (entry == current.schema_check.value) return check_index(current.entry, position);
+    if (entry && current.schema_check.key != map_catalogue_key) {
         KVILT_TRY_ASSIGN(then, decode_entry(*entry));
         const CatalogueIndex* const found = then.find_index(indexes_[position]);
         if (found != nullptr && found->number == indexes_[position].number && found->state == IndexState::readable)
@@ -381,7 +384,7 @@ KVILT_DECL Result<void> Collection::check_index_in(const std::optional<std::stri
 KVILT_DECL Result<void> Collection::check_index_in_transaction(const std::optional<std::string>& entry,
                                                                std::size_t position) const {
     const Definition& current = definition();
-    if (!entry || entry == current.fence.value || current.fence.key == map_catalogue_key) return {};
+    if (!entry || entry == current.schema_check.value || current.schema_check.key == map_catalogue_key) return {};
     KVILT_TRY_ASSIGN(then, decode_entry(*entry));
     if (then.kind.empty() || then.number != current.entry.number || check_index_in(entry, position)) return {};
     return failure(Errc::incompatible, "use index",
@@ -404,4 +407,4 @@ KVILT_DECL void throw_other_store(const char* scope) {
     Result<void>(failure(Errc::invalid_argument, "use collection", why)).value();
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

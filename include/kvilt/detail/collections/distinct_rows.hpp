@@ -8,14 +8,14 @@
 #include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/collections/collection.hpp>
 #include <kvilt/detail/collections/index_entry.hpp>
-#include <kvilt/detail/core/key_set.hpp>
+#include <kvilt/detail/core/containers/key_set.hpp>
 
 #include <memory>
 #include <optional>
 #include <string>
 #include <utility>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // The keys of the rows that a cursor has passed.
 class SeenRows {
@@ -127,4 +127,4 @@ private:
     Result<void> status_{};
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

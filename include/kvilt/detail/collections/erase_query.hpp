@@ -1,5 +1,5 @@
 // Erases the rows that a query of a map or table selects.
-// docs/decisions/0034-a-range-is-erased-by-one-record.md
+// docs/decisions/0034-delete-key-ranges-with-range-tombstones.md
 #pragma once
 
 #include <kvilt/collections/query.hpp>
@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Erases the rows that a query selects. This class is a friend of Query. `S` is the store type.
 template <class S>
@@ -28,7 +28,7 @@ public:
     Result<void> erase(const Query& query, const WriteOptions& options) const {
         const auto erase_some = [&](const Definition& current, const Range&, const std::vector<std::string>& keys) {
             const auto add = [](Bytes key, const detail::StoredValue&, Batch& batch) {
-                batch.add({.key = key, .cell = {.kind = Kind::tombstone}});
+                batch.add({.key = key, .cell = {.kind = RecordKind::tombstone}});
                 return Result<void>();
             };
             return collections::change_rows(backend_, current, keys, add, [&](const std::string& key) -> Result<void> {
@@ -88,7 +88,7 @@ private:
         if constexpr (!indexed && !Provides<Backend, Capability::partition_commits>) {
             KVILT_TRY_ASSIGN(erased, collection_.write([&](const Definition& current) -> Result<bool> {
                 if (query.rows_max_ != query.no_limit || !current.unknown_indexes.empty()) return false;
-                KVILT_TRY(erase_range(query, selected, current.fence, options));
+                KVILT_TRY(erase_range(query, selected, current.schema_check, options));
                 return true;
             }));
             if (erased) return {};
@@ -112,13 +112,13 @@ private:
     }
 
     template <class Query>
-    Result<void> erase_range(const Query& query, const Range& selected, const detail::Fence& fence,
+    Result<void> erase_range(const Query& query, const Range& selected, const detail::SchemaCheck& schema_check,
                              const WriteOptions& options) const {
         if constexpr (decltype(query.source_)::in_all_shards)
-            return collections::erase_rows<S>(backend_, selected, fence, options);
+            return collections::erase_rows<S>(backend_, selected, schema_check, options);
         else
             return collections::erase_range_of_shard(backend_, collections::shard_index(backend_, query.placed_key()),
-                                                     selected, fence, options);
+                                                     selected, schema_check, options);
     }
 
     // Calls visit(row keys) for each chunk of entries. The cursor is closed before the call, because an open cursor
@@ -153,4 +153,4 @@ private:
     const Collection& collection_;
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -1,5 +1,5 @@
 // Erases ranges of rows from a map or table.
-// docs/decisions/0034-a-range-is-erased-by-one-record.md
+// docs/decisions/0034-delete-key-ranges-with-range-tombstones.md
 #pragma once
 
 #include <kvilt/core/batch.hpp>
@@ -9,18 +9,18 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 inline void add_range_tombstone(Batch& batch, const Range& rows) {
-    if (!rows.empty()) batch.add({.key = rows.from, .cell = {.kind = Kind::range_tombstone, .value = *rows.to}});
+    if (!rows.empty()) batch.add({.key = rows.from, .cell = {.kind = RecordKind::range_tombstone, .value = *rows.to}});
 }
 
 // Erases a bounded range of rows that lies within one shard.
 template <class Backend>
-Result<void> erase_range_of_shard(Backend& backend, std::size_t shard, const Range& rows, const detail::Fence& fence,
-                                  const WriteOptions& options) {
+Result<void> erase_range_of_shard(Backend& backend, std::size_t shard, const Range& rows,
+                                  const detail::SchemaCheck& schema_check, const WriteOptions& options) {
     Batch batch;
-    batch.require(fence);
+    batch.require(schema_check);
     add_range_tombstone(batch, rows);
     return detail::erase_ranges_in_shard(backend, shard, batch, options);
 }
@@ -35,7 +35,7 @@ Result<void> erase_rows_of_shard(Backend& backend, std::size_t shard, Range rows
             auto scan = collections::shard_cursor(backend, shard, rows);
             while (erased.bytes().size() < batch_bytes && scan.next()) {
                 rows.from = scan.key();
-                erased.add({.key = rows.from, .cell = {.kind = Kind::tombstone}});
+                erased.add({.key = rows.from, .cell = {.kind = RecordKind::tombstone}});
             }
             KVILT_TRY(scan.status());
         }
@@ -62,14 +62,15 @@ Result<void> erase_unused(Backend& backend, const Range& keys) {
 
 // Erases a bounded range of rows from every shard of a store of type S.
 template <class S, class Backend>
-Result<void> erase_rows(Backend& backend, const Range& rows, const detail::Fence& fence, const WriteOptions& options) {
+Result<void> erase_rows(Backend& backend, const Range& rows, const detail::SchemaCheck& schema_check,
+                        const WriteOptions& options) {
     static_assert(S::template has<Capability::ordered_keys>,
                   "kvilt: the keys of this store are unordered, so it cannot find the rows of a single collection. Use "
                   "memtable::Art or remote::Etcd.");
     Batch batch;
-    batch.require(fence);
+    batch.require(schema_check);
     add_range_tombstone(batch, rows);
     return backend.erase_ranges(batch, options);
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -15,7 +15,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Id sequences
 //
@@ -204,7 +204,7 @@ private:
     template <class Id>
     static std::string encoded(Id id) {
         std::string bytes;
-        typed::append_key_part(bytes, id);
+        codec::append_key_part(bytes, id);
         return bytes;
     }
 
@@ -215,7 +215,7 @@ private:
         Id last = 0;
         if (largest) {
             coding::Reader from(*largest);
-            if (!typed::read_key_part(from, last) || !from.done())
+            if (!codec::read_key_part(from, last) || !from.done())
                 return failure(Errc::corruption, "insert", "the id sequence of " + current_.entry.name + " is invalid");
         }
         return last > 0 ? static_cast<std::uint64_t>(last) : 0;
@@ -273,4 +273,4 @@ private:
     std::atomic<std::size_t>* inserts_ = nullptr; // set if IdRounds counts this insert
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // A detail::Cursor over a key that may exist. It reads a unique index with one point lookup, which unlike a seek is
 // answered by the SSTables' filters.
@@ -177,4 +177,4 @@ private:
     Result<void> status_{};
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

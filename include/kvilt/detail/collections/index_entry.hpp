@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // An index entry points to one row, and is stored as a separate key-value pair.
 struct IndexEntry {
@@ -74,7 +74,7 @@ struct EntryChanges {
     std::vector<Change> list;
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/index_entry.ipp>

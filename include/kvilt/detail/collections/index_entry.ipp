@@ -5,11 +5,11 @@
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <algorithm>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 template <class>
 std::vector<IndexEntry> only_entry(IndexEntry&& entry) {
@@ -48,7 +48,7 @@ std::optional<std::string> field_as(const Definition& table, const detail::LeanV
 // encoding it requires code that only another program has.
 template <class = void>
 std::optional<std::vector<std::string>> key_parts_of(const Definition& table, const detail::LeanVector<Field>& fields,
-                                                     const typed::SchemaPart& member) {
+                                                     const codec::SchemaPart& member) {
     const IndexedName name(member.name);
     if (name.is_computed) return std::nullopt;
     const std::string type(member.text);
@@ -72,10 +72,10 @@ Result<std::vector<IndexEntry>> unknown_entries_of(const Definition& table, cons
     std::vector<IndexEntry> entries;
     if (!row) return entries;
     KVILT_TRY_ASSIGN(fields, table.history->fields_of(*row));
-    const detail::LeanVector<typed::SchemaPart>& members = unknown.members->root().type->parts;
+    const detail::LeanVector<codec::SchemaPart>& members = unknown.members->root().type->parts;
     std::vector<std::vector<std::string>> parts; // for each member
     std::size_t count = 1;
-    for (const typed::SchemaPart& member : members) {
+    for (const codec::SchemaPart& member : members) {
         auto own = key_parts_of(table, fields, member);
         if (!own)
             return failure(Errc::incompatible, "write row",
@@ -91,7 +91,7 @@ Result<std::vector<IndexEntry>> unknown_entries_of(const Definition& table, cons
         bool has_empty_field = false;
         for (std::size_t n = 0; n < members.size(); ++n) {
             const std::string& part = parts[n][element % parts[n].size()];
-            has_empty_field |= members[n].type->kind == typed::SchemaNode::Kind::optional && part[0] == '\0';
+            has_empty_field |= members[n].type->kind == codec::SchemaNode::Kind::optional && part[0] == '\0';
             entry.key += part;
             if (placed == 0) placed = entry.key.size();
         }
@@ -138,4 +138,4 @@ Result<void> EntryChanges<Unused>::add_unknown(const Definition& table, std::opt
     return {};
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

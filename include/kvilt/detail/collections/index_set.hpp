@@ -1,5 +1,5 @@
 // Maintains and verifies the secondary indexes of a table.
-// docs/decisions/0030-the-partition-key-places-a-row.md
+// docs/decisions/0030-place-table-rows-by-partition-key.md
 #pragma once
 
 #include <kvilt/collections/secondary_index.hpp>
@@ -21,7 +21,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Reads the row `key` and those of its `entries` that are in unique indexes: see IndexSet::prefetch().
 template <class Backend>
@@ -61,7 +61,7 @@ Result<bool> has_all_entries(const Backend& backend, const std::vector<IndexEntr
 //   3. The commit also requires each unique key that it claims to be still free, or already owned by this row. Two
 //      concurrent writers therefore cannot both claim one key.
 //   4. Writers maintain every index that is not disabled, including indexes that are still being built and indexes that
-//      only other programs declare. The fence rejects a write that was prepared for an older set of indexes.
+//      only other programs declare. The schema check rejects a write that was prepared for an older set of indexes.
 //   5. A row and its entries have the same TTL deadline, so they expire together.
 //
 // If any program declares AutoIncrement, a write also maintains the table's IdSequence.
@@ -101,7 +101,7 @@ public:
                             bool keeps_deadline, Change& change, const IdSequence<Backend>* chosen = nullptr) const {
         KVILT_ASSERT(key.starts_with(rows()));
         for (bool guesses = !InTransaction<Backend> && collections::is_remote(backend);; guesses = false) {
-            RowCommit<Backend> commit(backend, key, current.fence);
+            RowCommit<Backend> commit(backend, key, current.schema_check);
             if (guesses) commit.guess_unique_keys();
             if (!guesses || chosen == nullptr) KVILT_TRY(commit.read()); // a new id has no row yet
             const bool present = commit.is_present();
@@ -116,7 +116,7 @@ public:
             if (Result<bool> writes = change(row); !writes.has_value() || !*writes) return writes;
             const Entries after = entries_of(row, key);
 
-            KVILT_TRY(current.fence.check());
+            KVILT_TRY(current.schema_check.check());
             KVILT_TRY(commit.choose_deadline(options, keeps_deadline));
             KVILT_TRY_ASSIGN(encoded, row ? current.encode_over(*row, stored) : Result<std::string>());
             if (row)
@@ -194,7 +194,7 @@ public:
         constexpr bool erases_ranges = !Provides<Backend, Capability::partition_commits>;
         if constexpr (erases_ranges)
             if (!has_entries(current))
-                return collections::erase_rows<S>(backend, kvilt::prefix(rows()), current.fence, options);
+                return collections::erase_rows<S>(backend, kvilt::prefix(rows()), current.schema_check, options);
         if constexpr (InTransaction<Backend> || !erases_ranges) {
             const auto erase = [](std::optional<Row>& row) { return std::exchange(row, std::nullopt).has_value(); };
             return collections::visit_chunks(backend, rows(), every_row, [&](const std::vector<std::string>& keys) {
@@ -205,7 +205,7 @@ public:
             });
         } else {
             Batch batch;
-            batch.require(current.fence);
+            batch.require(current.schema_check);
             add_range_tombstone(batch, kvilt::prefix(rows()));
             for (const CatalogueIndex& index : current.entry.indexes)
                 add_range_tombstone(batch, kvilt::prefix(entries_of_index(current.entry, index)));
@@ -221,7 +221,7 @@ public:
         if (!selected.contains(key) && !leads_to(selected, row, key)) return {};
         EntryChanges<> unknown;
         KVILT_TRY(unknown.add_unknown(current, stored, std::nullopt, key.substr(rows().size())));
-        const auto erase = [&](Bytes one) { batch.add({.key = one, .cell = {.kind = Kind::tombstone}}); };
+        const auto erase = [&](Bytes one) { batch.add({.key = one, .cell = {.kind = RecordKind::tombstone}}); };
         erase(key);
         for (const IndexEntry& entry : entries_of_row(row, key)) erase(entry.key);
         for (const auto& one : unknown.list) erase(one.before.key);
@@ -301,4 +301,4 @@ private:
     const Collection* table_;
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -6,13 +6,13 @@
 #include <kvilt/detail/collections/query_scope.hpp>
 #include <kvilt/detail/collections/row_cursor.hpp>
 #include <kvilt/detail/collections/upgrading_cursor.hpp>
-#include <kvilt/detail/core/small_buffer.hpp>
+#include <kvilt/detail/core/containers/small_buffer.hpp>
 
 #include <memory>
 #include <string>
 #include <utility>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // A map's row key, with inline storage. The prefix alone overflows std::string's small buffer, and a heap allocation
 // would make a get about a third more expensive.
@@ -66,10 +66,10 @@ struct MapSource {
 // The result of scan_map() for a Database.
 using DatabaseMapCursor = RowCursor<UpgradingCursor<detail::ErasedCursor>>;
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifdef KVILT_SEPARATE_COMPILATION
-extern template class kvilt::collections::UpgradingCursor<kvilt::detail::ErasedCursor>;
-extern template class kvilt::detail::Lease<kvilt::collections::DatabaseMapCursor>;
-extern template class kvilt::detail::LeasedCursor<kvilt::collections::DatabaseMapCursor>;
+extern template class kvilt::detail::collections::UpgradingCursor<kvilt::detail::ErasedCursor>;
+extern template class kvilt::detail::Lease<kvilt::detail::collections::DatabaseMapCursor>;
+extern template class kvilt::detail::LeasedCursor<kvilt::detail::collections::DatabaseMapCursor>;
 #endif

@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Base64url (RFC 4648) without padding.
 KVILT_DECL std::string to_base64(Bytes bytes);
@@ -25,7 +25,7 @@ KVILT_DECL std::string make_page_token(Bytes last_key, std::uint64_t query);
 // Returns the key of the last row, or std::nullopt if the token does not belong to this query.
 KVILT_DECL std::optional<std::string> read_page_token(std::string_view token, std::uint64_t query);
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/page_token.ipp>

@@ -5,7 +5,7 @@
 #include <kvilt/detail/collections/page_token.hpp>
 #include <kvilt/detail/core/coding.hpp>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 inline constexpr std::string_view base64_digits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
@@ -53,4 +53,4 @@ KVILT_DECL std::optional<std::string> read_page_token(std::string_view token, st
     return bytes;
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -6,7 +6,7 @@
 
 #include <string>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Refers to the Query, and is valid only during the call that it is passed to.
 struct QueryScope {
@@ -31,4 +31,4 @@ private:
     }
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -15,7 +15,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Locates a collection's rows and describes how to decode them.
 struct RowsOfCollection {
@@ -33,8 +33,8 @@ struct CatalogueEvent {
     std::string new_name{};
 };
 
-// Interprets `written`, a new catalogue entry in `commit`. Fails with Errc::gap if the subscriber has to copy the
-// collection again, and with Errc::not_found if it has to reopen the collection.
+// Interprets `written`, a new catalogue entry in `commit`. Fails with Errc::history_unavailable if the subscriber has
+// to copy the collection again, and with Errc::not_found if it has to reopen the collection.
 KVILT_DECL Result<CatalogueEvent> event_of(const Collection& collection, Bytes written, const Batch& commit,
                                            bool is_initial_copy);
 
@@ -82,7 +82,7 @@ Result<void> visit_row(const LogRecord& record, const RowsOfCollection& rows, Vi
         "kvilt: the visitor of visit_changes() must accept a key and a std::optional of the value, and may "
         "accept the expiry time as a third argument, a std::optional<std::chrono::system_clock::time_point>. The key "
         "of a table is a std::tuple, even if it has one field.");
-    if (record.kind() == Kind::range_tombstone) {
+    if (record.kind() == RecordKind::range_tombstone) {
         if constexpr (std::is_invocable_v<Visitor&, ErasedRows<Key>>)
             return collections::call_visitor(visit, ErasedRows<Key>(record, rows.prefix, rows.placed_bytes));
         else if (std::is_invocable_v<Visitor&, DroppedCollection> && is_dropped(*rows.collection))
@@ -95,10 +95,10 @@ Result<void> visit_row(const LogRecord& record, const RowsOfCollection& rows, Vi
     const Bytes bytes = record.key().substr(rows.prefix.size());
     KVILT_TRY_ASSIGN(key, decode_key<Key>(bytes.substr(0, bytes.size() - rows.placed_bytes)));
     std::optional<Value> value;
-    if (record.kind() == Kind::put) {
+    if (record.kind() == RecordKind::put) {
         KVILT_TRY(rows.collection->recognize(record.value()));
         if (!rows.collection->knows(record.value())) // possible because kvilt 0.6.0 discarded old schemas
-            return failure(Errc::gap, "visit changes",
+            return failure(Errc::history_unavailable, "visit changes",
                            "the catalogue no longer lists this row's type: copy the store again");
         KVILT_TRY_ASSIGN(decoded, decode_row<Value>(*rows.collection, {}, record.value()));
         value.emplace(std::move(decoded));
@@ -120,13 +120,13 @@ Result<void> visit_rows(const Commit& commit, const RowsOfCollection& rows, Visi
         if (!result) return;
         if (record.key().starts_with(rows.prefix))
             result = collections::visit_row<Key, Value, Commit>(record, rows, visit);
-        else if (record.kind() == Kind::put && record.key().starts_with(entry_key_prefix))
+        else if (record.kind() == RecordKind::put && record.key().starts_with(entry_key_prefix))
             result = collections::visit_entry(commit, *rows.collection, record.value(), visit);
     });
     return result;
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/row_changes.ipp>

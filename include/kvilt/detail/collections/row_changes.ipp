@@ -6,7 +6,7 @@
 
 #include <algorithm>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Drops and renames in the change feed
 //
@@ -27,7 +27,7 @@ namespace kvilt::collections {
 inline Result<CatalogueEntry> find_moved(const CatalogueEntry& vacated, const Batch& commit) {
     Result<CatalogueEntry> moved;
     commit.for_each([&](const LogRecord& record) {
-        if (!moved || record.kind() != Kind::put || !record.key().starts_with(entry_key_prefix)) return;
+        if (!moved || record.kind() != RecordKind::put || !record.key().starts_with(entry_key_prefix)) return;
         Result<CatalogueEntry> other = decode_entry(record.value());
         if (!other ||
             (!other->kind.empty() && other->number == vacated.number && other->generation == vacated.generation))
@@ -66,7 +66,7 @@ KVILT_DECL Result<CatalogueEvent> event_of(const Collection& collection, Bytes w
         KVILT_TRY_ASSIGN(moved, find_moved(entry, commit));
         if (moved.kind.empty()) return CatalogueEvent(); // a drop has finished erasing its rows
         if (!precedes_handle) return CatalogueEvent{CatalogueEvent::Type::renamed, entry.name, moved.name};
-        return failure(Errc::gap, "visit changes",
+        return failure(Errc::history_unavailable, "visit changes",
                        entry.name + " was renamed to " + moved.name + " before this handle opened " + name +
                            ", so the earlier changes may belong to another collection: call copy_and_subscribe()");
     }
@@ -89,10 +89,10 @@ KVILT_DECL bool is_dropped(const Collection& collection) {
 
 KVILT_DECL std::unexpected<Error> unhandled_event(const CatalogueEvent& event) {
     const bool dropped = event.type == CatalogueEvent::Type::dropped;
-    return failure(Errc::gap, "visit changes",
+    return failure(Errc::history_unavailable, "visit changes",
                    event.name + (dropped ? " was dropped" : " was renamed to " + event.new_name) +
                        ": reopen the collection and call copy_and_subscribe(), or pass a visitor that also accepts " +
                        (dropped ? "DroppedCollection" : "RenamedCollection"));
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

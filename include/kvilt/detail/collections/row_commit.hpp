@@ -1,5 +1,5 @@
 // Reads a row and commits it together with its index entries, provided that the row has not changed in between.
-// docs/decisions/0030-the-partition-key-places-a-row.md
+// docs/decisions/0030-place-table-rows-by-partition-key.md
 #pragma once
 
 #include <kvilt/core/batch.hpp>
@@ -14,7 +14,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // One optimistic attempt: if commit() returns false, retry with a new RowCommit. All keys passed in must outlive this
 // object. See IndexSet for the invariants.
@@ -24,9 +24,9 @@ class RowCommit {
 
 public:
     RowCommit(Backend& backend, Bytes key) : backend_(backend), key_(key) {}
-    // commit() fails with Errc::conflict unless the fence holds.
-    RowCommit(Backend& backend, Bytes key, const detail::Fence& fence) : backend_(backend), key_(key) {
-        batch_.require(fence);
+    // commit() fails with Errc::conflict unless the schema check holds.
+    RowCommit(Backend& backend, Bytes key, const detail::SchemaCheck& schema_check) : backend_(backend), key_(key) {
+        batch_.require(schema_check);
     }
 
     // Returns whether the row exists. If it does, stored() returns its value. Without this call, commit() requires the
@@ -64,7 +64,7 @@ public:
         batch_.add({.key = key, .cell = {.stamp = stamp.bytes(), .value = value}});
     }
     void put_without_deadline(Bytes key, Bytes value) { batch_.add({.key = key, .cell = {.value = value}}); }
-    void erase(Bytes key) { batch_.add({.key = key, .cell = {.kind = Kind::tombstone}}); }
+    void erase(Bytes key) { batch_.add({.key = key, .cell = {.kind = RecordKind::tombstone}}); }
     // Makes the commit conditional on `key` having this value, or being absent.
     void expect(Bytes key, std::optional<Bytes> value) { expected_.push_back({key, value}); }
 
@@ -124,4 +124,4 @@ private:
     std::vector<ExpectedValue> expected_{}; // in addition to the row itself
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -6,7 +6,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // A detail::Cursor that strips the map's prefix from each key.
 template <class Cursor>
@@ -33,4 +33,4 @@ private:
     Bytes prefix_;
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // `row` is the key of the conflicting row, without the table prefix.
 [[KVILT_COLD]] KVILT_DECL std::unexpected<Error> unique_violation(const CatalogueEntry& table,
@@ -13,7 +13,7 @@ namespace kvilt::collections {
 [[KVILT_COLD]] KVILT_DECL std::unexpected<Error> failed_conversion(const CatalogueEntry& collection, Bytes row,
                                                                    Error error);
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/row_errors.ipp>

@@ -9,21 +9,21 @@
 #include <algorithm>
 #include <string>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Reads one key field and appends it as text. Returns false unless it is an integer or a short printable string.
-inline bool append_key_text(std::string& to, coding::Reader& from, const typed::SchemaNode& type) {
-    if (type.kind == typed::SchemaNode::Kind::string) {
+inline bool append_key_text(std::string& to, coding::Reader& from, const codec::SchemaNode& type) {
+    if (type.kind == codec::SchemaNode::Kind::string) {
         constexpr std::size_t text_bytes_max = 100;
         std::string text;
         const auto is_control = [](char c) { return static_cast<unsigned char>(c) < ' ' || c == '\x7f'; };
-        if (!typed::read_escaped(from, text) || text.size() > text_bytes_max ||
+        if (!codec::read_escaped(from, text) || text.size() > text_bytes_max ||
             std::any_of(text.begin(), text.end(), is_control))
             return false;
         to.append("\"").append(text).append("\"");
         return true;
     }
-    if (type.kind != typed::SchemaNode::Kind::integer) return false;
+    if (type.kind != codec::SchemaNode::Kind::integer) return false;
     std::uint64_t sorted = 0;
     for (const char byte : from.bytes(type.bytes_min)) sorted = sorted << 8 | static_cast<unsigned char>(byte);
     if (type.is_signed)
@@ -36,13 +36,13 @@ inline bool append_key_text(std::string& to, coding::Reader& from, const typed::
 // Returns text such as ` (customer "bob", id 7)`, or nothing if the key cannot be printed.
 inline std::string key_text(const CatalogueEntry& collection, Bytes row) {
     std::string terminated; // a map stores a string key as it is
-    if (collection.key == "string") typed::append_escaped(terminated, row);
+    if (collection.key == "string") codec::append_escaped(terminated, row);
     coding::Reader from(terminated.empty() ? row : Bytes(terminated));
     const auto shape =
-        typed::SchemaTree::parse(collection.kind == "map" ? "{key:" + collection.key + ",}" : collection.key);
+        codec::SchemaTree::parse(collection.kind == "map" ? "{key:" + collection.key + ",}" : collection.key);
     if (!shape) return {};
     std::string text;
-    for (const typed::SchemaPart& member : shape->root().type->parts) {
+    for (const codec::SchemaPart& member : shape->root().type->parts) {
         text.append(text.empty() ? " (" : ", ").append(member.name).append(" ");
         if (!append_key_text(text, from, *member.type)) return {};
     }
@@ -58,12 +58,12 @@ KVILT_DECL std::unexpected<Error> failed_conversion(const CatalogueEntry& collec
 KVILT_DECL std::unexpected<Error> unique_violation(const CatalogueEntry& table, const CatalogueIndex& index,
                                                    Bytes row) {
     std::string members;
-    if (const auto shape = typed::SchemaTree::parse(index.members))
-        for (const typed::SchemaPart& member : shape->root().type->parts)
+    if (const auto shape = codec::SchemaTree::parse(index.members))
+        for (const codec::SchemaPart& member : shape->root().type->parts)
             members.append(members.empty() ? "" : ", ").append(IndexedName(member.name).field);
     return failure(Errc::exists, "write row",
                    "table " + table.name + ": another row" + key_text(table, row) + " has the same " + members +
                        ", which has a unique index");
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

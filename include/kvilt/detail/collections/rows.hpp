@@ -1,5 +1,5 @@
 // The base class of Map and Table: a collection bound to a store, transaction or snapshot, operating on encoded keys.
-// docs/decisions/0062-one-api-for-collections.md
+// docs/decisions/0062-give-maps-and-tables-one-api.md
 #pragma once
 
 #include <kvilt/detail/collections/change_value.hpp>
@@ -18,7 +18,7 @@
 #include <variant>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Every operation must call check() or check_write() before encoding a key, because a moved-from object has no
 // collection. Keys are passed as a std::optional of a type that converts to Bytes. An empty optional means that the
@@ -105,7 +105,7 @@ protected:
         }
         // A shared store returns the catalogue entry in the same round trip. If that is unchanged, the collection
         // exists.
-        const detail::Fence& entry = collection_->definition().fence;
+        const detail::SchemaCheck& entry = collection_->definition().schema_check;
         if (MayBeRemote<BackendOf<S>> && collection_->program().is_shared && !encoded.empty())
             encoded.push_back(entry.key);
         const std::vector<Bytes> wanted(encoded.begin(), encoded.end());
@@ -259,7 +259,7 @@ protected:
     // Calls add(const Definition&) to add records of this kind to the batch. Any error poisons the batch, so that it
     // can no longer be applied.
     template <class Add>
-    Result<void> add_to_batch(Batch& batch, Kind kind, Add add) const {
+    Result<void> add_to_batch(Batch& batch, RecordKind kind, Add add) const {
         static_assert(!is_snapshot<S> && !is_transaction<S>,
                       "kvilt: this collection is already bound to a snapshot or transaction: pass the map or table "
                       "itself to batch.in().");
@@ -277,16 +277,16 @@ protected:
         KVILT_TRY(detail::check_options_in_batch(options));
         if constexpr (Provides<BackendOf<S>, Capability::deadlines>)
             if (options.has_deadline()) return detail::add_put(*backend_, batch, key, row, options);
-        batch.add_row({.key = key, .cell = {.kind = Kind::put, .value = row}}, detail::identity_of(*backend_));
+        batch.add_row({.key = key, .cell = {.kind = RecordKind::put, .value = row}}, detail::identity_of(*backend_));
         return {};
     }
 
     // encode_key() returns the row key, or std::nullopt if the key is out of range.
     template <class EncodeKey>
     Result<void> erase_in_batch(Batch& batch, EncodeKey encode_key) const {
-        return add_to_batch(batch, Kind::tombstone, [&](const Definition&) -> Result<void> {
+        return add_to_batch(batch, RecordKind::tombstone, [&](const Definition&) -> Result<void> {
             if (const auto key = encode_key())
-                batch.add_row({.key = *key, .cell = {.kind = Kind::tombstone}}, detail::identity_of(*backend_));
+                batch.add_row({.key = *key, .cell = {.kind = RecordKind::tombstone}}, detail::identity_of(*backend_));
             return {};
         });
     }
@@ -353,4 +353,4 @@ private:
         first_error_; // points into the Transaction; valid only while backend_ is open
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

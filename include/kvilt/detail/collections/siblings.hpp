@@ -7,12 +7,12 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 template <class Value>
 struct Fetched;
 
-namespace collections {
+namespace detail::collections {
 
 template <class S>
 struct HasSiblings {
@@ -35,6 +35,6 @@ Result<Fetched<Value>> fetch_row(const Collection& collection, Read read) {
     return fetched;
 }
 
-} // namespace collections
+} // namespace detail::collections
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI

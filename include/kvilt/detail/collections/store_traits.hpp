@@ -13,13 +13,13 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 class Database;
 template <class S>
 class Transaction;
 
-namespace collections {
+namespace detail::collections {
 
 // ---- read points: at() returns the read point for one backend read, and pin() holds one steady for several reads
 
@@ -92,6 +92,6 @@ inline constexpr bool is_transaction = false;
 template <class S>
 inline constexpr bool is_transaction<Transaction<S>> = true;
 
-} // namespace collections
+} // namespace detail::collections
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI

@@ -10,12 +10,12 @@
 #include <tuple>
 #include <type_traits>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 
 template <class Row, class Key, class... Rest>
 class Table;
 
-namespace collections {
+namespace detail::collections {
 
 template <class T>
 inline constexpr bool is_index = false;
@@ -89,10 +89,10 @@ struct IndexList {
     template <class Row, class Key>
     static Result<Declaration> declare(std::string_view name) {
         Declaration entry(name, "table");
-        bool stored = Key::template append_shape<Row>(entry.key);
+        bool stored = Key::template append_schema_text<Row>(entry.key);
         [[maybe_unused]] const auto add = [&]<class One>(std::type_identity<One>) {
             CatalogueIndex& index = entry.add_index(One::unique);
-            stored = One::template append_shape<Row>(index.members) && stored;
+            stored = One::template append_schema_text<Row>(index.members) && stored;
             One::add_computed_enums(entry, index.members);
         };
         (add(std::type_identity<Indexes>()), ...);
@@ -127,6 +127,6 @@ struct SplitArguments<IndexList<auto_increment, Found...>, AutoIncrement, Rest..
 template <class... Rest>
 using TableArguments = SplitArguments<IndexList<false>, Rest...>;
 
-} // namespace collections
+} // namespace detail::collections
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI

@@ -13,7 +13,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Fails with Errc::incompatible if the snapshot or explicit transaction predates the index and may therefore lack some
 // of its entries. The function of transact() cannot open a table, so it does not pay for the extra read.
@@ -22,13 +22,13 @@ Result<void> check_index_at([[maybe_unused]] const BackendOf<S>& backend, [[mayb
                             [[maybe_unused]] const Collection& table, [[maybe_unused]] std::size_t position) {
     if constexpr (is_snapshot<S>) {
         std::optional<std::string> entry;
-        KVILT_TRY(
-            detail::view_value(backend, table.definition().fence.key, at.at(), [&](Bytes bytes) { entry = bytes; }));
+        KVILT_TRY(detail::view_value(backend, table.definition().schema_check.key, at.at(),
+                                     [&](Bytes bytes) { entry = bytes; }));
         return table.check_index_in(entry, position);
     } else if constexpr (is_transaction<S>) {
         if (detail::TransactFunction::exists_for(&backend)) return {};
         std::optional<std::string> entry;
-        KVILT_TRY(detail::copy_value(backend, table.definition().fence.key, entry));
+        KVILT_TRY(detail::copy_value(backend, table.definition().schema_check.key, entry));
         return table.check_index_in_transaction(entry, position);
     } else {
         return {};
@@ -145,4 +145,4 @@ struct TableSource {
     static std::string stored_key(Bytes cursor_key) { return std::string(cursor_key); }
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // A cursor whose keys are not those of its rows, which it returns from row_key() instead.
 template <class Cursor>
@@ -97,4 +97,4 @@ private:
     std::optional<Error> failed_{};
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Calls visit(keys) with chunks of the keys that have the prefix `first` and whose value satisfies select(). The cursor
 // is closed while visit() runs, because an open cursor would delay the reclamation of overwritten data.
@@ -34,4 +34,4 @@ Result<void> visit_chunks(Backend& backend, const std::string& first, Select sel
 
 inline constexpr auto every_row = [](Bytes) { return true; };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

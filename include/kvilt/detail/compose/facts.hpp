@@ -7,7 +7,7 @@
 
 #include <algorithm>
 
-namespace kvilt::compose {
+namespace kvilt::inline KVILT_ABI::compose::detail {
 
 /// The properties of one policy, or of several policies combined with `|`.
 ///
@@ -38,7 +38,7 @@ struct Facts {
 /// Returns the facts that policy `P` contributes to a composition.
 template <Policy P>
 constexpr Facts facts_of() noexcept {
-    Facts facts{.provides = P::provides, .needs = P::needs};
+    Facts facts{.provides = P::provides, .needs = needs_of<P>};
     if constexpr (P::slot == Slot::memtable) {
         if (P::Threads::many) facts.provides |= {Capability::threads_many};
     }
@@ -56,4 +56,4 @@ constexpr Facts facts_of() noexcept {
     return facts;
 }
 
-} // namespace kvilt::compose
+} // namespace kvilt::inline KVILT_ABI::compose::detail

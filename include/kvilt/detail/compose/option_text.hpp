@@ -16,21 +16,21 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt::compose::detail {
+namespace kvilt::inline KVILT_ABI::compose::detail {
 
 // Calls visit(name, value) for each field of a struct.
 template <class T, class Visitor>
 void for_each_field(const T& object, Visitor visit) {
-    constexpr auto names = typed::with_members<T>(
+    constexpr auto names = codec::with_members<T>(
         [](auto... members) { return std::array<std::string_view, sizeof...(members)>{decltype(members)::name...}; });
     auto name = names.begin();
-    typed::for_each_member(object, [&](const auto& value) { visit(*name++, value); });
+    codec::for_each_member(object, [&](const auto& value) { visit(*name++, value); });
 }
 
 // Returns "" for a value without a name.
 template <auto value>
 consteval auto enumerator_name() {
-    return typed::enumerator_in(typed::argument_in(KVILT_FUNCTION_SIGNATURE));
+    return codec::enumerator_in(codec::argument_in(KVILT_FUNCTION_SIGNATURE));
 }
 
 template <class Enum>
@@ -101,7 +101,7 @@ std::string option_text(std::string_view name, const T& value) {
     } else if constexpr (requires { value.begin() != value.end(); }) {
         for (const auto& element : value) add(option_text(name, element));
         return "[" + parts + "]";
-    } else if constexpr (typed::StructWithMembers<T>) {
+    } else if constexpr (codec::StructWithMembers<T>) {
         for_each_field(value, [&](std::string_view field, const auto& part) {
             add(std::string(field) + " = " + option_text(field, part));
         });
@@ -111,4 +111,4 @@ std::string option_text(std::string_view name, const T& value) {
     }
 }
 
-} // namespace kvilt::compose::detail
+} // namespace kvilt::inline KVILT_ABI::compose::detail

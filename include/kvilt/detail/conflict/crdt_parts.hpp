@@ -8,7 +8,7 @@
 #include <string>
 #include <type_traits>
 
-namespace kvilt::conflict::detail {
+namespace kvilt::inline KVILT_ABI::conflict::detail {
 
 // One node's contribution to a counter, and the fence epoch of its last update. Only that node changes it.
 struct CounterPart {
@@ -92,7 +92,7 @@ std::optional<Cell> join_without(const JoinInput& a, const JoinInput& b, const N
     const std::size_t stamp = scratch.size();
     ValueWriter values{scratch};
     visit(values);
-    return Cell{Kind::put, Bytes(scratch).substr(0, stamp), Bytes(scratch).substr(stamp)};
+    return Cell{RecordKind::put, Bytes(scratch).substr(0, stamp), Bytes(scratch).substr(stamp)};
 }
 
-} // namespace kvilt::conflict::detail
+} // namespace kvilt::inline KVILT_ABI::conflict::detail

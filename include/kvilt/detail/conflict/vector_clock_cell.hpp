@@ -17,7 +17,7 @@
 // value   the siblings, concatenated
 // The dot of a sibling is (actor at index, its counter - behind).
 // A sibling with a TTL adds `deadline_flag` to its index, and its u64 deadline follows its size.
-namespace kvilt::conflict::detail {
+namespace kvilt::inline KVILT_ABI::conflict::detail {
 
 // Identifies a writer, as node << 32 | incarnation. A node that may have lost writes becomes a new actor.
 using Actor = std::uint64_t;
@@ -236,7 +236,7 @@ inline bool well_formed_vector(Bytes vector) noexcept {
 }
 
 inline bool well_formed_cell(const Cell& cell) noexcept {
-    if (cell.kind != Kind::put || cell.stamp.size() > stamp_bytes_max || cell.value.size() > value_bytes_max)
+    if (cell.kind != RecordKind::put || cell.stamp.size() > stamp_bytes_max || cell.value.size() > value_bytes_max)
         return false;
     coding::Reader rest(cell.stamp);
     std::uint64_t vector_bytes = 0;
@@ -261,4 +261,4 @@ inline bool well_formed_cell(const Cell& cell) noexcept {
     return value_left == 0;
 }
 
-} // namespace kvilt::conflict::detail
+} // namespace kvilt::inline KVILT_ABI::conflict::detail

@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::conflict::detail {
+namespace kvilt::inline KVILT_ABI::conflict::detail {
 
 // The sizes of a join, and whether the result equals one of its inputs.
 class JoinSummary {
@@ -117,10 +117,10 @@ inline Cell write_join(const JoinInput& a, const JoinInput& b, const NewSibling&
     DotWriter dots{scratch};
     visit_join(a, b, added, dots);
     const std::size_t stamp = scratch.size();
-    if (summary.siblings <= 1) return {Kind::put, scratch, summary.value};
+    if (summary.siblings <= 1) return {RecordKind::put, scratch, summary.value};
     ValueWriter values{scratch};
     visit_join(a, b, added, values);
-    return {Kind::put, Bytes(scratch).substr(0, stamp), Bytes(scratch).substr(stamp)};
+    return {RecordKind::put, Bytes(scratch).substr(0, stamp), Bytes(scratch).substr(stamp)};
 }
 
-} // namespace kvilt::conflict::detail
+} // namespace kvilt::inline KVILT_ABI::conflict::detail

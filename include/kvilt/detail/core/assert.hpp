@@ -12,14 +12,14 @@
 #include <cstdio>
 #include <cstdlib>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 [[noreturn, KVILT_COLD]] inline void assertion_failed(const char* condition, const char* file, int line) noexcept {
     std::fprintf(stderr, "%s:%d: kvilt: Assertion `%s' failed.\n", file, line, condition);
     std::abort();
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 // When assertions are off, the condition is still type-checked, but is not evaluated and instantiates no function body.
 #ifdef KVILT_ENABLE_ASSERTS

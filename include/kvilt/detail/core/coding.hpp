@@ -8,7 +8,7 @@
 #include <string>
 #include <type_traits>
 
-namespace kvilt::coding {
+namespace kvilt::inline KVILT_ABI::detail::coding {
 
 template <class Integer>
     requires std::is_integral_v<Integer>
@@ -123,4 +123,4 @@ inline void append_length_prefixed(auto& to, Bytes bytes) {
     to.append(bytes.data(), bytes.size());
 }
 
-} // namespace kvilt::coding
+} // namespace kvilt::inline KVILT_ABI::detail::coding

@@ -1,11 +1,13 @@
 // A lightweight replacement for std::erase_if.
 #pragma once
 
+#include <kvilt/detail/core/namespaces.hpp>
+
 #include <cstddef>
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Removes the elements for which `gone` returns true, preserving the order of the rest, and returns how many were
 // removed. Equivalent to std::erase_if, but instantiates a tenth as many functions.
@@ -22,4 +24,4 @@ std::size_t erase_where(Vector& elements, Gone gone) {
     return removed;
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::detail

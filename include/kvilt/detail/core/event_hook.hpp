@@ -8,7 +8,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // An empty placeholder for the hook of an unmonitored store.
 struct NoHook {
@@ -129,4 +129,4 @@ private:
     Mutex mutex_{};
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

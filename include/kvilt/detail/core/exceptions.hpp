@@ -2,6 +2,7 @@
 // the program, and the library's catch blocks never run.
 #pragma once
 
+#include <kvilt/detail/core/namespaces.hpp>
 #include <kvilt/detail/env/os/compiler.hpp>
 
 #include <cstdlib>
@@ -15,7 +16,7 @@
 #define KVILT_CATCH(...) else
 #endif
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 [[noreturn, KVILT_COLD]] inline void throw_bad_alloc() {
 #if defined(__cpp_exceptions)
@@ -34,4 +35,4 @@ namespace kvilt::detail {
 #endif
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

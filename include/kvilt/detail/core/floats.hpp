@@ -6,13 +6,14 @@
 // same in every program, so the code that determines them works on bits, or calls these functions.
 #pragma once
 
+#include <kvilt/detail/core/namespaces.hpp>
 #include <kvilt/detail/env/os/compiler.hpp>
 
 #include <bit>
 #include <cstdint>
 #include <type_traits>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Returns `bits`, and keeps the optimizer from turning tests of them back into floating-point comparisons.
 template <class Bits>
@@ -48,4 +49,4 @@ inline float to_float(double number) noexcept {
     return std::bit_cast<float>(static_cast<std::uint32_t>(mantissa | (bits_of(number) & double_sign) >> 32));
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,11 +1,12 @@
 // A non-owning reference to a callable, like C++26's std::function_ref.
 #pragma once
 
+#include <kvilt/detail/core/namespaces.hpp>
 #include <kvilt/detail/env/os/compiler.hpp>
 
 #include <type_traits>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 template <class Signature>
 class FunctionRef;
@@ -32,4 +33,4 @@ private:
     R (*call_)(const void*, Args...);
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

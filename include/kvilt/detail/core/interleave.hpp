@@ -1,13 +1,15 @@
 // Interleaves several lookups, so that their cache misses overlap.
 #pragma once
 
+#include <kvilt/detail/core/namespaces.hpp>
+
 #include <span>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Calls step() on each lookup in turn until all are done. A step reads the data that the previous step prefetched,
 // prefetches the data for the next step, and returns whether there is a next step.
-// docs/decisions/0013-waiting-for-memory-together.md
+// docs/decisions/0013-interleave-lookups-to-overlap-their-cache-misses.md
 template <class Steps>
 void interleave(std::span<Steps> several) {
     for (bool more = true; more;) {
@@ -16,4 +18,4 @@ void interleave(std::span<Steps> several) {
     }
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::detail

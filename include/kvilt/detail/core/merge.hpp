@@ -4,7 +4,7 @@
 #include <kvilt/core/result.hpp>
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <algorithm>
 #include <bit>
@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // A source's entry in the loser tree: the first 16 bytes of its current key. They decide nearly every comparison (a
 // "match") without touching the source. Eight bytes would tie too often, for example on decimal numbers or keys with a
@@ -26,7 +26,7 @@ struct Player {
     std::size_t source = no_source;
 
     bool is_below(const Player& other) const noexcept {
-        return kvilt::detail::is_less_128(first, second, other.first, other.second);
+        return detail::is_less_128(first, second, other.first, other.second);
     }
     bool ties(const Player& other) const noexcept { return ((first ^ other.first) | (second ^ other.second)) == 0; }
 };
@@ -203,4 +203,4 @@ private:
     Result<void> status_{};
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

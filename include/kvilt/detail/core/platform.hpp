@@ -1,7 +1,8 @@
 // The macros for separate compilation.
-// docs/decisions/0064-separate-compilation.md
+// docs/decisions/0064-offer-optional-separate-compilation-of-cold-functions.md
 #pragma once
 
+#include <kvilt/detail/core/namespaces.hpp>
 #include <kvilt/detail/env/os/compiler.hpp>
 
 // Marks the declaration (in x.hpp) and definition (in x.ipp) of a cold, non-template function. By default, x.hpp

@@ -1,12 +1,13 @@
 // Software prefetching.
 #pragma once
 
+#include <kvilt/detail/core/namespaces.hpp>
 #include <kvilt/detail/env/os/compiler.hpp>
 
 #include <cstddef>
 #include <cstdint>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::detail {
 
 inline constexpr std::size_t cache_line_bytes = 64;
 
@@ -22,4 +23,4 @@ inline constexpr std::size_t cache_line_bytes = 64;
 [[KVILT_ALWAYS_INLINE]] inline void prefetch_line(std::uintptr_t address) noexcept { prefetch_lines(address, 1); }
 [[KVILT_ALWAYS_INLINE]] inline void prefetch_line(const void* at) noexcept { prefetch_lines(at, 1); }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::detail

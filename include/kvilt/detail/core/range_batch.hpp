@@ -1,5 +1,5 @@
 // A batch that erases a range of keys.
-// docs/decisions/0034-a-range-is-erased-by-one-record.md
+// docs/decisions/0034-delete-key-ranges-with-range-tombstones.md
 #pragma once
 
 #include <kvilt/core/batch.hpp>
@@ -8,14 +8,15 @@
 
 #include <algorithm>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Returns a batch of range tombstones that erases the user's keys in `range`. Keys reserved for collections are left
 // alone, so a range that spans them produces two tombstones, one on each side.
 inline Batch range_tombstones(const Range& range) {
     Batch batch;
     const auto add = [&](Bytes from, Bytes to) {
-        if (to.empty() || from < to) batch.add({.key = from, .cell = {.kind = Kind::range_tombstone, .value = to}});
+        if (to.empty() || from < to)
+            batch.add({.key = from, .cell = {.kind = RecordKind::range_tombstone, .value = to}});
     };
     if (range.empty()) return batch;
     const Bytes to = range.to ? Bytes(*range.to) : Bytes();
@@ -24,4 +25,4 @@ inline Batch range_tombstones(const Range& range) {
     return batch;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -9,7 +9,7 @@
 
 #include <string>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Part of the on-disk format. The byte 0xFF never occurs in UTF-8.
 inline constexpr Bytes row_marker("\xffkvilt:m");
@@ -89,4 +89,4 @@ inline std::size_t load_placed_bytes(Bytes key) noexcept {
     return {};
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -7,7 +7,7 @@
 #include <kvilt/detail/core/process/access_flag.hpp>
 #include <kvilt/detail/core/process/call_scope.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Returns the address that batches, transactions and callbacks use to identify a store.
 template <class B>
@@ -82,7 +82,7 @@ private:
 // Marks the backend of a transaction as belonging to transact() rather than to begin_transaction().
 using TransactFunction = CallScope<ScopeKind::transact_function>;
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/core/running_transaction.ipp>

@@ -1,5 +1,5 @@
 // Decides whether a call comes from inside a transact() callback or from another fiber of the same thread.
-// docs/decisions/0082-a-guest-in-the-process.md
+// docs/decisions/0082-assume-nothing-about-the-process-that-hosts-a-store.md
 #pragma once
 
 #include <kvilt/detail/core/running_transaction.hpp>
@@ -7,7 +7,7 @@
 
 #include <string>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL bool RunningTransaction::admits_caller(const void* store, Access access) {
     const auto here = reinterpret_cast<std::uintptr_t>(KVILT_FRAME_ADDRESS());
@@ -47,4 +47,4 @@ KVILT_DECL std::unexpected<Error> RunningTransaction::ignored_refusal() {
                    "the error: go through its transaction argument, as in t.in(map).put(key, value)");
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,9 +1,11 @@
 // Binary search by index.
 #pragma once
 
+#include <kvilt/detail/core/namespaces.hpp>
+
 #include <cstddef>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Returns the first index below `count` for which `reached` is true, or `count` if there is none. `reached` must also
 // be true for all later indexes. Unlike std::partition_point, this instantiates no iterator code.
@@ -20,4 +22,4 @@ std::size_t first_index(std::size_t count, Reached reached) {
     return from;
 }
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -13,6 +13,7 @@
 // checked.
 #pragma once
 
+#include <kvilt/detail/core/namespaces.hpp>
 #include <kvilt/detail/env/os/compiler.hpp>
 
 #include <mutex>
@@ -32,7 +33,7 @@
 // Turns the analysis off for one function or lambda. A comment must explain why the code is safe.
 #define KVILT_UNCHECKED KVILT_THREAD_ANNOTATION(no_thread_safety_analysis)
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Stands for every mutex that serves one purpose, such as the writer locks of all engines.
 struct KVILT_THREAD_ANNOTATION(capability("mutex")) LockRole {};
@@ -114,4 +115,4 @@ using UniqueLock = std::unique_lock<Mutex>;
 
 #endif
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -5,7 +5,7 @@
 
 #include <string>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 class ViewOrCopy {
 public:
@@ -24,4 +24,4 @@ private:
     std::string copy_{};
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,5 +1,5 @@
 // The Backend contract as abstract classes. BackendAdapter implements them, and ErasedBackend calls them.
-// docs/decisions/0063-a-database-is-a-type-erased-backend.md
+// docs/decisions/0063-implement-database-as-a-type-erased-backend.md
 #pragma once
 
 #include <kvilt/backend/backend.hpp>
@@ -16,25 +16,29 @@
 #include <string_view>
 #include <type_traits>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 struct Metrics;
 struct Stats;
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
-namespace kvilt::engine { // see detail/engine/any_engines.hpp
+namespace kvilt::inline KVILT_ABI::detail::engine { // see detail/engine/any_engines.hpp
+
 class AnyHistory;
 class AnyLoad;
 struct StoreFiles;
-} // namespace kvilt::engine
 
-namespace kvilt::cluster { // see detail/backup/backup_nodes.hpp
+} // namespace kvilt::inline KVILT_ABI::detail::engine
+
+namespace kvilt::inline KVILT_ABI::detail::ring { // see detail/admin/backup_nodes.hpp
+
 struct BackupPlaces;
-using WriteBackup = kvilt::detail::FunctionRef<Result<void>(const engine::StoreFiles&, const BackupPlaces&)>;
+using WriteBackup = detail::FunctionRef<Result<void>(const engine::StoreFiles&, const BackupPlaces&)>;
 template <class Cluster>
 class RingBackup;
-} // namespace kvilt::cluster
 
-namespace kvilt::detail {
+} // namespace kvilt::inline KVILT_ABI::detail::ring
+
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Identifies a type across shared libraries, and without RTTI.
 template <class T>
@@ -87,9 +91,9 @@ public:
     virtual ~AnyBackend() = default;
 
     virtual Result<void> write(Bytes key, const std::optional<Bytes>& value, const ExpiringWriteOptions& options,
-                               const Fence* fence) = 0;
+                               const SchemaCheck* schema_check) = 0;
     virtual Result<bool> write_if(Bytes key, const std::optional<Bytes>& value, const Equals& condition,
-                                  const ExpiringWriteOptions& options, const Fence* fence) = 0;
+                                  const ExpiringWriteOptions& options, const SchemaCheck* schema_check) = 0;
     virtual Result<void> commit(const Batch& batch, const WriteOptions& options) = 0;
     virtual Result<bool> commit_if(const Batch& batch, const AllEqual& condition, const WriteOptions& options) = 0;
     // Erases in all shards if `shard` is null.
@@ -156,7 +160,7 @@ public:
     virtual Result<void> read_metrics(Metrics& metrics) const = 0;
 
     // These two are for rings. The second sets a BackendRef if the backend has the type that `type` identifies.
-    virtual Result<void> back_up_nodes(cluster::WriteBackup) { std::abort(); }
+    virtual Result<void> back_up_nodes(ring::WriteBackup) { std::abort(); }
     virtual bool share_ring([[maybe_unused]] std::string_view type, [[maybe_unused]] void* ref) { return false; }
 
     virtual Result<void> check_may_close() const = 0;
@@ -164,4 +168,4 @@ public:
     virtual Result<void> close() = 0;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,5 +1,5 @@
 // Implements the abstract classes in any_backend.hpp for a concrete backend.
-// docs/decisions/0063-a-database-is-a-type-erased-backend.md
+// docs/decisions/0063-implement-database-as-a-type-erased-backend.md
 #pragma once
 
 #include <kvilt/core/stats.hpp>
@@ -17,7 +17,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 template <class Cursor, bool has_deadlines>
 class CursorAdapter final : public AnyCursor {
@@ -62,18 +62,18 @@ public:
     // ---- writing
 
     Result<void> write(Bytes key, const std::optional<Bytes>& value, const ExpiringWriteOptions& options,
-                       const Fence* fence) final {
+                       const SchemaCheck* schema_check) final {
         if constexpr (std::same_as<typename B::WriteResult, Result<void>>) {
-            return write_fenced(key, value, Always(), options, fence);
+            return write_checked(key, value, Always(), options, schema_check);
         } else {
-            KVILT_TRY(write_fenced(key, value, Always(), options, fence));
+            KVILT_TRY(write_checked(key, value, Always(), options, schema_check));
             return {};
         }
     }
     Result<bool> write_if(Bytes key, const std::optional<Bytes>& value, const Equals& condition,
-                          const ExpiringWriteOptions& options, const Fence* fence) final {
+                          const ExpiringWriteOptions& options, const SchemaCheck* schema_check) final {
         if constexpr (forwards<Capability::conditional_writes>)
-            return write_fenced(key, value, condition, options, fence);
+            return write_checked(key, value, condition, options, schema_check);
         std::abort();
     }
     Result<void> commit(const Batch& batch, const WriteOptions& options) final {
@@ -173,10 +173,10 @@ private:
     }
 
     template <class Condition>
-    [[KVILT_ALWAYS_INLINE]] auto write_fenced(Bytes key, const std::optional<Bytes>& value, const Condition& condition,
-                                              const ExpiringWriteOptions& options, const Fence* fence) {
-        if constexpr (forwards<Capability::fences>)
-            if (fence != nullptr) return backend_.write(key, value, condition, narrow(options), *fence);
+    [[KVILT_ALWAYS_INLINE]] auto write_checked(Bytes key, const std::optional<Bytes>& value, const Condition& condition,
+                                               const ExpiringWriteOptions& options, const SchemaCheck* schema_check) {
+        if constexpr (forwards<Capability::schema_checks>)
+            if (schema_check != nullptr) return backend_.write(key, value, condition, narrow(options), *schema_check);
         return backend_.write(key, value, condition, narrow(options));
     }
 
@@ -245,7 +245,7 @@ public:
     }
 
     Result<void> flush() override {
-        if constexpr (forwards<Capability::tables>) return backend_.flush();
+        if constexpr (forwards<Capability::sstables>) return backend_.flush();
         return {};
     }
     Result<void> compact() override {
@@ -283,10 +283,10 @@ public:
         return failure(Errc::invalid_argument, "back up",
                        "the database wraps a remote store: use copy() or the server's own tool, such as pg_dump");
     }
-    Result<void> back_up_nodes([[maybe_unused]] cluster::WriteBackup write) override {
+    Result<void> back_up_nodes([[maybe_unused]] ring::WriteBackup write) override {
         if constexpr (Provides<B, Capability::replicated> && forwards<Capability::syncs> &&
                       forwards<Capability::durable>)
-            return cluster::RingBackup<B>(backend_).run(write);
+            return ring::RingBackup<B>(backend_).run(write);
         std::abort();
     }
     bool share_ring([[maybe_unused]] std::string_view type, [[maybe_unused]] void* ref) override {
@@ -320,7 +320,7 @@ public:
                        "declare the store as kvilt::Monitored<S>, or call stats()");
     }
     bool apply_foreign_commit([[maybe_unused]] Bytes records) override {
-        if constexpr (reaches_engines && Provides<B, Capability::tables, Capability::durable> &&
+        if constexpr (reaches_engines && Provides<B, Capability::sstables, Capability::durable> &&
                       !Provides<B, Capability::sharded>)
             return backend_.engine_at(0).apply_foreign_commit(records);
         return false;
@@ -337,4 +337,4 @@ private:
     S store_;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,5 +1,5 @@
 // Type-erased backends, parameterized by capabilities instead of policies. Each operation is one virtual call.
-// docs/decisions/0063-a-database-is-a-type-erased-backend.md
+// docs/decisions/0063-implement-database-as-a-type-erased-backend.md
 #pragma once
 
 #include <kvilt/core/stats.hpp>
@@ -15,7 +15,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Owns an AnyCursor. A std::unique_ptr would work, but takes longer to compile than this whole class.
 class ErasedCursor {
@@ -65,8 +65,8 @@ public:
     }
     template <class Options>
     Result<void> write(Bytes key, const std::optional<Bytes>& value, Always, const Options& options,
-                       const Fence& fence) {
-        return any_->write(key, value, widen(options), &fence);
+                       const SchemaCheck& schema_check) {
+        return any_->write(key, value, widen(options), &schema_check);
     }
     template <class Options>
     Result<bool> write(Bytes key, const std::optional<Bytes>& value, const Equals& condition, const Options& options) {
@@ -74,8 +74,8 @@ public:
     }
     template <class Options>
     Result<bool> write(Bytes key, const std::optional<Bytes>& value, const Equals& condition, const Options& options,
-                       const Fence& fence) {
-        return any_->write_if(key, value, condition, widen(options), &fence);
+                       const SchemaCheck& schema_check) {
+        return any_->write_if(key, value, condition, widen(options), &schema_check);
     }
 
     Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
@@ -223,4 +223,4 @@ using DatabaseBackend =
                   Capability::threads_many, Capability::expires, Capability::transactions>;
 using DatabaseTransaction = ErasedTransaction<DatabaseBackend>;
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -4,7 +4,7 @@
 
 #include <kvilt/core/policy.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // These capabilities change a backend's types or operations in ways that AnyBackend cannot express.
 inline constexpr Capabilities never_erased{
@@ -14,8 +14,8 @@ inline constexpr Capabilities never_erased{
 
 // The capabilities that index builds, migrations and drops use, if the store has them.
 inline constexpr Capabilities row_work_capabilities{
-    Capability::ordered_keys, Capability::sharded, Capability::conditional_writes,
-    Capability::fences,       Capability::batches, Capability::conditional_batches,
+    Capability::ordered_keys,  Capability::sharded, Capability::conditional_writes,
+    Capability::schema_checks, Capability::batches, Capability::conditional_batches,
     Capability::range_erase};
 
 // Adds the capabilities that a BasicDatabase's template arguments imply.
@@ -23,7 +23,7 @@ constexpr Capabilities required_capabilities(Capabilities all) noexcept {
     if (all.has(Capability::transactions)) all |= {Capability::snapshots, Capability::conditional_batches};
     if (all.has({Capability::transactions, Capability::ordered_keys})) all |= {Capability::range_erase};
     if (all.has(Capability::conditional_batches))
-        all |= {Capability::batches, Capability::conditional_writes, Capability::fences};
+        all |= {Capability::batches, Capability::conditional_writes, Capability::schema_checks};
     if (all.has({Capability::conditional_writes, Capability::ordered_keys}))
         all |= {Capability::snapshots}; // index queries and Table::verify() read from a snapshot
     if (all.has({Capability::expires, Capability::batches})) all |= {Capability::deadlines};
@@ -34,13 +34,13 @@ constexpr Capabilities required_capabilities(Capabilities all) noexcept {
 constexpr Capabilities erased_capabilities(Capabilities all) noexcept {
     all |= {Capability::type_erased, Capability::multi_get, Capability::embedded};
     if (all.has(Capability::ordered_keys)) all |= {Capability::sharded};
-    if (all.has(Capability::durable)) all |= {Capability::tables, Capability::files, Capability::checkpoints};
+    if (all.has(Capability::durable)) all |= {Capability::sstables, Capability::files, Capability::checkpoints};
     return all;
 }
 
 constexpr Capabilities erased_transaction_capabilities(Capabilities store) noexcept {
     return (store | Capabilities{Capability::in_transaction}) -
-           Capabilities{Capability::transactions, Capability::syncs, Capability::tables,
+           Capabilities{Capability::transactions, Capability::syncs, Capability::sstables,
                         Capability::embedded,     Capability::files, Capability::checkpoints};
 }
 
@@ -95,9 +95,10 @@ struct HidesNothing {
     static_assert(!hidden.has(Capability::expires),
                   "kvilt: a store with TTLs needs a BasicDatabase with Capability::expires, so that its maps preserve "
                   "and clear TTLs correctly.");
-    static_assert(!hidden.has(Capability::fences) || !Real::provides.has(Capability::remote),
-                  "kvilt: a remote store needs a BasicDatabase with Capability::fences or Capability::transactions, so "
-                  "that its maps notice schema changes made by other processes.");
+    static_assert(
+        !hidden.has(Capability::schema_checks) || !Real::provides.has(Capability::remote),
+        "kvilt: a remote store needs a BasicDatabase with Capability::schema_checks or Capability::transactions, so "
+        "that its maps notice schema changes made by other processes.");
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,5 +1,5 @@
 // The type-erased interface through which backups, bulk loads and change feeds access the engines of a store.
-// docs/decisions/0093-one-engine-with-run-time-switches.md
+// docs/decisions/0093-give-database-one-engine-with-run-time-switches.md
 //
 // Backups, BulkLoad and ChangeFeed are written against these classes, and get them from maintenance_of(). They
 // therefore work alike on a Store and on a Database, and a file that uses them on a Database compiles no engine. There
@@ -17,7 +17,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // ---- backups
 
@@ -69,8 +69,8 @@ struct StoreFiles {
 
 // ---- bulk loads
 
-// One sorted run per engine; see table::BulkRun for the contracts. Destroying the load deletes the runs that it has not
-// installed. The store must outlive it.
+// One sorted run per engine; see table::detail::BulkRun for the contracts. Destroying the load deletes the runs that it
+// has not installed. The store must outlive it.
 class AnyLoad {
 public:
     virtual ~AnyLoad() = default;
@@ -87,21 +87,22 @@ public:
     // has a key with this prefix, either now or at the time of install().
     virtual Result<void> require_absent(Bytes prefix) = 0;
     virtual Result<void> finish() = 0;
-    // Follows finish(). Fails if one of the fences no longer holds.
-    virtual Result<void> install(const Batch& fences) = 0;
+    // Follows finish(). Fails if one of the schema checks no longer holds.
+    virtual Result<void> install(const Batch& schema_checks) = 0;
 };
 
 // ---- change feeds
 
 // A position between two commits of an engine.
 struct HistoryPosition {
-    std::uint64_t timeline = 0; // see log::Timeline
+    std::uint64_t timeline = 0; // see log::detail::Timeline
     Sequence seen = 0;          // the last commit before this position
     LogPosition log{};          // at or before the next frame
 };
 
 [[KVILT_COLD]] inline std::unexpected<Error> history_gap(const std::string& why) {
-    return failure(Errc::gap, "read changes", why + "; take a fresh copy with kvilt::copy_and_subscribe()");
+    return failure(Errc::history_unavailable, "read changes",
+                   why + "; take a fresh copy with kvilt::copy_and_subscribe()");
 }
 
 // Reads the commits of one engine in order. Not thread-safe. It holds no lock or epoch pin, so it never blocks the
@@ -140,14 +141,14 @@ public:
     // Returns the positions just after the last commits that a snapshot sees. `snapshot` points to a ReadPoint of the
     // real backend, and `ends` must have been read from log_ends() before that was taken.
     virtual std::vector<HistoryPosition> positions(std::span<const LogPosition> ends, const void* snapshot) const = 0;
-    // Returns Errc::gap if the position comes from another store or from a timeline that this store does not share, or
-    // if the next commit is missing.
+    // Returns Errc::history_unavailable if the position comes from another store or from a timeline that this store
+    // does not share, or if the next commit is missing.
     virtual Result<std::unique_ptr<AnyCommitReader>> read_from(std::size_t shard, HistoryPosition position) = 0;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 template <class B>
 class EachEngine; // detail/shards/each_engine.hpp, which <kvilt/store.hpp> includes
@@ -161,4 +162,4 @@ decltype(auto) maintenance_of(B& backend) noexcept {
         return EachEngine<B>(backend);
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

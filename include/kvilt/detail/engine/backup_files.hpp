@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // A streaming XXH3 hash. For a whole file, the result matches the output of `xxhsum -H3`.
 class ContentHash {
@@ -160,7 +160,7 @@ private:
     CopyProgress& progress_;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/engine/backup_files.ipp>

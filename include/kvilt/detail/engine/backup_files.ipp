@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/engine/backup_files.hpp>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 KVILT_DECL Result<std::string> read_text(FileSystem& files, const std::string& path) {
     std::string text;
@@ -245,4 +245,4 @@ KVILT_DECL bool BackupWriter::share(const BackupFile& file) const {
            environment_.files->link(earlier, place_of(file.path)).has_value();
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Hard-links the SSTables and writes a new manifest. The caller has already flushed.
 template <class P>
@@ -92,7 +92,7 @@ private:
             const detail::MutexLock lock(state_.writer);
             last = state_.published.load();
             state_.active->index.for_each([&](const LogRecord* head) {
-                if (!result || head->kind() != Kind::put) return;
+                if (!result || head->kind() != RecordKind::put) return;
                 Record record = head->record();
                 record.sequence = ++sequence_;
                 result = add(record);
@@ -121,4 +121,4 @@ Result<void> checkpoint_log(State<P>& state, const std::string& directory) {
     return LogCheckpoint<P>(state, directory).run();
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

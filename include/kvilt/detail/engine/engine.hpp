@@ -30,7 +30,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Selects whether a commit performs a requested WAL sync itself or leaves it to the caller. A caller that commits many
 // frames, or that holds a lock, can sync once at the end.
@@ -92,23 +92,23 @@ public:
 
     // ---- writing
 
-    template <class Options = PutOptions, std::same_as<detail::Fence>... Fences>
+    template <class Options = PutOptions, std::same_as<detail::SchemaCheck>... SchemaChecks>
     [[KVILT_ALWAYS_INLINE]] Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options,
-                                               const Fences&... fences) {
-        const Cell cell{.kind = value ? Kind::put : Kind::tombstone, .value = value.value_or(Bytes())};
+                                               const SchemaChecks&... schema_checks) {
+        const Cell cell{.kind = value ? RecordKind::put : RecordKind::tombstone, .value = value.value_or(Bytes())};
         if constexpr (TtlOptions<Options>) {
             KVILT_TRY_ASSIGN(deadline, value ? deadline_of(options) : no_deadline);
             const DeadlineStamp stamp(deadline);
             return write_record({.key = key, .cell = {cell.kind, stamp.bytes(), cell.value}}, {.sync = options.sync},
-                                fences...);
+                                schema_checks...);
         } else {
-            return write_record({.key = key, .cell = cell}, options, fences...);
+            return write_record({.key = key, .cell = cell}, options, schema_checks...);
         }
     }
 
-    template <class Options = PutOptions, std::same_as<detail::Fence>... Fences>
+    template <class Options = PutOptions, std::same_as<detail::SchemaCheck>... SchemaChecks>
     Result<bool> write(Bytes key, std::optional<Bytes> desired, const Equals& condition, const Options& options,
-                       const Fences&... fences) {
+                       const SchemaChecks&... schema_checks) {
         std::optional<Deadline> deadline;
         if constexpr (TtlOptions<Options>)
             if (options.has_deadline()) {
@@ -120,8 +120,8 @@ public:
         bool equal = false;
         Deadline current = no_deadline;
         const auto compare = [&]() -> Result<bool> {
-            if (!(fences.holds() && ...)) [[unlikely]]
-                return detail::Fence::stale();
+            if (!(schema_checks.holds() && ...)) [[unlikely]]
+                return detail::SchemaCheck::stale();
             detail::Comparison found{condition.value};
             KVILT_TRY(found.read(*this, key));
             equal = found.equal;
@@ -130,7 +130,7 @@ public:
         };
         const auto append_desired = [&]() KVILT_REQUIRES(writer_lock) {
             const DeadlineStamp stamp(expires && desired ? deadline.value_or(current) : no_deadline);
-            const Kind kind = desired ? Kind::put : Kind::tombstone;
+            const RecordKind kind = desired ? RecordKind::put : RecordKind::tombstone;
             return append({.key = key, .cell = {.kind = kind, .stamp = stamp.bytes(), .value = value}});
         };
         const std::size_t bytes =
@@ -146,7 +146,7 @@ public:
     // Writes a metadata record for the ring node that owns this engine. These records are few and small, and each one
     // replaces its predecessor, so like erases they are exempt from the memory budget.
     Result<void> put_metadata(Bytes key, Bytes value) {
-        const Record record{.key = key, .cell = {.kind = Kind::put, .value = value}};
+        const Record record{.key = key, .cell = {.kind = RecordKind::put, .value = value}};
         const std::size_t bytes = LogRecord::bytes_for(record);
         const auto write = [&]() KVILT_REQUIRES(writer_lock) { return append(record); };
         return or_in_reserve(commit_frame(bytes, false, Always(), write, {}), bytes, write);
@@ -176,7 +176,7 @@ public:
     }
 
     Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions& options) {
-        return commit_if(batch, [&] { return kvilt::detail::all_equal(*this, condition); }, options);
+        return commit_if(batch, [&] { return detail::all_equal(*this, condition); }, options);
     }
 
     // Applies the batch if `check()`, which returns Result<bool>, yields true. Returns the result of the check.
@@ -245,7 +245,7 @@ public:
         const Pin pin(state_->epochs);
         bool live = false;
         KVILT_TRY(reader_.find_newest(pin, key, [&](const Record& record) {
-            live = record.cell.kind == Kind::put;
+            live = record.cell.kind == RecordKind::put;
             if (live) use(record);
         }));
         maintenance_.after_read(pin);
@@ -458,11 +458,11 @@ public:
         if constexpr (P::tables) {
             const auto& version = *state_->current_view().tables;
             const TableStats tables = state_->tables->stats(version);
-            result.tables = tables.files;
+            result.sstables = tables.files;
             result.runs = tables.runs;
-            result.table_bytes = tables.bytes;
-            result.table_entries = tables.entries;
-            result.table_tombstones = tables.tombstones;
+            result.sstable_bytes = tables.bytes;
+            result.sstable_entries = tables.entries;
+            result.sstable_tombstones = tables.tombstones;
             result.cache_bytes = tables.cache_bytes;
             result.cache_hits = tables.cache_hits;
             result.cache_misses = tables.cache_misses;
@@ -506,7 +506,7 @@ public:
 
     // Detects a close() from inside a read callback or a codec, both of which run under an epoch pin.
     Result<void> check_may_close() const {
-        if (state_->epochs.pinned_by_this_thread()) return kvilt::detail::closed_by_callback();
+        if (state_->epochs.pinned_by_this_thread()) return detail::closed_by_callback();
         return {};
     }
 
@@ -538,7 +538,7 @@ public:
         bool found = false;
         const detail::MutexLock lock(state_->writer);
         state_->active->index.for_each(
-            [&](const LogRecord* head) { found = found || (head->kind() == Kind::put && matches(head->key())); });
+            [&](const LogRecord* head) { found = found || (head->kind() == RecordKind::put && matches(head->key())); });
         return found;
     }
 
@@ -635,16 +635,16 @@ public:
 
     // ---- committing
 
-    template <std::same_as<detail::Fence>... Fences>
-    Result<void> write_record(const Record& record, const WriteOptions& options, const Fences&... fences) {
+    template <std::same_as<detail::SchemaCheck>... SchemaChecks>
+    Result<void> write_record(const Record& record, const WriteOptions& options, const SchemaChecks&... schema_checks) {
         KVILT_TRY(check_sizes(record.key.size(), record.cell.value.size()));
-        const auto append_fenced = [&]() KVILT_REQUIRES(writer_lock) -> Result<LogPosition> {
-            if (!(fences.holds() && ...)) [[unlikely]]
-                return detail::Fence::stale();
+        const auto append_checked = [&]() KVILT_REQUIRES(writer_lock) -> Result<LogPosition> {
+            if (!(schema_checks.holds() && ...)) [[unlikely]]
+                return detail::SchemaCheck::stale();
             return append(record);
         };
-        const bool grows = record.cell.kind == Kind::put;
-        return commit_frame(LogRecord::bytes_for(record), grows, Always(), append_fenced, options);
+        const bool grows = record.cell.kind == RecordKind::put;
+        return commit_frame(LogRecord::bytes_for(record), grows, Always(), append_checked, options);
     }
 
     [[KVILT_ALWAYS_INLINE]] Result<LogPosition> append(const Record& record) KVILT_REQUIRES(writer_lock) {
@@ -741,7 +741,7 @@ private:
                 return snapshot != nullptr ? state_->snapshots.shows(cell, *snapshot) : state_->snapshots.shows(cell);
             };
         else
-            return [](const Cell& cell) { return cell.kind == Kind::put; };
+            return [](const Cell& cell) { return cell.kind == RecordKind::put; };
     }
 
     // Forwards live records to `use`. This is a struct rather than a lambda, because a lambda would have to store a
@@ -978,4 +978,4 @@ private:
     [[KVILT_NO_UNIQUE_ADDRESS]] ExpiryOf<P> expiry_; // destroyed first: its timer uses the other members
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -11,7 +11,7 @@
 #include <new>
 #include <utility>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // A store rejects writes until resume() for either of two independent reasons, and keeps the first error of each kind:
 //
@@ -69,7 +69,7 @@ public:
     // Whether there is a failure, and a full disk or an exhausted quota has caused it.
     bool failed_for_space() const noexcept {
         const detail::MutexLock lock(mutex_);
-        return !failure_ && kvilt::detail::os::is_disk_full(failure_.error().os_code);
+        return !failure_ && os::is_disk_full(failure_.error().os_code);
     }
 
     void clear_failure() { clear(&failure_); }
@@ -116,4 +116,4 @@ private:
 KVILT_PRECOMPILED(Health<threads::One>);
 KVILT_PRECOMPILED(Health<threads::Many>);
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

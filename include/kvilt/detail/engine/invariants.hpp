@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // check() returns a description of the first violation that it finds, or an empty string. A violation is reported as
 // soon as it exists, even if it would take a crash or a compaction for any read to go wrong.
@@ -103,4 +103,4 @@ std::string_view check_invariants(Local& backend) {
     return violation;
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -1,5 +1,5 @@
 // A point-in-time view of an engine's files, which a backup can copy while the engine keeps running.
-// docs/decisions/0038-backups-share-files.md
+// docs/decisions/0038-make-backups-incremental-by-hard-linking-files-between-them.md
 #pragma once
 
 #include <kvilt/detail/engine/any_engines.hpp>
@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Pins the SSTables and log segments that were live at construction. The engine must outlive this object.
 template <class P>
@@ -174,4 +174,4 @@ std::vector<std::unique_ptr<PinnedFiles>> pin_live_files(const std::vector<Engin
     return pinned;
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

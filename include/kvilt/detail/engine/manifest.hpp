@@ -17,7 +17,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Reads and writes the manifest. Not thread-safe; an open engine protects it with the maintainer lock.
 //
@@ -101,7 +101,7 @@ public:
     // An alternative to rewrite() for a manifest from read(). If the file already holds exactly the bytes that
     // rewrite() would write, prepares it for appends and returns true. Nothing is written or synced. Otherwise, or
     // after any error, returns false, and the caller must call rewrite().
-    // docs/decisions/0073-an-idle-open-writes-nothing.md
+    // docs/decisions/0073-keep-the-manifest-when-a-process-only-reads.md
     KVILT_DECL bool keep(const ManifestState& state);
 
     // Syncs the manifest, CURRENT and the directory, if keep() has deferred that. Call this before reporting a write as
@@ -189,7 +189,7 @@ private:
     ManifestState state_{};
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/engine/manifest.ipp>

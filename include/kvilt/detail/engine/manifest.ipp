@@ -4,7 +4,7 @@
 #include <kvilt/detail/engine/manifest.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 KVILT_DECL Result<bool> Manifest::exists(FileSystem& files, const std::string& directory) {
     return files.exists(current_path(directory));
@@ -332,4 +332,4 @@ KVILT_DECL Result<void> Manifest::write_edit(EditEncoder& edit, std::uint64_t id
     return {};
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 using Formats = std::vector<std::pair<std::string, std::string>>; // pairs of policy slot and format name
 
@@ -109,7 +109,7 @@ private:
     KVILT_DECL void forget_oldest_freed();
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/engine/manifest_state.ipp>

@@ -1,10 +1,10 @@
 // Definitions for manifest_state.hpp.
 #pragma once
 
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/engine/manifest_state.hpp>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 KVILT_DECL bool has_format(const Formats& formats, const char* slot) noexcept {
     return std::any_of(formats.begin(), formats.end(), [slot](const auto& one) { return one.first == slot; });
@@ -235,4 +235,4 @@ KVILT_DECL std::size_t ManifestState::most_runs_in_a_level() const {
     return most;
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -1,10 +1,10 @@
 // The engine's monitoring hooks. These defaults compile to nothing, and <kvilt/monitoring.hpp> specializes them.
-// docs/decisions/0037-a-monitor-is-part-of-the-type.md
+// docs/decisions/0037-make-monitoring-part-of-the-stores-type.md
 #pragma once
 
 #include <kvilt/core/activity.hpp>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 template <class P>
 struct State;
@@ -23,7 +23,7 @@ public:
 template <class P>
 class TaskTimer {
 public:
-    TaskTimer(const State<P>&, Task) noexcept {}
+    TaskTimer(const State<P>&, BackgroundTask) noexcept {}
     template <class Bytes>
     void finish(Bytes) const noexcept {}
 };
@@ -53,4 +53,4 @@ using FoundOf = typename FoundIn<P>::type;
 template <class P>
 concept Monitored = requires { typename P::MemTable::EventHook; };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

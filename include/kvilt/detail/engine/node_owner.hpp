@@ -1,5 +1,5 @@
 // Records which store owns a ring node or shard that lives outside the store's directory, so that a copy of the store
-// cannot open it too. docs/formats/stamps.md, docs/decisions/0054-node-directories-have-one-owner.md
+// cannot open it too. docs/formats/stamps.md, docs/decisions/0054-record-the-owner-of-each-external-node-directory.md
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -11,7 +11,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // A copy of a store's directory is identical to the original, so it refers to the same external directories. Opening
 // them from the copy would be harmful. External ring nodes would advance to generations that the nodes inside the
@@ -92,7 +92,7 @@ private:
     std::optional<KnownStore> known_;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/engine/node_owner.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/engine/node_owner.hpp>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 KVILT_DECL Result<void> NodeOwner::check() const {
     KVILT_TRY_ASSIGN(external, is_external());
@@ -131,4 +131,4 @@ KVILT_DECL std::unexpected<Error> NodeOwner::owned_by_other(const std::string& o
                        " must not use it: open that store instead, and use Backups to make an independent copy");
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // The conflict policy that a replica's engine uses. Records carry stamps, which the engine stores but never interprets.
 struct OpaqueStamps {
@@ -57,7 +57,7 @@ struct EnginePolicies {
                                                                                 Capability::linearizable,
                                                                                 Capability::reads_see_writes,
                                                                                 Capability::conditional_writes,
-                                                                                Capability::fences,
+                                                                                Capability::schema_checks,
                                                                                 Capability::batches,
                                                                                 Capability::conditional_batches,
                                                                                 Capability::embedded} |
@@ -172,4 +172,4 @@ EngineOptions<P> options_per_shard(EngineOptions<P> options, std::size_t shards)
 
 using kvilt::WriteOptions;
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

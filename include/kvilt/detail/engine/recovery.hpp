@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Creates the state of an in-memory store, which has nothing to recover.
 template <class P>
@@ -175,7 +175,7 @@ private:
                     if (std::exchange(descriptor, false)) return;
                     highest = std::max(highest, record.sequence());
                     if constexpr (P::erases_ranges)
-                        if (record.kind() == Kind::range_tombstone) return recover_range_tombstone(record);
+                        if (record.kind() == RecordKind::range_tombstone) return recover_range_tombstone(record);
                     recovered.add(record);
                 });
                 state_->active->log_bytes += Frame::header_bytes + frame.records.size();
@@ -224,7 +224,7 @@ private:
                 record->set_older(nullptr);
             } else if (head->sequence() == record->sequence()) {
                 index.replace(head, record);
-            } else if (head->kind() == Kind::tombstone) {
+            } else if (head->kind() == RecordKind::tombstone) {
                 state_->stale_until = state_->log->segment_of(record);
             }
         }
@@ -294,4 +294,4 @@ private:
     std::vector<RangeTombstone> range_tombstones_{};
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

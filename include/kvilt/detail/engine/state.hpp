@@ -29,7 +29,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // A memtable's index and the log segments that hold its records. The two are frozen and flushed as a unit.
 template <class P>
@@ -132,7 +132,7 @@ protected:
 
 // An LSM store flushes a longer WAL than this when it is closed, or else when it has had to replay it a second time. A
 // shorter one is kept, so that a program that writes little on each run does not leave an SSTable each time.
-// docs/decisions/0053-short-runs-continue-the-wal.md
+// docs/decisions/0053-reuse-the-last-wal-segment.md
 inline constexpr std::size_t replay_bytes_max = 256_KiB;
 
 // Statistics of the open store. The writer and the maintainer update them, and any thread may read them.
@@ -242,7 +242,7 @@ struct State {
     // Recovery::index_recovered().
     SegmentNumber stale_until = 0;
     std::size_t bytes_replayed_again = 0; // the part of the WAL that an earlier open or close had already listed
-    [[KVILT_NO_UNIQUE_ADDRESS]] kvilt::detail::ExclusiveUse<Threads> exclusive_use{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] detail::ExclusiveUse<Threads> exclusive_use{};
 
     // Returns the manifest of an open engine. Only recovery, which runs before the engine is shared, uses
     // `disk.manifest` directly.
@@ -284,7 +284,7 @@ struct State {
     }
     // Returns the record's contribution to live_bytes.
     static std::size_t weight(const LogRecord& record) noexcept {
-        return record.kind() == Kind::put ? record.bytes() + Frame::header_bytes : 0;
+        return record.kind() == RecordKind::put ? record.bytes() + Frame::header_bytes : 0;
     }
 
     // Returns the current SuperVersion. The load is seq_cst so that it is ordered after the reader's epoch pin.
@@ -441,4 +441,4 @@ private:
     Atomic<RangeTombstonesPtr*> range_tombstones_{nullptr};
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // The owner and mode of a store, which its copies take over. Only the directory and CURRENT need them, because the file
 // system passes them on to everything that is created later.
@@ -39,7 +39,7 @@ KVILT_DECL Result<void> prepare_checkpoint(const Environment& environment, const
 KVILT_DECL Result<void> remove_copy(FileSystem& files, const std::string& directory,
                                     const std::vector<std::string>& written = {});
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/engine/store_copies.ipp>

@@ -5,7 +5,7 @@
 #include <kvilt/detail/engine/store_copies.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 KVILT_DECL StorePermissions::StorePermissions(const FileSystem& files, const std::string& store)
     : directory_(files.status(detail::join_path(store, "."))), file_(files.status(Manifest::current_path(store))) {
@@ -83,4 +83,4 @@ KVILT_DECL Result<void> remove_copy(FileSystem& files, const std::string& direct
     return detail::remove_own(files, Manifest::current_path(directory));
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // The on-disk state of a store. open_store_directory() resolves the path once and keeps the directory open, so the
 // store keeps using the same directory even if it is renamed.
@@ -72,7 +72,7 @@ KVILT_DECL Result<std::vector<std::string>> list_store_files(FileSystem& files, 
 // wait for its lock, because the lock then belongs to a directory that the caller did not ask for.
 KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const OpenOptions& options, const Formats& formats);
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/engine/store_directory.ipp>

@@ -7,7 +7,7 @@
 
 #include <cstdlib>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 KVILT_DECL std::string StoreDirectory::resolve_user_path(const std::string& path) const {
     std::string whole = environment.files->absolute(path);
@@ -171,4 +171,4 @@ KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const OpenOpt
     return true;
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -1,5 +1,5 @@
 // Aborts a debug build if two threads use a threads::One store at the same time.
-// docs/decisions/0065-durations-and-the-thread-check.md
+// docs/decisions/0065-use-saturating-durations.md
 //
 // Every operation of an engine, router or ring starts with enter(). Front ends, collections and transactions reach the
 // data only through those operations, so they need no check of their own.
@@ -22,7 +22,7 @@
 #include <cstdio>
 #include <cstdlib>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // The primary template is for threads::Many and checks nothing.
 template <bool many>
@@ -92,4 +92,4 @@ private:
 template <ThreadsTag Threads>
 using ExclusiveUse = ExclusiveUseOf<Threads::many>;
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -6,7 +6,7 @@
 #include <kvilt/detail/env/fork_guard.hpp>
 #include <kvilt/detail/env/os/process_events.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Starts counting forks. Only the first call in each shared library installs a fork handler. Throws std::bad_alloc if
 // that failed.
@@ -20,4 +20,4 @@ inline void count_forks() {
     if (!registered) throw_bad_alloc();
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

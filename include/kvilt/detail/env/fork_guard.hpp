@@ -11,7 +11,7 @@
 #include <cstdint>
 #include <new>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Remembers the process that created an object.
 class CreatorProcess {
@@ -77,4 +77,4 @@ private:
     }
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Links can be cut and healed, for tests and failure drills. Thread-safe, except that grow() and attach() need
 // exclusive access. Endpoints must outlive the last message.
@@ -81,4 +81,4 @@ private:
     std::atomic<std::size_t> cuts_{0}; // the number of links currently cut
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,5 +1,5 @@
 // Lets maps, scans, snapshots and other handles outlive their store safely.
-// docs/decisions/0052-handles-outlive-their-store.md
+// docs/decisions/0052-let-handles-outlive-their-store.md
 //
 // A store owns its backend through a BackendOwner. A handle refers to the backend through a BackendRef, and uses a
 // Lease for any resource that must be returned to the backend, such as a cursor, a snapshot or unfinished files. All
@@ -28,7 +28,7 @@
 #include <mutex>
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 [[KVILT_COLD, KVILT_NOINLINE]] inline std::unexpected<Error> store_is_closed() {
     return failure(Errc::closed, "use store", "the store was closed or moved from; open it again");
@@ -349,7 +349,7 @@ private:
     bool owns_ = true;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/lifetime.ipp>

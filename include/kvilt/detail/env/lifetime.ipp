@@ -5,7 +5,7 @@
 
 #include <cstdlib>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL std::shared_ptr<Lifetime> Lifetime::make(bool ends_at_fork, const void* watched) {
     auto lifetime = std::make_shared<Lifetime>();
@@ -67,4 +67,4 @@ KVILT_DECL void throw_handle_is_closed() {
     std::abort();
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,5 +1,5 @@
 // Lets a thread call an engine on the condition that the call does not wait for the device.
-// docs/decisions/0075-requests-finish-at-their-quorum.md
+// docs/decisions/0075-finish-requests-at-their-quorum.md
 //
 // A ring tries each request on the client's own thread first, and hands it to a thread of the node only if it would
 // wait. Code that is about to wait for a device, or for a lock whose owner may be doing so, asks NoWait::is_active().
@@ -14,7 +14,7 @@
 #include <cerrno>
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Forbids the current thread to wait while it exists. Scopes may be nested.
 class NoWait {
@@ -78,4 +78,4 @@ private:
     SyncObserver* outer_;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -6,7 +6,7 @@
 
 #include <cerrno>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 constexpr Errc errc_of(int os_code) noexcept {
     if (os::is_disk_full(os_code)) return Errc::full;
@@ -19,7 +19,7 @@ KVILT_DECL std::unexpected<Error> os_failure(const char* operation, std::string 
 
 KVILT_DECL std::unexpected<Error> removed_while_open(const char* operation, const std::string& path);
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/os_error.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/env/os_error.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Returns a suggested fix, or an empty string if the error is self-explanatory.
 constexpr const char* suggestion_for(int os_code) noexcept {
@@ -47,4 +47,4 @@ KVILT_DECL std::unexpected<Error> removed_while_open(const char* operation, cons
                    ENOENT);
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -6,7 +6,7 @@
 
 #include <string>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // With an empty `name`, the result ends in a separator. It then names only a real directory, and not a link to one.
 KVILT_DECL std::string join_path(Bytes directory, Bytes name);
@@ -34,7 +34,7 @@ KVILT_DECL std::string respelled(std::string path);
 KVILT_DECL std::string store_path(Bytes store, Bytes path);
 KVILT_DECL std::string load_path(Bytes store, Bytes stored);
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/paths.ipp>

@@ -4,7 +4,7 @@
 #include <kvilt/detail/env/os/target.hpp>
 #include <kvilt/detail/env/paths.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL std::string join_path(Bytes directory, Bytes name) {
     return std::string(directory).append("/").append(name);
@@ -49,4 +49,4 @@ KVILT_DECL std::string load_path(Bytes store, Bytes stored) {
                                     : std::string(stored);
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

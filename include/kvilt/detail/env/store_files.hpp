@@ -1,5 +1,5 @@
 // Tells a store's files from the user's, which may share the directory and may have any name.
-// docs/formats/README.md, docs/decisions/0081-a-store-shares-its-directory.md
+// docs/formats/README.md, docs/decisions/0081-recognize-files-by-their-contents.md
 //
 // 1. A file is deleted, truncated or replaced only if this process created it, a manifest or a backup's file list names
 //    it, or origin_of() recognizes it. A name alone proves nothing, unless it starts with "KVILT-".
@@ -14,7 +14,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 enum class FileKind : std::uint8_t {
     log,
@@ -78,7 +78,7 @@ KVILT_DECL Result<std::unique_ptr<File>> recreate(FileSystem& files, const std::
 // Like recreate(), but appends ".new" to `path` until the name is available.
 KVILT_DECL Result<std::unique_ptr<File>> create_temporary(FileSystem& files, std::string& path);
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/store_files.ipp>

@@ -6,7 +6,7 @@
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/env/store_files.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 namespace signatures {
 
@@ -218,4 +218,4 @@ KVILT_DECL Result<std::unique_ptr<File>> create_temporary(FileSystem& files, std
             return file;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

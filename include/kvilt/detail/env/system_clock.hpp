@@ -9,7 +9,7 @@
 #include <kvilt/detail/env/posix/clock.hpp>
 #endif
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 #ifdef KVILT_WINDOWS
 using SystemClock = WindowsClock;
@@ -17,4 +17,4 @@ using SystemClock = WindowsClock;
 using SystemClock = PosixClock;
 #endif
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

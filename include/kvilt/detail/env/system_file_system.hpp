@@ -9,7 +9,7 @@
 #include <kvilt/detail/env/posix/file_system.hpp>
 #endif
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 #ifdef KVILT_WINDOWS
 using SystemFileSystem = WindowsFileSystem;
@@ -17,4 +17,4 @@ using SystemFileSystem = WindowsFileSystem;
 using SystemFileSystem = PosixFileSystem;
 #endif
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

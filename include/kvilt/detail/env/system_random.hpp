@@ -9,7 +9,7 @@
 #include <kvilt/detail/env/posix/random.hpp>
 #endif
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 #ifdef KVILT_WINDOWS
 using SystemRandom = WindowsRandom;
@@ -17,4 +17,4 @@ using SystemRandom = WindowsRandom;
 using SystemRandom = PosixRandom;
 #endif
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

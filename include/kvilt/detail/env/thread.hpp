@@ -9,7 +9,7 @@
 #include <kvilt/detail/env/posix/thread.hpp>
 #endif
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 #ifdef KVILT_WINDOWS
 using Thread = WindowsThread;
@@ -17,4 +17,4 @@ using Thread = WindowsThread;
 using Thread = PosixThread;
 #endif
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

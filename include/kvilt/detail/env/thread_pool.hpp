@@ -1,6 +1,6 @@
 // The threads that the workers of a ThreadExecutor share. This header gets its clocks from <condition_variable> because
 // <chrono> pulls in <sstream>, which would slow down the compilation of every user file.
-// docs/decisions/0094-workers-share-an-elastic-pool.md
+// docs/decisions/0094-run-background-work-on-a-pool-without-an-upper-limit.md
 #pragma once
 
 #include <kvilt/detail/env/fork_guard.hpp>
@@ -13,7 +13,7 @@
 #include <optional>
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // An elastic thread pool. A worker occupies a thread only while its task runs.
 //
@@ -88,7 +88,7 @@ private:
     std::optional<Thread> last_exited_{};
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/thread_pool.ipp>

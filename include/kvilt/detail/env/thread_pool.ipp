@@ -8,7 +8,7 @@
 
 #include <algorithm>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL ThreadPool::PooledWorker::~PooledWorker() {
     ThreadPool& pool = *pool_;
@@ -157,4 +157,4 @@ KVILT_DECL void ThreadPool::stop_ticking(PooledWorker& worker) noexcept {
     *link = worker.next_ticking_;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

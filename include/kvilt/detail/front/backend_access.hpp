@@ -7,7 +7,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // A friend of every front end.
 struct BackendAccess {
@@ -60,4 +60,4 @@ struct BackendAccess {
 template <class S>
 using BackendIn = std::remove_cvref_t<decltype(BackendAccess::backend(std::declval<S&>()))>;
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

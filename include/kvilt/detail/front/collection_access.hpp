@@ -6,7 +6,7 @@
 
 #include <optional>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 template <class C>
 concept IsCollection = requires { typename C::CollectionTag; };
@@ -51,4 +51,4 @@ struct CollectionAccess {
     }
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -10,7 +10,7 @@
 #include <string_view>
 #include <type_traits>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 template <ReplicationKind kind>
 struct ReplicationNeedsRingHeader {
@@ -22,7 +22,7 @@ template <class MemTable, class Log, class Table, class Partition, class Replica
 struct ComposedBackend : ReplicationNeedsRingHeader<Replication::kind> {
     using EnginePolicies = engine::EnginePolicies<MemTable, Log, Table, Conflict>;
     using type = std::conditional_t<Partition::provides.has(Capability::sharded),
-                                    cluster::Router<EnginePolicies, Partition>, engine::Engine<EnginePolicies>>;
+                                    shards::Router<EnginePolicies, Partition>, engine::Engine<EnginePolicies>>;
     using Options = BasicWriteOptions<EnginePolicies::expires, false>;
     using Put = Result<void>;
 };
@@ -64,4 +64,4 @@ auto engine_options(const typename C::Options& options) {
     return chosen;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Whether `Merge` is a conflict::MergeFunction, which works on encoded values, rather than a function of decoded ones.
 template <class Merge, class Value>
@@ -85,4 +85,4 @@ Result<bool> update_merged(const B& backend, Bytes key, Merge& merge, Change& ch
     return true;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,5 +1,5 @@
 // Gives a Store a monitor, through its memtable policy. Include <kvilt/monitoring.hpp> rather than this file.
-// docs/decisions/0037-a-monitor-is-part-of-the-type.md
+// docs/decisions/0037-make-monitoring-part-of-the-stores-type.md
 #pragma once
 
 #include <kvilt/detail/engine/monitor/monitored_backend.hpp>
@@ -9,7 +9,7 @@
 #include <functional>
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // A memtable policy that enables monitoring. It is otherwise identical to `MemTable`, including on disk.
 template <MemTablePolicy MemTable, class Hook>
@@ -32,15 +32,15 @@ struct OptionalHook : std::function<void(const Event&)> {
 
 template <engine::Monitored P, class Backend>
 struct MonitoredBackendOf<P, Backend> {
-    using type = cluster::MonitoredBackend<Backend>;
+    using type = engine::MonitoredBackend<Backend>;
 };
 
 // Times each transaction attempt from its start to the end of its commit. Calls to the hook are deferred until the
 // attempt ends. If the hook ran during the attempt, its writes would be rejected or would block on the transaction's
 // locks.
 template <class Local>
-struct TransactionMonitor<cluster::MonitoredBackend<Local>> {
-    using Backend = cluster::MonitoredBackend<Local>;
+struct TransactionMonitor<engine::MonitoredBackend<Local>> {
+    using Backend = engine::MonitoredBackend<Local>;
     using Unmonitored = Local;
 
     explicit TransactionMonitor(Backend& backend) : backend_(backend), span_(backend, StoreCall::transaction) {}
@@ -52,4 +52,4 @@ private:
     typename Backend::Span span_;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,12 +1,14 @@
 // Checks and calls the function that a user passes to update().
 #pragma once
 
+#include <kvilt/detail/core/namespaces.hpp>
+
 #include <concepts>
 #include <functional>
 #include <optional>
 #include <type_traits>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 template <class CallOperator>
 inline constexpr bool takes_rvalue_reference = false;
@@ -66,4 +68,4 @@ auto copying_result(Change& change, std::optional<Value>& written) {
     };
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -4,7 +4,7 @@
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/log/segment_file.hpp>
 
-namespace kvilt::log::detail {
+namespace kvilt::inline KVILT_ABI::log::detail {
 
 // Used by log::Written and log::Buffered.
 class AnonymousMemory {
@@ -12,7 +12,7 @@ public:
     static constexpr bool appends() noexcept { return true; }
 
     Result<void> create(File&, std::size_t capacity) {
-        KVILT_TRY_BLOCK { pages_ = kvilt::detail::ZeroedPages(capacity); }
+        KVILT_TRY_BLOCK { pages_ = detail::ZeroedPages(capacity); }
         KVILT_CATCH(const std::bad_alloc&) { return failure(Errc::full, "open segment", "out of memory"); }
         return {};
     }
@@ -38,7 +38,7 @@ public:
     }
 
 private:
-    kvilt::detail::ZeroedPages pages_{};
+    detail::ZeroedPages pages_{};
 };
 
-} // namespace kvilt::log::detail
+} // namespace kvilt::inline KVILT_ABI::log::detail

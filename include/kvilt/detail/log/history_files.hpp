@@ -14,15 +14,13 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::log {
+namespace kvilt::inline KVILT_ABI::log::detail {
 
 // A new timeline starts each time a store is opened. It shares the previous timeline's history up to `begin`.
 struct Timeline {
     std::uint64_t id = 0;
     Sequence begin = 0; // the last commit that recovery found
 };
-
-namespace detail {
 
 // The name of an archived segment is "history-NUMBER-END", where END is the offset at which its last frame ends.
 inline std::string history_file_name(SegmentNumber number, std::uint32_t end) {
@@ -56,7 +54,7 @@ public:
     // segment is still part of the log. Its history file is then "premature", and remove_premature() deletes it.
     Result<void> load(const LogState& log) {
         KVILT_TRY_ASSIGN(names, files().list(context_.directory));
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         kept_.clear();
         premature_.clear();
         for (const std::string& name : names) {
@@ -70,8 +68,7 @@ public:
         }
         std::sort(kept_.begin(), kept_.end(), [](const auto& a, const auto& b) { return a.number < b.number; });
         claimed_ = settings_.is_claimed;
-        if (!context_.read_only)
-            KVILT_TRY(kvilt::detail::check_replaceable(files(), path_of(std::string(timelines_file))));
+        if (!context_.read_only) KVILT_TRY(detail::check_replaceable(files(), path_of(std::string(timelines_file))));
         bytes_max_ = std::max(bytes_max_, bytes(lock)); // older releases did not record their limit
         KVILT_TRY(read_timelines());
         bytes_max_ = settings_.bytes_max.value_or(bytes_max_);
@@ -80,8 +77,8 @@ public:
 
     // Must be called before the manifest is rewritten. The caller syncs the directory afterwards.
     void remove_premature() {
-        const kvilt::detail::MutexLock lock(mutex_);
-        for (const std::string& path : premature_) static_cast<void>(kvilt::detail::remove_own(files(), path));
+        const detail::MutexLock lock(mutex_);
+        for (const std::string& path : premature_) static_cast<void>(detail::remove_own(files(), path));
         premature_.clear();
         truncate_last();
         trim(bytes_max_);
@@ -89,7 +86,7 @@ public:
 
     // Starts a new timeline. Nothing may commit or subscribe until save_timeline() has succeeded.
     void begin_timeline(Sequence recovered) {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         if (timelines_.size() >= timelines_max) timelines_.erase(timelines_.begin());
         timelines_.push_back({context_.environment.random->next(), recovered});
         unsaved_ = true;
@@ -97,21 +94,21 @@ public:
 
     // Makes the current timeline durable, unless it already is.
     Result<void> save_timeline() {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         if (unsaved_) KVILT_TRY(write_timelines(claimed_));
         unsaved_ = false;
         return {};
     }
 
     bool has_unsaved_timeline() const {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return unsaved_;
     }
 
     // Durably records that the history has subscribers, after which a log without history refuses to write to the
     // store. Until then, no one has a position, so merely opening a store with history does not lock out its owner.
     Result<void> claim() {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         KVILT_ASSERT(!unsaved_);
         if (claimed_ || context_.read_only || !is_on()) return {};
         KVILT_TRY(write_timelines(true));
@@ -121,9 +118,9 @@ public:
 
     // Turns the feed off. Removing HISTORY is the commit point, after which any open deletes the remaining files.
     Result<void> discard() {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         if (!context_.keeps_history) return {};
-        KVILT_TRY(kvilt::detail::remove_own(files(), path_of(std::string(timelines_file))));
+        KVILT_TRY(detail::remove_own(files(), path_of(std::string(timelines_file))));
         on_.store(false);
         unsaved_ = false;
         timelines_.clear();
@@ -136,8 +133,7 @@ public:
     // false if there is no need, because the feed is off or the store's type always turns it on.
     Result<bool> copy_settings_to(FileSystem& to, const std::string& directory) const {
         if (!settings_.is_copied || !is_on()) return false;
-        KVILT_TRY_ASSIGN(file,
-                         to.open(kvilt::detail::join_path(directory, std::string(timelines_file)), OpenMode::create));
+        KVILT_TRY_ASSIGN(file, to.open(detail::join_path(directory, std::string(timelines_file)), OpenMode::create));
         KVILT_TRY(file->write_at(0, encode(false, {})));
         KVILT_TRY(file->sync());
         KVILT_TRY(to.sync_directory(directory));
@@ -146,13 +142,13 @@ public:
 
     // Returns the current timeline. Its id is 0 if the store has never started one.
     Timeline timeline() const {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return timelines_.empty() ? Timeline{} : timelines_.back();
     }
 
     // Returns true if commit `last`, which a subscriber saw in `timeline`, is part of this store's history.
     bool contains(std::uint64_t timeline, Sequence last) const {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         auto later =
             std::find_if(timelines_.begin(), timelines_.end(), [&](const Timeline& one) { return one.id == timeline; });
         if (later == timelines_.end()) return false;
@@ -161,7 +157,7 @@ public:
 
     // Appends each timeline for which contains(timeline, last) holds.
     void add_timelines_with(Sequence last, std::vector<std::uint64_t>& to) const {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         for (std::size_t n = timelines_.size(); n-- > 0;) {
             to.push_back(timelines_[n].id);
             if (timelines_[n].begin < last) break;
@@ -175,7 +171,7 @@ public:
         if (bytes.size() > bytes_max_) return;
         const auto linked = files().link(path, path_of(segment));
         if (!linked && (linked.error() == Errc::exists ? is_foreign(segment) : !copy(path_of(segment), bytes))) return;
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         if (find(number) != kept_.end()) return; // already archived by an earlier, failed attempt to free it
         kept_.push_back(segment);
         trim(is_on() ? bytes_max_ : 0);
@@ -190,7 +186,7 @@ public:
 
     // Deletes the older half of the history, and at least one segment. Returns false if the history is empty.
     bool drop_half() {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         if (kept_.empty()) return false;
         trim(bytes(lock) / 2);
         return true;
@@ -198,7 +194,7 @@ public:
 
     // Returns the first archived segment at or after `number`. If there is none, the result's number is 0.
     SealedSegment find_from(SegmentNumber number) const {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         SealedSegment first;
         for (const SealedSegment& one : kept_)
             if (one.number >= number && (first.number == 0 || one.number < first.number)) first = one;
@@ -211,29 +207,29 @@ public:
     }
 
     std::size_t bytes() const noexcept {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return bytes(lock);
     }
 
 private:
-    using Mutex = kvilt::detail::CheckedMutex<typename Threads::Mutex>;
+    using Mutex = detail::CheckedMutex<typename Threads::Mutex>;
 
     // The number of times that the store can be reopened before a subscriber's saved position is forgotten.
     static constexpr std::size_t timelines_max = 4096;
     static constexpr std::uint32_t version = 1;
 
     FileSystem& files() const noexcept { return *context_.environment.files; }
-    std::string path_of(const std::string& name) const { return kvilt::detail::join_path(context_.directory, name); }
+    std::string path_of(const std::string& name) const { return detail::join_path(context_.directory, name); }
     std::string path_of(const SealedSegment& one) const { return path_of(history_file_name(one.number, one.end)); }
 
     bool is_foreign(const SealedSegment& one) const {
-        return kvilt::detail::origin_of(files(), path_of(one), context_.identity) == kvilt::detail::Origin::other;
+        return detail::origin_of(files(), path_of(one), context_.identity) == detail::Origin::other;
     }
 
     auto find(SegmentNumber number) const noexcept KVILT_REQUIRES(mutex_) {
         return std::find_if(kept_.begin(), kept_.end(), [&](const auto& one) { return one.number == number; });
     }
-    std::size_t bytes(const kvilt::detail::MutexLock<Mutex>&) const noexcept KVILT_REQUIRES(mutex_) {
+    std::size_t bytes(const detail::MutexLock<Mutex>&) const noexcept KVILT_REQUIRES(mutex_) {
         std::size_t sum = 0;
         for (const SealedSegment& one : kept_) sum += one.end;
         return sum;
@@ -247,7 +243,7 @@ private:
             const auto oldest = std::min_element(kept_.begin(), kept_.end(),
                                                  [](const auto& a, const auto& b) { return a.number < b.number; });
             sum -= oldest->end;
-            static_cast<void>(kvilt::detail::remove_own(files(), path_of(*oldest)));
+            static_cast<void>(detail::remove_own(files(), path_of(*oldest)));
             kept_.erase(oldest);
         }
     }
@@ -270,8 +266,8 @@ private:
     // A file that merely cannot be read is an error, because the next timeline would replace it.
     Result<void> read_timelines() KVILT_REQUIRES(mutex_) {
         timelines_.clear();
-        auto text = kvilt::detail::read_head(files(), path_of(std::string(timelines_file)),
-                                             FileHeader::bytes + 8 + timelines_max * 16);
+        auto text = detail::read_head(files(), path_of(std::string(timelines_file)),
+                                      FileHeader::bytes + 8 + timelines_max * 16);
         if (!text) return text.error() == Errc::not_found ? Result<void>() : std::unexpected(std::move(text).error());
         claimed_ = true;
         decode_timelines(*text);
@@ -312,7 +308,7 @@ private:
         const std::string text = encode(claimed, timelines_);
         const std::string path = path_of(std::string(timelines_file));
         std::string fresh = path + new_file_suffix;
-        KVILT_TRY_ASSIGN(file, kvilt::detail::create_temporary(files(), fresh));
+        KVILT_TRY_ASSIGN(file, detail::create_temporary(files(), fresh));
         KVILT_TRY(file->write_at(0, text));
         KVILT_TRY(file->sync());
         KVILT_TRY(files().rename(fresh, path));
@@ -331,6 +327,4 @@ private:
     std::vector<Timeline> timelines_ KVILT_GUARDED_BY(mutex_){}; // oldest first
 };
 
-} // namespace detail
-
-} // namespace kvilt::log
+} // namespace kvilt::inline KVILT_ABI::log::detail

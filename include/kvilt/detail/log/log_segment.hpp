@@ -10,7 +10,7 @@
 #include <memory>
 #include <utility>
 
-namespace kvilt::log::detail {
+namespace kvilt::inline KVILT_ABI::log::detail {
 
 // `Memory` determines where a segment's bytes live in memory and how they reach the file. It must provide:
 //
@@ -145,16 +145,15 @@ struct LogSegment {
     // Replaces the file with a new one that has the same contents. The caller must sync the directory afterwards.
     // unused_path() returns the path of a log file that does not exist.
     Result<void> rewrite_to_new_file(FileSystem& files, std::uint32_t to,
-                                     kvilt::detail::FunctionRef<std::string()> unused_path) {
+                                     detail::FunctionRef<std::string()> unused_path) {
         std::string fresh_path = current_path() + new_file_suffix;
-        KVILT_TRY_ASSIGN(fresh, kvilt::detail::create_temporary(files, fresh_path));
+        KVILT_TRY_ASSIGN(fresh, detail::create_temporary(files, fresh_path));
         auto copied = fresh->write_at(0, {memory.data(), to});
         if (copied) copied = fresh->sync();
         if (!copied) remove_if_possible(files, fresh_path); // the disk may be full
         KVILT_TRY(copied);
         auto replaced = files.rename(fresh_path, current_path());
-        if (!replaced && replaced.error().os_code == kvilt::detail::os::in_use)
-            replaced = move_to(files, fresh_path, unused_path());
+        if (!replaced && replaced.error().os_code == os::in_use) replaced = move_to(files, fresh_path, unused_path());
         KVILT_TRY(replaced);
         file = std::move(fresh);
         memory.file_replaced(to);
@@ -166,7 +165,7 @@ struct LogSegment {
     // holds everything that was durable, and recovery keeps one of them.
     Result<void> move_to(FileSystem& files, const std::string& fresh_path, std::string new_path) {
         KVILT_TRY(files.rename(fresh_path, new_path));
-        auto moved = files.sync_directory(std::string(kvilt::detail::directory_of(path)));
+        auto moved = files.sync_directory(std::string(detail::directory_of(path)));
         if (moved) moved = files.remove(current_path());
         if (moved)
             moved_to = std::move(new_path);
@@ -176,4 +175,4 @@ struct LogSegment {
     }
 };
 
-} // namespace kvilt::log::detail
+} // namespace kvilt::inline KVILT_ABI::log::detail

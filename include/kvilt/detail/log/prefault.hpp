@@ -7,7 +7,7 @@
 #include <cstddef>
 #include <utility>
 
-namespace kvilt::log::detail {
+namespace kvilt::inline KVILT_ABI::log::detail {
 
 // A background thread calls advance() periodically, and prefaults a few times as many bytes as were written since the
 // previous call. Prefaulted pages are dirty, however, so the next sync writes them out and undoes the work. We
@@ -45,4 +45,4 @@ private:
     std::size_t end_ = 0;      // end of the prefaulted bytes
 };
 
-} // namespace kvilt::log::detail
+} // namespace kvilt::inline KVILT_ABI::log::detail

@@ -3,7 +3,7 @@
 // docs/formats/log.md
 #pragma once
 
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/log/segment_table.hpp>
 
 #include <algorithm>
@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::log::detail {
+namespace kvilt::inline KVILT_ABI::log::detail {
 
 // A summary of several frames: where they end, and the highest synced position that they record.
 struct FrameRun {
@@ -48,7 +48,7 @@ class RecoveryAnalysis {
 public:
     RecoveryAnalysis(const LogContext& context, const LogState& state,
                      const SegmentTable<std::shared_ptr<Segment>>& found,
-                     const kvilt::detail::LeanVector<std::shared_ptr<Segment>>& headerless)
+                     const detail::LeanVector<std::shared_ptr<Segment>>& headerless)
         : context_(context), state_(state), found_(found), headerless_(headerless) {}
 
     Result<LogScan> run() {
@@ -188,7 +188,7 @@ private:
     const LogContext& context_;
     const LogState& state_;
     const SegmentTable<std::shared_ptr<Segment>>& found_;
-    const kvilt::detail::LeanVector<std::shared_ptr<Segment>>& headerless_;
+    const detail::LeanVector<std::shared_ptr<Segment>>& headerless_;
 
     LogScan scan_{};
     LogPosition synced_{};             // the highest position recorded by any frame or header
@@ -200,7 +200,7 @@ private:
     SegmentNumber next_number_ = 0; // the number after the last segment
 };
 
-} // namespace kvilt::log::detail
+} // namespace kvilt::inline KVILT_ABI::log::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/log/recovery_analysis.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/log/recovery_analysis.hpp>
 
-namespace kvilt::log::detail {
+namespace kvilt::inline KVILT_ABI::log::detail {
 
 KVILT_DECL void FrameRun::add(const Frame& frame) noexcept {
     end = static_cast<std::uint32_t>(frame.end());
@@ -45,4 +45,4 @@ KVILT_DECL FrameRun frames_anywhere(Bytes bytes, const File& file, std::uint64_t
     return run;
 }
 
-} // namespace kvilt::log::detail
+} // namespace kvilt::inline KVILT_ABI::log::detail

@@ -2,8 +2,8 @@
 // docs/formats/log.md
 #pragma once
 
+#include <kvilt/detail/core/containers/pages.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/core/pages.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/log/concept.hpp>
@@ -13,7 +13,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::log::detail {
+namespace kvilt::inline KVILT_ABI::log::detail {
 
 inline constexpr std::uint32_t segment_format_version = 1;
 
@@ -43,7 +43,7 @@ find_unused_files(const LogContext& context, const std::vector<std::string>& nam
 template <class Write>
 Result<void> without_throwing(Write write) noexcept {
     KVILT_TRY_BLOCK { return write(); }
-    KVILT_CATCH(...) { return failure(Errc::full, "write log", {}, kvilt::detail::os::no_memory); }
+    KVILT_CATCH(...) { return failure(Errc::full, "write log", {}, os::no_memory); }
 }
 
 // The suffix of a temporary file that will replace a segment's file.
@@ -57,11 +57,11 @@ KVILT_DECL bool is_zero_from(Bytes bytes, const File& file, std::size_t at) noex
 
 // The contents of a file. `bytes` points into either a mapping or `copy`.
 struct StoredBytes {
-    kvilt::detail::ZeroedPages copy{};
+    detail::ZeroedPages copy{};
     Bytes bytes{};
 };
 
-} // namespace kvilt::log::detail
+} // namespace kvilt::inline KVILT_ABI::log::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/log/segment_file.ipp>

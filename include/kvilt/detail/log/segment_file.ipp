@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/log/segment_file.hpp>
 
-namespace kvilt::log::detail {
+namespace kvilt::inline KVILT_ABI::log::detail {
 
 KVILT_DECL std::string segment_file_name(std::uint32_t file_number) {
     char name[24];
@@ -23,23 +23,22 @@ KVILT_DECL std::optional<std::uint32_t> segment_file_number(std::string_view nam
 }
 
 KVILT_DECL Result<bool> has_history(FileSystem& files, const std::string& directory) {
-    KVILT_TRY_ASSIGN(origin,
-                     kvilt::detail::origin_of(files, kvilt::detail::join_path(directory, std::string(timelines_file))));
-    return origin == kvilt::detail::Origin::store;
+    KVILT_TRY_ASSIGN(origin, detail::origin_of(files, detail::join_path(directory, std::string(timelines_file))));
+    return origin == detail::Origin::store;
 }
 
 KVILT_DECL Result<bool> has_claimed_history(FileSystem& files, const std::string& directory) {
     KVILT_TRY_ASSIGN(exists, has_history(files, directory));
     if (!exists) return false;
-    const std::string path = kvilt::detail::join_path(directory, std::string(timelines_file));
-    KVILT_TRY_ASSIGN(head, kvilt::detail::read_head(files, path, FileHeader::bytes));
+    const std::string path = detail::join_path(directory, std::string(timelines_file));
+    KVILT_TRY_ASSIGN(head, detail::read_head(files, path, FileHeader::bytes));
     const auto header = FileHeader::read(head, "his");
     return !header || header->number != unclaimed_history;
 }
 
 KVILT_DECL Result<std::vector<std::string>>
 find_unused_files(const LogContext& context, const std::vector<std::string>& names, bool discards_history) {
-    using kvilt::detail::FileKind;
+    using detail::FileKind;
     std::vector<std::string> paths;
     if (context.read_only) return paths;
     for (const std::string& name : names) {
@@ -54,10 +53,10 @@ find_unused_files(const LogContext& context, const std::vector<std::string>& nam
                         "history with kvilt::discard_history() or by opening it with {.log = {.discard_history = "
                         "true}}");
         }
-        const auto kind = kvilt::detail::kind_of_file(name);
+        const auto kind = detail::kind_of_file(name);
         const bool is_history = kind == FileKind::timelines || kind == FileKind::archive;
         if (is_history ? !context.keeps_history : kind == FileKind::log && name.ends_with(new_file_suffix))
-            paths.push_back(kvilt::detail::join_path(context.directory, name));
+            paths.push_back(detail::join_path(context.directory, name));
     }
     return paths;
 }
@@ -73,4 +72,4 @@ KVILT_DECL bool is_zero_from(Bytes bytes, const File& file, std::size_t at) noex
     return true;
 }
 
-} // namespace kvilt::log::detail
+} // namespace kvilt::inline KVILT_ABI::log::detail

@@ -2,7 +2,7 @@
 // docs/formats/log.md
 #pragma once
 
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/log/log_segment.hpp>
@@ -10,7 +10,7 @@
 #include <kvilt/env/system.hpp> // the default environment
 #include <kvilt/log/options.hpp>
 
-namespace kvilt::log::detail {
+namespace kvilt::inline KVILT_ABI::log::detail {
 
 // Only the writer uses the pool, except that other threads may call idle_bytes(), prepare_spare() and remove_freed().
 template <ThreadsTag Threads, class Memory>
@@ -18,7 +18,7 @@ class SegmentFilePool {
 public:
     using Segment = LogSegment<Threads, Memory>;
     using SegmentPtr = std::shared_ptr<Segment>;
-    using Mutex = kvilt::detail::CheckedMutex<typename Threads::Mutex>;
+    using Mutex = detail::CheckedMutex<typename Threads::Mutex>;
 
     SegmentFilePool(const LogContext& context, const Options& options)
         : context_(context), spare_bytes_max_(options.spare_bytes_max), discards_history_(options.discard_history),
@@ -26,23 +26,23 @@ public:
 
     const LogContext& context() const noexcept { return context_; }
     void limit(std::size_t cap) noexcept {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         sizes_.limit(cap);
     }
     void grow(std::size_t used, std::size_t capacity) noexcept {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         sizes_.grow(used, capacity);
     }
     void continue_after(std::size_t bytes) noexcept {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         sizes_.continue_after(bytes);
     }
     bool too_many(std::size_t count, std::size_t bytes) const noexcept {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return sizes_.too_many(count, bytes);
     }
     std::size_t outgrown_below() const noexcept {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return sizes_.outgrown_below();
     }
     ~SegmentFilePool() { remove_freed(); }
@@ -68,13 +68,13 @@ public:
         for (const std::string& name : names) {
             const auto number = segment_file_number(name);
             if (!number) continue;
-            const std::string path = kvilt::detail::join_path(context_.directory, name);
+            const std::string path = detail::join_path(context_.directory, name);
             const std::size_t before = headerless_.size();
             auto loaded = load_file(path, state, segments, next);
-            if (!loaded && loaded.error().os_code == kvilt::detail::os::is_directory) continue;
+            if (!loaded && loaded.error().os_code == os::is_directory) continue;
             KVILT_TRY(std::move(loaded));
             if (headerless_.size() == before ||
-                kvilt::detail::may_hold_records(*context_.environment.files, context_.directory, name))
+                detail::may_hold_records(*context_.environment.files, context_.directory, name))
                 next_file_ = std::max(next_file_, *number + 1);
             else
                 ++unrecognized;
@@ -95,7 +95,7 @@ public:
     // Call this only after the new manifest is durable. A file that cannot be deleted is retried on the next open.
     void remove_leftovers() {
         for (const std::string& path : leftovers_)
-            static_cast<void>(kvilt::detail::remove_own(*context_.environment.files, path, context_.identity));
+            static_cast<void>(detail::remove_own(*context_.environment.files, path, context_.identity));
         leftovers_.clear();
     }
 
@@ -104,12 +104,12 @@ public:
     Result<SegmentPtr> take(std::size_t needed, SegmentNumber number) {
         KVILT_ASSERT(!context_.read_only && number != 0);
         if (auto spare = take_spare(needed, number)) return spare;
-        const kvilt::detail::MutexLock creating(creating_); // the worker may be creating the next file
+        const detail::MutexLock creating(creating_); // the worker may be creating the next file
         if (auto spare = take_spare(needed, number)) return spare;
         auto created = create(named(needed));
         if (!created && remove_freed() != 0) created = create(named(needed)); // retry now that space is free
         if (!created) return created;
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         last_ = number;
         return created;
     }
@@ -130,10 +130,10 @@ public:
     // try again and report it. If the wanted segment size grows while the file is being created, the file is discarded,
     // so that segment sizes do not depend on the worker's timing.
     void prepare_spare(SegmentNumber last) {
-        const kvilt::detail::MutexLock creating(creating_);
+        const detail::MutexLock creating(creating_);
         SegmentPtr segment;
         {
-            const kvilt::detail::MutexLock lock(mutex_);
+            const detail::MutexLock lock(mutex_);
             const auto reusable = [this](const SegmentPtr& spare) { return sizes_.reusable(spare->capacity); };
             if (last_ != last || sizes_.is_starting() || std::any_of(spares_.begin(), spares_.end(), reusable) ||
                 !has_spare_room(sizes_.wanted()))
@@ -160,7 +160,7 @@ public:
 
     // Keeps at most `keep_bytes` of spare files, and queues the rest for remove_freed().
     void drop_spares(std::size_t keep_bytes) {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         while (spare_bytes_.load(std::memory_order_relaxed) > keep_bytes) {
             defer_removal(spares_.back(), lock);
             spare_bytes_.fetch_sub(spares_.back()->capacity);
@@ -171,9 +171,9 @@ public:
     // Deletes the queued files and returns their number. This is a separate step because the kernel takes milliseconds
     // to free their pages. Any thread may call it, preferably a background thread.
     [[KVILT_NOINLINE]] std::size_t remove_freed() {
-        kvilt::detail::LeanVector<SegmentPtr> freed;
+        detail::LeanVector<SegmentPtr> freed;
         {
-            const kvilt::detail::MutexLock lock(mutex_);
+            const detail::MutexLock lock(mutex_);
             freed.swap(freed_);
         }
         for (SegmentPtr& segment : freed) {
@@ -271,12 +271,12 @@ private:
 
     // Chooses the name and size of a new file. A name is never reused, even if creating the file fails.
     SegmentPtr named(std::size_t needed) {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return named(needed, lock);
     }
-    SegmentPtr named(std::size_t needed, const kvilt::detail::MutexLock<Mutex>&) KVILT_REQUIRES(mutex_) {
+    SegmentPtr named(std::size_t needed, const detail::MutexLock<Mutex>&) KVILT_REQUIRES(mutex_) {
         auto segment = std::make_shared<Segment>();
-        segment->path = kvilt::detail::join_path(context_.directory, segment_file_name(next_file_++));
+        segment->path = detail::join_path(context_.directory, segment_file_name(next_file_++));
         segment->capacity = sizes_.capacity(needed);
         return segment;
     }
@@ -306,7 +306,7 @@ private:
 
     template <class Fits>
     bool keep(const SegmentPtr& segment, Fits fits) {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         if (!has_spare_room(segment->capacity) || !fits(segment->capacity)) return false;
         spares_.push_back(segment);
         spare_bytes_.fetch_add(segment->capacity);
@@ -314,12 +314,12 @@ private:
     }
 
     bool defer_removal(const SegmentPtr& segment) {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         if (freed_bytes_.load(std::memory_order_relaxed) + segment->capacity > spare_bytes_max_ / 2) return false;
         defer_removal(segment, lock);
         return true;
     }
-    void defer_removal(const SegmentPtr& segment, const kvilt::detail::MutexLock<Mutex>&) KVILT_REQUIRES(mutex_) {
+    void defer_removal(const SegmentPtr& segment, const detail::MutexLock<Mutex>&) KVILT_REQUIRES(mutex_) {
         freed_.push_back(segment);
         freed_bytes_.fetch_add(segment->capacity);
     }
@@ -331,7 +331,7 @@ private:
 
     // Returns null if no spare file has a suitable size.
     SegmentPtr take_spare(std::size_t needed, SegmentNumber number) {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         for (auto spare = spares_.begin(); spare != spares_.end(); ++spare) {
             if ((*spare)->capacity < needed || !sizes_.reusable((*spare)->capacity)) continue;
             SegmentPtr taken = std::move(*spare);
@@ -351,12 +351,12 @@ private:
     SegmentSizes sizes_;
     SegmentNumber last_ = 0; // the last segment that was given a file
     std::uint32_t next_file_ = 1;
-    kvilt::detail::LeanVector<SegmentPtr> spares_ KVILT_GUARDED_BY(mutex_){};
-    kvilt::detail::LeanVector<SegmentPtr> freed_ KVILT_GUARDED_BY(mutex_){}; // queued for remove_freed()
+    detail::LeanVector<SegmentPtr> spares_ KVILT_GUARDED_BY(mutex_){};
+    detail::LeanVector<SegmentPtr> freed_ KVILT_GUARDED_BY(mutex_){}; // queued for remove_freed()
     typename Threads::template Atomic<std::size_t> spare_bytes_{0};
     typename Threads::template Atomic<std::size_t> freed_bytes_{0};
     std::vector<std::string> leftovers_{};
-    kvilt::detail::LeanVector<SegmentPtr> headerless_{}; // files without a valid header; used only during load()
+    detail::LeanVector<SegmentPtr> headerless_{}; // files without a valid header; used only during load()
 };
 
-} // namespace kvilt::log::detail
+} // namespace kvilt::inline KVILT_ABI::log::detail

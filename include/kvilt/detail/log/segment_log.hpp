@@ -10,7 +10,7 @@
 
 #include <utility>
 
-namespace kvilt::log::detail {
+namespace kvilt::inline KVILT_ABI::log::detail {
 
 // See LogPolicy for the contract of each method, and LogSegment for the requirements on `Memory`.
 template <ThreadsTag Threads, class Memory>
@@ -69,7 +69,7 @@ public:
         if (!scan.recorded) KVILT_TRY(context().environment.files->sync_directory(context().directory));
         if (!sealed.empty()) {
             end_.store(LogPosition{sealed.back().number, sealed.back().end}.packed());
-            const kvilt::detail::MutexLock lock(mutex_);
+            const detail::MutexLock lock(mutex_);
             advance_synced();
         }
         store_.continue_after(used_bytes());
@@ -81,7 +81,7 @@ public:
     [[KVILT_NOINLINE]] LogPosition reopen_last() {
         Segment* const last = find(next_ - 1);
         if (last == nullptr || !last->reopen(*context().environment.files)) return {};
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         active_ = last;
         return reopened_at_ = end();
     }
@@ -129,7 +129,7 @@ public:
         KVILT_TRY(flush_active());
         store_.remove_leftovers();
         {
-            const kvilt::detail::MutexLock lock(mutex_);
+            const detail::MutexLock lock(mutex_);
             segments_.reserve_one();
         }
         KVILT_TRY_ASSIGN(segment, store_.take(FileHeader::bytes + overhead + body_bytes, next_));
@@ -145,7 +145,7 @@ public:
             store_.discard(*segment);
             return begun;
         }
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         KVILT_ASSERT(next_ > end().number); // a reused number would make stale frames valid
         ended_ = false;
         active_ = &segments_.add(std::move(segment));
@@ -158,7 +158,7 @@ public:
         std::shared_ptr<Segment> segment;
         LogPosition end{};
         {
-            const kvilt::detail::MutexLock lock(mutex_);
+            const detail::MutexLock lock(mutex_);
             if (active_ == nullptr) return;
             segment = segments_.last();
             end = {active_->number, active_->end.load(std::memory_order_relaxed)};
@@ -178,7 +178,7 @@ public:
     // Only one sync runs at a time. The kernel reports a writeback error to only one caller, so a concurrent sync could
     // wrongly succeed. With the mutex, the second thread waits and then finds the segment marked as failed.
     [[KVILT_NOINLINE]] Result<void> sync(SegmentNumber from = 0, SegmentNumber to = ~SegmentNumber{0}) {
-        const kvilt::detail::MutexLock syncing(syncing_);
+        const detail::MutexLock syncing(syncing_);
         // Segments that are started after this point do not have to be synced by this call.
         const SegmentNumber last = std::min(to, end().number);
         for (std::size_t bytes = 0;;) {
@@ -194,7 +194,7 @@ public:
                 one.segment->memory.will_sync(one.begin, one.end);
                 done = without_throwing([&] { return one.segment->sync(one.begin, one.end); });
             }
-            const kvilt::detail::MutexLock lock(mutex_);
+            const detail::MutexLock lock(mutex_);
             Segment* segment = segments_.find(one.number);
             if (segment == nullptr) continue; // freed during the sync, so the result is irrelevant: see free()
             if (!done) segment->fail(done.error());
@@ -207,7 +207,7 @@ public:
     [[KVILT_NOINLINE]] void mark_synced() {
         std::shared_ptr<Segment> last;
         {
-            const kvilt::detail::MutexLock lock(mutex_);
+            const detail::MutexLock lock(mutex_);
             last = segments_.last();
             if (last == nullptr || last->listed || !last->written) return;
         }
@@ -216,7 +216,7 @@ public:
     }
 
     void roll_back(LogPosition from, const Error& error) noexcept {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         KVILT_ASSERT(active_ != nullptr && from.number == active_->number && from <= end());
         active_->end.store(from.offset, std::memory_order_release);
         active_->synced_end = std::min(active_->synced_end, from.offset);
@@ -232,7 +232,7 @@ public:
             if (one.segment == nullptr) return {};
             KVILT_TRY(one.segment->rewrite_to_new_file(files, one.end, [this] { return store_.unused_path(); }));
             KVILT_TRY(files.sync_directory(context().directory));
-            const kvilt::detail::MutexLock lock(mutex_);
+            const detail::MutexLock lock(mutex_);
             one.segment->written = {};
             segments_.find(one.number)->synced_end = one.end;
             advance_synced();
@@ -254,7 +254,7 @@ public:
     SegmentNumber next_number() const noexcept { return next_; }
 
     std::vector<SegmentNumber> segments() const {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         std::vector<SegmentNumber> numbers;
         for (const auto& segment : segments_)
             if (segment->end.load(std::memory_order_relaxed) > FileHeader::bytes) numbers.push_back(segment->number);
@@ -262,7 +262,7 @@ public:
     }
 
     SegmentNumber segment_of(const LogRecord* record) const noexcept {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         const Segment* segment = segments_.find_address(record);
         return segment == nullptr ? 0 : segment->number;
     }
@@ -305,7 +305,7 @@ public:
     [[KVILT_NOINLINE]] void free(SegmentNumber number) {
         std::shared_ptr<Segment> gone;
         {
-            const kvilt::detail::MutexLock lock(mutex_);
+            const detail::MutexLock lock(mutex_);
             gone = segments_.take(number);
             if (gone == nullptr) return;
             // A sync that still uses the file may yet fail, or consume an error that belongs to the next segment. New
@@ -321,7 +321,7 @@ public:
 
     std::size_t memory_bytes() const noexcept { return disk_bytes(); }
     std::size_t disk_bytes() const noexcept {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         std::size_t bytes = store_.idle_bytes();
         for (const auto& segment : segments_) bytes += segment->capacity;
         return bytes;
@@ -359,7 +359,7 @@ public:
     Result<Bytes> verify_at(const char* address) const {
         const Segment* segment = nullptr;
         {
-            const kvilt::detail::MutexLock lock(mutex_);
+            const detail::MutexLock lock(mutex_);
             segment = segments_.find_address(address);
         }
         if (segment == nullptr) return Bytes();
@@ -391,7 +391,7 @@ protected: // for WithHistory
     }
 
     std::unexpected<Error> fail(Segment& segment, Error error) noexcept {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         segment.fail(error);
         return std::unexpected(std::move(error));
     }
@@ -432,18 +432,18 @@ protected: // for WithHistory
     }
 
     std::size_t used_bytes() const noexcept {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         std::size_t bytes = 0;
         for (const auto& segment : segments_) bytes += segment->end.load(std::memory_order_relaxed);
         return bytes;
     }
 
     Segment* find(SegmentNumber number) const noexcept {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return segments_.find(number);
     }
     Segment* find_from(SegmentNumber number) const noexcept {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return segments_.find_from(number);
     }
 
@@ -462,7 +462,7 @@ protected: // for WithHistory
     }
 
     void close_active() noexcept {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         if (!std::exchange(ended_, true))
             store_.grow(active_ == nullptr ? 0 : active_->end.load(), active_ == nullptr ? 0 : active_->capacity);
         active_ = nullptr;
@@ -474,7 +474,7 @@ protected: // for WithHistory
     void release_descriptors() noexcept {
         if constexpr (requires(Memory& memory, File& file) { memory.release_descriptor(file); }) {
             const std::size_t outgrown_below = store_.outgrown_below();
-            const kvilt::detail::MutexLock lock(mutex_);
+            const detail::MutexLock lock(mutex_);
             KVILT_ASSERT(active_ == nullptr);
             for (const auto& segment : segments_)
                 if (segment.use_count() == 1 && segment->capacity < outgrown_below && segment->recyclable)
@@ -489,14 +489,14 @@ protected: // for WithHistory
     }
 
     bool has_failed(const Segment& segment) const noexcept {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         return !segment.written;
     }
 
     // Returns the first segment at or after `from` that has unsynced bytes. If there is none, the result's segment is
     // null.
     SegmentRange next_unsynced(SegmentNumber from) const {
-        const kvilt::detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(mutex_);
         for (const auto& segment : segments_) {
             const std::uint32_t end = segment->end.load(std::memory_order_acquire);
             if (segment->number >= from && segment->synced_end < end && !segment->listed)
@@ -515,10 +515,10 @@ protected: // for WithHistory
         synced_.store(durable.packed(), std::memory_order_release);
     }
 
-    SegmentFilePool<Threads, Memory> store_; // writer only, except where its methods say otherwise
-    kvilt::detail::CheckedMutex<typename Threads::Mutex> syncing_; // held during a sync; acquired before mutex_
+    SegmentFilePool<Threads, Memory> store_;                // writer only, except where its methods say otherwise
+    detail::CheckedMutex<typename Threads::Mutex> syncing_; // held during a sync; acquired before mutex_
     // Guards segments_, and the `synced_end` and `written` fields of each segment.
-    mutable kvilt::detail::CheckedMutex<typename Threads::Mutex> mutex_;
+    mutable detail::CheckedMutex<typename Threads::Mutex> mutex_;
     // Only the writer modifies this table, so the writer may read it without mutex_.
     SegmentTable<std::shared_ptr<Segment>> segments_;
     Segment* active_ = nullptr; // only the writer modifies active_ and ended_
@@ -531,4 +531,4 @@ protected: // for WithHistory
     typename Threads::template Atomic<std::uint64_t> synced_{0};
 };
 
-} // namespace kvilt::log::detail
+} // namespace kvilt::inline KVILT_ABI::log::detail

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/log/concept.hpp>
 
 #include <algorithm>
@@ -11,7 +11,7 @@
 #include <memory>
 #include <vector>
 
-namespace kvilt::log::detail {
+namespace kvilt::inline KVILT_ABI::log::detail {
 
 // The largest frame body: a maximum-size batch plus the engine's overhead. Offsets in its segment still fit in 32 bits.
 inline constexpr std::size_t body_bytes_max = batch_bytes_max + 1_MiB;
@@ -128,10 +128,10 @@ private:
         return first_index(segments_.size(), [&](std::size_t place) { return segments_[place]->number >= number; });
     }
 
-    kvilt::detail::LeanVector<Pointer> segments_;
+    detail::LeanVector<Pointer> segments_;
 };
 
-} // namespace kvilt::log::detail
+} // namespace kvilt::inline KVILT_ABI::log::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/log/segment_table.ipp>

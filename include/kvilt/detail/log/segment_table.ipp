@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/log/segment_table.hpp>
 
-namespace kvilt::log::detail {
+namespace kvilt::inline KVILT_ABI::log::detail {
 
 KVILT_DECL bool SegmentSizes::too_many(std::size_t count, std::size_t bytes) const noexcept {
     const auto doublings = static_cast<std::size_t>(std::bit_width(bytes / least_));
@@ -19,4 +19,4 @@ KVILT_DECL Result<void> SegmentSizes::validate(std::size_t least, std::size_t mo
     return {};
 }
 
-} // namespace kvilt::log::detail
+} // namespace kvilt::inline KVILT_ABI::log::detail

@@ -1,5 +1,5 @@
 // Verifies the frames of an open WAL segment before their records are rewritten elsewhere under a new checksum.
-// docs/decisions/0055-verify-what-is-rewritten.md
+// docs/decisions/0055-verify-checksums-before-rewriting-data.md
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <string>
 
-namespace kvilt::log::detail {
+namespace kvilt::inline KVILT_ABI::log::detail {
 
 [[KVILT_COLD]] KVILT_DECL std::unexpected<Error> damaged_frame(const std::string& path, std::size_t offset);
 
@@ -35,7 +35,7 @@ namespace kvilt::log::detail {
 KVILT_DECL Result<Bytes> verify_frame_around(Bytes segment, std::uint64_t identity, LogPosition inside,
                                              const std::string& path);
 
-} // namespace kvilt::log::detail
+} // namespace kvilt::inline KVILT_ABI::log::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/log/verify_frames.ipp>

@@ -1,12 +1,12 @@
 // A bidirectional cursor over the keys of the radix tree.
 #pragma once
 
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/memtable/art_path.hpp>
 
 #include <vector>
 
-namespace kvilt::memtable::detail {
+namespace kvilt::inline KVILT_ABI::memtable::detail {
 
 // One node on the path to the cursor's position, and the entry that the path follows. Small nodes are unsorted, so on
 // entering one the cursor builds a bitmap of its key bytes.
@@ -203,8 +203,8 @@ private:
     }
 
     const typename ArtNode<Threads>::Slot& root_;
-    kvilt::detail::LeanVector<Frame> frames_; // from the root down
+    detail::LeanVector<Frame> frames_; // from the root down
     LogRecord* record_ = nullptr;
 };
 
-} // namespace kvilt::memtable::detail
+} // namespace kvilt::inline KVILT_ABI::memtable::detail

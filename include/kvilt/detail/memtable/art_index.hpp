@@ -4,13 +4,13 @@
 
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
+#include <kvilt/detail/core/containers/node_pool.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
-#include <kvilt/detail/core/node_pool.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/memtable/art_cursor.hpp>
 
-namespace kvilt::memtable::detail {
+namespace kvilt::inline KVILT_ABI::memtable::detail {
 
 // The tree supports one writer and any number of concurrent readers. Readers take no locks and never validate or
 // restart, unlike with optimistic lock coupling. Each level costs one or two cache misses, and only the last step of a
@@ -308,8 +308,7 @@ private:
         if (!top.is_node()) return;
         path_cache_.invalidate();
         Node& root = copy(*top.node(), top.node()->kind);
-        kvilt::detail::LeanVector<ArtFrame<Threads>>
-            path; // copied nodes whose remaining entries still point to old nodes
+        detail::LeanVector<ArtFrame<Threads>> path; // copied nodes whose remaining entries still point to old nodes
         path.emplace_back(root, ArtFrame<Threads>::before);
         while (!path.empty()) {
             const Ref old = path.back().forward();
@@ -324,7 +323,7 @@ private:
         root_.store(Ref(&root), std::memory_order_release);
     }
 
-    kvilt::detail::NodePool<Threads, art_kinds> pool_;
+    detail::NodePool<Threads, art_kinds> pool_;
     Slot root_{Ref{}};
     ArtPathCache<Threads> path_cache_{}; // used by the writer only
     typename Threads::template Atomic<std::size_t> count_{0};
@@ -335,4 +334,4 @@ KVILT_PRECOMPILED(ArtIndex<threads::Many>);
 KVILT_PRECOMPILED(ArtCursor<threads::One>);
 KVILT_PRECOMPILED(ArtCursor<threads::Many>);
 
-} // namespace kvilt::memtable::detail
+} // namespace kvilt::inline KVILT_ABI::memtable::detail

@@ -11,7 +11,7 @@
 #include <atomic>
 #include <bit>
 
-namespace kvilt::memtable::detail {
+namespace kvilt::inline KVILT_ABI::memtable::detail {
 
 template <ThreadsTag Threads>
 struct ArtNode;
@@ -83,7 +83,7 @@ struct ArtNode {
 };
 
 // A node that stores its children in insertion order.
-template <ThreadsTag Threads, ArtKind Kind, std::size_t Capacity>
+template <ThreadsTag Threads, ArtKind RecordKind, std::size_t Capacity>
 struct ArtSmall : ArtNode<Threads> {
     using typename ArtNode<Threads>::Ref;
     using typename ArtNode<Threads>::Slot;
@@ -91,7 +91,7 @@ struct ArtSmall : ArtNode<Threads> {
     std::array<typename Threads::template Atomic<std::uint64_t>, (Capacity + 7) / 8> bytes{}; // eight per word
     std::array<Slot, Capacity> children{};
 
-    ArtSmall(std::uint32_t at, std::uint64_t last_shared) noexcept : ArtNode<Threads>(Kind, at, last_shared) {}
+    ArtSmall(std::uint32_t at, std::uint64_t last_shared) noexcept : ArtNode<Threads>(RecordKind, at, last_shared) {}
 
     bool full() const noexcept { return this->used.load(std::memory_order_relaxed) == Capacity; }
 
@@ -233,4 +233,4 @@ inline constexpr std::array<std::size_t, art_kinds> art_node_bytes = {
 static_assert(art_node_bytes<threads::One> == std::array<std::size_t, art_kinds>{64, 128, 256, 768, 2176});
 static_assert(art_node_bytes<threads::Many> == art_node_bytes<threads::One>);
 
-} // namespace kvilt::memtable::detail
+} // namespace kvilt::inline KVILT_ABI::memtable::detail

@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <array>
 
-namespace kvilt::memtable::detail {
+namespace kvilt::inline KVILT_ABI::memtable::detail {
 
 // Returns the first position at or after `from` where the keys differ, assuming that they are equal before it. If one
 // is a prefix of the other, returns the length of the shorter key.
@@ -124,4 +124,4 @@ private:
     std::array<char, bytes_max> path_{};
 };
 
-} // namespace kvilt::memtable::detail
+} // namespace kvilt::inline KVILT_ABI::memtable::detail

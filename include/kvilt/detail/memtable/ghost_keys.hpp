@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <memory>
 
-namespace kvilt::memtable::detail {
+namespace kvilt::inline KVILT_ABI::memtable::detail {
 
 // A table of words, each of which is a FIFO queue of four 16-bit fingerprints. It takes two bytes per key and mistakes
 // at most one unknown key in 16,000 for a known one. Any thread may call bytes(); the rest is for the writer.
@@ -55,4 +55,4 @@ private:
     typename Threads::template Atomic<std::size_t> word_count_{0};
 };
 
-} // namespace kvilt::memtable::detail
+} // namespace kvilt::inline KVILT_ABI::memtable::detail

@@ -10,7 +10,7 @@
 #include <atomic>
 #include <bit>
 
-namespace kvilt::memtable::detail {
+namespace kvilt::inline KVILT_ABI::memtable::detail {
 
 // The contents of a slot, packed into one word. Bits 3 to 47 hold the record's address, bits 0 and 1 are the use count
 // of a cache entry, bit 2 is the overflow bit (see HashBucket), and the top 16 bits are a tag taken from the key's
@@ -260,4 +260,4 @@ private:
     std::uintptr_t bits_ = 0;
 };
 
-} // namespace kvilt::memtable::detail
+} // namespace kvilt::inline KVILT_ABI::memtable::detail

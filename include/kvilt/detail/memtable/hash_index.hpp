@@ -3,8 +3,8 @@
 #pragma once
 
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/containers/node_pool.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/core/node_pool.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/detail/memtable/hash_bucket.hpp>
@@ -16,7 +16,7 @@
 #include <span>
 #include <utility>
 
-namespace kvilt::memtable::detail {
+namespace kvilt::inline KVILT_ABI::memtable::detail {
 
 // Supports one writer and any number of lock-free readers. In-place changes never make a reader miss a key. To grow,
 // split or shrink a bucket, the writer builds a copy and publishes it in the directory. If `CountsUses` is set, find()
@@ -303,7 +303,7 @@ private:
             split(full, hash);
             return bucket_of(hash);
         }
-        if (full.slot_bits() == slot_bits_max) kvilt::detail::throw_bad_alloc();
+        if (full.slot_bits() == slot_bits_max) detail::throw_bad_alloc();
         return rebuild(full, hash, full.slot_bits() + 1);
     }
 
@@ -385,7 +385,7 @@ private:
             std::size_t live = 0;
             for_each_old([&](BucketRef old) { live += old.bucket()->live; });
             const auto slot_bits = std::max(slot_bits_min, static_cast<unsigned>(std::bit_width(2 * live)));
-            if (slot_bits > slot_bits_max) kvilt::detail::throw_bad_alloc();
+            if (slot_bits > slot_bits_max) detail::throw_bad_alloc();
             const BucketRef fresh = make_bucket(depth, slot_bits);
             for_each_old([&](BucketRef old) { fresh.add_all(old); });
             after->entries[to].store(fresh, std::memory_order_relaxed);
@@ -409,7 +409,7 @@ private:
     Epochs<Threads>& epochs_;
     const ReclaimEpoch birth_epoch_;
     const unsigned slot_bits_split_;
-    kvilt::detail::NodePool<Threads, size_classes> pool_;
+    detail::NodePool<Threads, size_classes> pool_;
     typename Threads::template Atomic<Directory*> directory_{nullptr};
     typename Threads::template Atomic<std::size_t> directory_bytes_{sizeof(BucketRef)};
     typename Threads::template Atomic<std::size_t> count_{0};
@@ -418,4 +418,4 @@ private:
 KVILT_PRECOMPILED(HashIndex<threads::One, false>);
 KVILT_PRECOMPILED(HashIndex<threads::Many, false>);
 
-} // namespace kvilt::memtable::detail
+} // namespace kvilt::inline KVILT_ABI::memtable::detail

@@ -5,13 +5,13 @@
 
 #include <cstdint>
 
-namespace kvilt::memtable::detail {
+namespace kvilt::inline KVILT_ABI::memtable::detail {
 
 // A random seed that is drawn once per process. Without knowing it, an attacker cannot choose keys that collide.
 // Nothing on disk depends on the seed. The tests overwrite it at startup to make their runs reproducible.
 inline std::uint64_t& process_seed() {
-    static std::uint64_t seed = kvilt::detail::SystemRandom().next();
+    static std::uint64_t seed = detail::SystemRandom().next();
     return seed;
 }
 
-} // namespace kvilt::memtable::detail
+} // namespace kvilt::inline KVILT_ABI::memtable::detail

@@ -9,7 +9,7 @@
 #include <cstdint>
 #include <vector>
 
-namespace kvilt::partition::detail {
+namespace kvilt::inline KVILT_ABI::partition::detail {
 
 inline constexpr std::size_t slots_max = std::size_t{1} << 20; // a 2 MiB slot table
 
@@ -29,4 +29,4 @@ inline Result<void> check_slots(const char* policy, const NodeList& nodes, std::
                        " slots: give the policy more slots, ideally a few hundred per node");
 }
 
-} // namespace kvilt::partition::detail
+} // namespace kvilt::inline KVILT_ABI::partition::detail

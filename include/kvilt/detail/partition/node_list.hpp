@@ -8,7 +8,7 @@
 #include <string>
 #include <string_view>
 
-namespace kvilt::partition::detail {
+namespace kvilt::inline KVILT_ABI::partition::detail {
 
 // Capacities are relative. Within these bounds, their sums stay finite and sufficiently precise.
 inline constexpr double capacity_min = 1e-9;
@@ -32,7 +32,7 @@ KVILT_DECL std::string text_of(const NodeList& nodes);
 // Returns an empty string for the default node list, so that layouts written before node lists existed still match.
 KVILT_DECL std::string text_unless_default(const NodeList& nodes, std::size_t count_if_none);
 
-} // namespace kvilt::partition::detail
+} // namespace kvilt::inline KVILT_ABI::partition::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/partition/node_list.ipp>

@@ -4,7 +4,7 @@
 #include <kvilt/detail/core/floats.hpp>
 #include <kvilt/detail/partition/node_list.hpp>
 
-namespace kvilt::partition::detail {
+namespace kvilt::inline KVILT_ABI::partition::detail {
 
 KVILT_DECL std::string text_of(double number) {
     char text[32];
@@ -21,7 +21,7 @@ KVILT_DECL Result<void> check_node_list(const char* policy, const NodeList& node
                            ": each node is an engine with its own log and index, so use fewer");
     std::uint32_t number = 0;
     for (const NodeSpec& node : nodes) {
-        if (kvilt::detail::is_nan(node.capacity) || node.capacity < capacity_min || node.capacity > capacity_max)
+        if (detail::is_nan(node.capacity) || node.capacity < capacity_min || node.capacity > capacity_max)
             return refuse(number, "has capacity " + text_of(node.capacity) + ", which is not between " +
                                       text_of(capacity_min) + " and " + text_of(capacity_max) +
                                       ": specify its size relative to the other nodes");
@@ -79,4 +79,4 @@ KVILT_DECL std::string text_unless_default(const NodeList& nodes, std::size_t co
     return usual ? "" : text_of(nodes);
 }
 
-} // namespace kvilt::partition::detail
+} // namespace kvilt::inline KVILT_ABI::partition::detail

@@ -10,12 +10,12 @@
 #include <string_view>
 #include <vector>
 
-namespace kvilt::partition::detail {
+namespace kvilt::inline KVILT_ABI::partition::detail {
 
 // The inverse of text_of(). Returns std::nullopt if the text is malformed.
 KVILT_DECL std::optional<NodeList> read_node_list(std::string_view text);
 
-} // namespace kvilt::partition::detail
+} // namespace kvilt::inline KVILT_ABI::partition::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/partition/read_node_list.ipp>

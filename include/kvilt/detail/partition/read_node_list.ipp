@@ -5,7 +5,7 @@
 
 #include <cstdlib>
 
-namespace kvilt::partition::detail {
+namespace kvilt::inline KVILT_ABI::partition::detail {
 
 // Removes a positive number from the start of `text`. libc++ lacks std::from_chars() for doubles before version 20, and
 // strtod() takes its decimal point from the locale, so the point is moved into the exponent.
@@ -56,4 +56,4 @@ KVILT_DECL std::optional<NodeList> read_node_list(std::string_view text) {
     return list;
 }
 
-} // namespace kvilt::partition::detail
+} // namespace kvilt::inline KVILT_ABI::partition::detail

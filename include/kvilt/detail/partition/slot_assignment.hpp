@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::partition::detail {
+namespace kvilt::inline KVILT_ABI::partition::detail {
 
 // Returns how many of `total` shards each node gets, using the Sainte-Lague method. A node's claim to its nth shard has
 // the priority (2n - 1) / capacity. The lowest values win, and ties go to the lower node number. A node's priorities do
@@ -28,7 +28,7 @@ KVILT_DECL std::vector<NodeId> assign_runs(const NodeList& nodes, std::size_t to
 // Gives each node consecutive shards. Each boundary is the exact cumulative share, rounded to the nearest shard.
 KVILT_DECL std::vector<NodeId> assign_by_borders(const NodeList& nodes, std::size_t total);
 
-} // namespace kvilt::partition::detail
+} // namespace kvilt::inline KVILT_ABI::partition::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/partition/slot_assignment.ipp>

@@ -1,16 +1,16 @@
 // Definitions for slot_assignment.hpp.
 #pragma once
 
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/floats.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/partition/slot_assignment.hpp>
 
-namespace kvilt::partition::detail {
+namespace kvilt::inline KVILT_ABI::partition::detail {
 
 KVILT_DECL std::vector<std::size_t> apportion(const std::vector<double>& capacities, std::size_t total) {
     using Claim = std::pair<double, std::size_t>; // priority and node
     const auto claim = [&](std::size_t share, std::size_t node) {
-        return Claim(kvilt::detail::divide(static_cast<double>(2 * share - 1), capacities[node]), node);
+        return Claim(detail::divide(static_cast<double>(2 * share - 1), capacities[node]), node);
     };
     double sum = 0;
     for (const double capacity : capacities) sum += capacity;
@@ -43,7 +43,7 @@ KVILT_DECL std::vector<double> capacities_of(const NodeList& nodes) {
 KVILT_DECL std::vector<NodeId> assign_in_turn(const NodeList& nodes, std::size_t total) {
     using Claim = std::pair<double, std::uint32_t>;
     const std::vector<double> capacities = capacities_of(nodes);
-    kvilt::detail::LeanVector<Claim> claims; // a min-heap
+    detail::LeanVector<Claim> claims; // a min-heap
     for (std::uint32_t node = 0; node < capacities.size(); ++node) claims.push_back({1 / capacities[node], node});
     std::make_heap(claims.begin(), claims.end(), std::greater<>());
     std::vector<std::size_t> shares(capacities.size());
@@ -52,7 +52,7 @@ KVILT_DECL std::vector<NodeId> assign_in_turn(const NodeList& nodes, std::size_t
         std::pop_heap(claims.begin(), claims.end(), std::greater<>());
         const std::uint32_t node = claims.back().second;
         owners.push_back({node});
-        claims.back().first = kvilt::detail::divide(static_cast<double>(2 * ++shares[node] + 1), capacities[node]);
+        claims.back().first = detail::divide(static_cast<double>(2 * ++shares[node] + 1), capacities[node]);
         std::push_heap(claims.begin(), claims.end(), std::greater<>());
     }
     return owners;
@@ -76,8 +76,8 @@ KVILT_DECL std::vector<NodeId> assign_by_borders(const NodeList& nodes, std::siz
     double before = 0;
     for (const NodeSpec& node : nodes) {
         before += node.capacity;
-        const auto end = static_cast<std::size_t>(
-            KVILT_MATH(llround)(kvilt::detail::divide(static_cast<double>(total) * before, sum)));
+        const auto end =
+            static_cast<std::size_t>(KVILT_MATH(llround)(detail::divide(static_cast<double>(total) * before, sum)));
         owners.resize(std::max(end, owners.size()), NodeId{number});
         ++number;
     }
@@ -85,4 +85,4 @@ KVILT_DECL std::vector<NodeId> assign_by_borders(const NodeList& nodes, std::siz
     return owners;
 }
 
-} // namespace kvilt::partition::detail
+} // namespace kvilt::inline KVILT_ABI::partition::detail

@@ -6,7 +6,7 @@
 
 #include <vector>
 
-namespace kvilt::partition {
+namespace kvilt::inline KVILT_ABI::partition::detail {
 
 // Each node owns slots in proportion to its capacity, to within one slot. A join moves slots only to the new node, and
 // a leave only from the departing node. Which slots move depends only on the table's history. Each node's slots are
@@ -57,7 +57,7 @@ private:
     PlacementVersion version_ = 0;
 };
 
-} // namespace kvilt::partition
+} // namespace kvilt::inline KVILT_ABI::partition::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/partition/slot_table.ipp>

@@ -4,7 +4,7 @@
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/partition/slot_table.hpp>
 
-namespace kvilt::partition {
+namespace kvilt::inline KVILT_ABI::partition::detail {
 
 KVILT_DECL void SlotTable::join(double capacity) {
     capacities_.push_back(capacity);
@@ -116,4 +116,4 @@ KVILT_DECL void SlotTable::release_slots(NodeId node, const std::vector<std::siz
     }
 }
 
-} // namespace kvilt::partition
+} // namespace kvilt::inline KVILT_ABI::partition::detail

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::partition::detail {
+namespace kvilt::inline KVILT_ABI::partition::detail {
 
 // For each split key, stores its "head": the eight bytes that follow the prefix common to all splits. The heads sort
 // like the splits and are contiguous in memory. Full keys are compared only when their heads are equal.
@@ -57,7 +57,7 @@ private:
         const std::uint64_t* begin = heads_.data();
         for (std::size_t count = heads_.size(); count > 0;) {
             const std::size_t half = (count + 1) / 2;
-            begin = kvilt::detail::advance_if(begin[half - 1] < head, begin, half);
+            begin = detail::advance_if(begin[half - 1] < head, begin, half);
             count -= half;
         }
         return static_cast<std::size_t>(begin - heads_.data());
@@ -67,4 +67,4 @@ private:
     std::vector<std::uint64_t> heads_{};
 };
 
-} // namespace kvilt::partition::detail
+} // namespace kvilt::inline KVILT_ABI::partition::detail

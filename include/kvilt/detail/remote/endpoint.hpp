@@ -3,10 +3,11 @@
 
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/remote/namespaces.hpp>
 
 #include <string>
 
-namespace kvilt::remote {
+namespace kvilt::inline KVILT_ABI::remote::detail {
 
 struct Endpoint {
     std::string host{};
@@ -36,4 +37,4 @@ struct Endpoint {
     }
 };
 
-} // namespace kvilt::remote
+} // namespace kvilt::inline KVILT_ABI::remote::detail

@@ -26,7 +26,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::remote {
+namespace kvilt::inline KVILT_ABI::remote::detail {
 
 inline constexpr Bytes reserved_word("#kvilt:");
 inline constexpr Bytes prefix_terminator("#kvilt:keys/");
@@ -151,7 +151,7 @@ private:
     // A user whose permissions rule out a check can still open the store.
     template <class T>
     static Result<T> unless_denied(Result<T> result, T assumed) {
-        if (!result && result.error().os_code == kvilt::detail::os::access_denied) return assumed;
+        if (!result && result.error().os_code == os::access_denied) return assumed;
         return result;
     }
 
@@ -176,7 +176,7 @@ private:
                     others.insert(prefix + std::string(key.substr(0, key.size() - layout_key.size())));
                 return Visit::more;
             });
-            if (!listed && listed.error().os_code != kvilt::detail::os::access_denied) return listed;
+            if (!listed && listed.error().os_code != os::access_denied) return listed;
         }
         for (const std::string& other : others) {
             move_(KeyPrefix{other});
@@ -206,9 +206,9 @@ private:
             if (written && !*written) continue; // another client recorded it first
             // Continue even if the layout could not be recorded because the user lacks write permission or the server
             // is full. The store must still be readable in those cases.
-            if (written || written.error().os_code == kvilt::detail::os::access_denied || written.error() == Errc::full)
+            if (written || written.error().os_code == os::access_denied || written.error() == Errc::full)
                 return std::string(*detected);
-            if (written.error() != Errc::unknown) return std::unexpected(written.error());
+            if (written.error() != Errc::outcome_unknown) return std::unexpected(written.error());
             KVILT_TRY_ASSIGN(meanwhile, read(layout_key));
             if (meanwhile) return std::move(*meanwhile);
             return failure(Errc::unavailable, "open store", "cannot record the key layout: " + written.error().subject);
@@ -244,7 +244,7 @@ private:
 
     Result<std::optional<std::string>> read(Bytes key) {
         std::optional<std::string> value;
-        KVILT_TRY(kvilt::detail::view_value(backend_, key, {}, [&](Bytes found) { value = found; }));
+        KVILT_TRY(detail::view_value(backend_, key, {}, [&](Bytes found) { value = found; }));
         return value;
     }
     Result<bool> record(Bytes layout) { return backend_.write(layout_key, layout, Equals(), WriteOptions()); }
@@ -254,4 +254,4 @@ private:
     Move move_;
 };
 
-} // namespace kvilt::remote
+} // namespace kvilt::inline KVILT_ABI::remote::detail

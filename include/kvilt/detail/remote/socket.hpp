@@ -15,7 +15,7 @@
 #include <unistd.h>
 #include <utility>
 
-namespace kvilt::remote {
+namespace kvilt::inline KVILT_ABI::remote::detail {
 
 // The result of a send or receive. `error` is an errno value or 0. Zero bytes without an error means that the peer
 // closed the connection.
@@ -141,4 +141,4 @@ private:
     int descriptor_ = -1;
 };
 
-} // namespace kvilt::remote
+} // namespace kvilt::inline KVILT_ABI::remote::detail

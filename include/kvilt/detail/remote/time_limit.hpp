@@ -1,10 +1,12 @@
 // The deadline of a remote call.
 #pragma once
 
+#include <kvilt/detail/remote/namespaces.hpp>
+
 #include <algorithm>
 #include <condition_variable> // provides the clocks, and compiles faster than <chrono>
 
-namespace kvilt::remote {
+namespace kvilt::inline KVILT_ABI::remote::detail {
 
 class TimeLimit {
 public:
@@ -33,4 +35,4 @@ private:
     Clock::time_point end_;
 };
 
-} // namespace kvilt::remote
+} // namespace kvilt::inline KVILT_ABI::remote::detail

@@ -9,7 +9,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Calls use(Bytes) with the value, or with the merge of its siblings. Returns false if there is no value, and
 // Errc::siblings if there are several and the policy has no merge function.
@@ -40,14 +40,14 @@ Result<bool> use_value_of([[maybe_unused]] Bytes key, const Cell& cell, Use&& us
         if (is_in_catalogue(key) && C::values(cell) > 1)
             return failure(Errc::siblings, "read",
                            "the catalogue has concurrent versions: call map_names() to merge them");
-    return cluster::use_value<C>(cell, use);
+    return ring::use_value<C>(cell, use);
 }
 
 // Calls use(Bytes) with each concurrent value, or once with their merge if the policy has one. update() brings its
 // own merge function, and so always gets each value.
 template <ConflictPolicy C, class Use>
 void for_each_sibling(const Cell& cell, Use&& use) {
-    constexpr bool wants_all = std::same_as<std::remove_cvref_t<Use>, kvilt::detail::CollectUnmerged>;
+    constexpr bool wants_all = std::same_as<std::remove_cvref_t<Use>, detail::CollectUnmerged>;
     if constexpr (!wants_all && requires(std::string& scratch) { C::merged(cell, scratch); }) {
         std::string scratch;
         if (C::values(cell) != 0) use(C::merged(cell, scratch));
@@ -69,8 +69,8 @@ RemainingTtl remaining_ttl(const std::optional<Cell>& cell, Deadline now) {
 template <ConflictPolicy C>
 Result<std::optional<std::string>> value_of(const Cell& cell) {
     std::optional<std::string> value;
-    KVILT_TRY(cluster::use_value<C>(cell, [&](Bytes bytes) { value.emplace(bytes); }));
+    KVILT_TRY(ring::use_value<C>(cell, [&](Bytes bytes) { value.emplace(bytes); }));
     return value;
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -29,7 +29,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 template <class Ring>
 class RepairScheduler;
@@ -74,7 +74,7 @@ public:
     using WriteResult = Result<WriteSummary>;
     using ScanCursor = ClusterScan<Ring>;
     using ShardCursor = ScanCursor;
-    using Transaction = kvilt::detail::TransactionBackend<Cluster>;
+    using Transaction = detail::TransactionBackend<Cluster>;
     using Committer = RingCommitter<Ring>;
     // Only a ring with one group has a global commit order. Others have no snapshots, even though their memtables do.
     static constexpr Capabilities provides =
@@ -82,8 +82,8 @@ public:
         Ring::Partition::provides | Ring::Replication::provides | C::provides |
         Capabilities{Capability::consistency_levels, Capability::embedded, Capability::ordered_placement} |
         Capabilities{Capability::files}.when(P::on_disk) |
-        Capabilities{Capability::conditional_writes,  Capability::fences,    Capability::batches,
-                     Capability::conditional_batches, Capability::deadlines, Capability::transactions}
+        Capabilities{Capability::conditional_writes,  Capability::schema_checks, Capability::batches,
+                     Capability::conditional_batches, Capability::deadlines,     Capability::transactions}
             .when(Ring::has_commits) |
         Capabilities{Capability::snapshots, Capability::range_erase}.when(Ring::commits_any_keys) |
         Capabilities{Capability::partition_commits}.when(Ring::has_commits && !Ring::commits_any_keys);
@@ -99,46 +99,54 @@ public:
 
     template <class Options = PutOptions>
     [[KVILT_ALWAYS_INLINE]] WriteResult write(Bytes key, std::optional<Bytes> value, Always, const Options& options) {
-        if (value) return put(key, *value, kvilt::detail::as_ring_options<PutOptions>(options), front());
-        return erase(key, kvilt::detail::as_ring_options<EraseOptions>(options), front());
+        if (value) return put(key, *value, detail::as_ring_options<PutOptions>(options), front());
+        return erase(key, detail::as_ring_options<EraseOptions>(options), front());
     }
 
     template <class Options = PutOptions>
         requires Ring::has_commits
     WriteResult write(Bytes key, std::optional<Bytes> value, Always, const Options& options,
-                      const kvilt::detail::Fence& fence) {
-        const auto& all = kvilt::detail::as_ring_options<PutOptions>(options);
-        const kvilt::detail::Fence* const fences[] = {&fence};
-        if (value) return put(key, *value, all, front(), IgnoredCell(), fences);
+                      const detail::SchemaCheck& schema_check) {
+        const auto& all = detail::as_ring_options<PutOptions>(options);
+        const detail::SchemaCheck* const schema_checks[] = {&schema_check};
+        if (value) return put(key, *value, all, front(), IgnoredCell(), schema_checks);
         upkeep_.has_tombstones.store(true, std::memory_order_relaxed);
-        return write(
-            {key, Kind::tombstone, {}, all.context, all.level, all.sync, no_deadline, nullptr, nullptr, fences},
-            front());
+        return write({key,
+                      RecordKind::tombstone,
+                      {},
+                      all.context,
+                      all.level,
+                      all.sync,
+                      no_deadline,
+                      nullptr,
+                      nullptr,
+                      schema_checks},
+                     front());
     }
 
-    template <class Options = PutOptions, std::same_as<kvilt::detail::Fence>... Fences>
+    template <class Options = PutOptions, std::same_as<detail::SchemaCheck>... SchemaChecks>
         requires Ring::has_commits
     Result<bool> write(Bytes key, std::optional<Bytes> value, const Equals& expected, const Options& options,
-                       const Fences&... fences) {
-        const auto& all = kvilt::detail::as_ring_options<PutOptions>(options);
-        Batch fenced;
-        (fenced.require(fences), ...);
+                       const SchemaChecks&... schema_checks) {
+        const auto& all = detail::as_ring_options<PutOptions>(options);
+        Batch checked;
+        (checked.require(schema_checks), ...);
         return commits().compare_and_set(key, value, expected,
                                          all.has_deadline() ? std::optional(all.deadline(now())) : std::nullopt,
-                                         kvilt::detail::as_ring_options<EraseOptions>(options), std::move(fenced));
+                                         detail::as_ring_options<EraseOptions>(options), std::move(checked));
     }
 
     template <class Options = WriteOptions>
         requires Ring::has_commits
     Result<void> commit(const Batch& batch, Always, const Options& options) {
-        KVILT_TRY(commits().commit(batch, nullptr, kvilt::detail::as_ring_options<EraseOptions>(options)));
+        KVILT_TRY(commits().commit(batch, nullptr, detail::as_ring_options<EraseOptions>(options)));
         return {};
     }
 
     template <class Options = WriteOptions>
         requires Ring::has_commits
     Result<bool> commit(const Batch& batch, const AllEqual& condition, const Options& options) {
-        return commits().commit(batch, &condition, kvilt::detail::as_ring_options<EraseOptions>(options));
+        return commits().commit(batch, &condition, detail::as_ring_options<EraseOptions>(options));
     }
 
     Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options)
@@ -185,8 +193,8 @@ public:
     {
         const auto use_cell = [key, &use](const std::optional<Cell>& cell, const ReadSummary&) -> Result<bool> {
             if (!cell) return false;
-            return cluster::use_value_of<C>(key, *cell,
-                                            [&](Bytes value) { use(Record{.key = key, .cell = {.value = value}}); });
+            return ring::use_value_of<C>(key, *cell,
+                                         [&](Bytes value) { use(Record{.key = key, .cell = {.value = value}}); });
         };
         return read(key, at.level, front(), use_cell);
     }
@@ -202,7 +210,7 @@ public:
             see(summary);
             if (!cell) return;
             context = context_of<C>(key, *cell);
-            cluster::for_each_sibling<C>(*cell, use);
+            ring::for_each_sibling<C>(*cell, use);
         }));
         return context;
     }
@@ -275,13 +283,13 @@ public:
 
     template <class See = IgnoredCell> // called with the written cell
     Result<WriteSummary> put(Bytes key, Bytes value, const PutOptions& options, NodeId via, See see = {},
-                             std::span<const kvilt::detail::Fence* const> fences = {}) {
+                             std::span<const detail::SchemaCheck* const> schema_checks = {}) {
         Deadline deadline = no_deadline;
         if constexpr (has_deadlines<C>)
             if (options.has_deadline()) deadline = options.deadline(now());
-        auto written = write(
-            {key, Kind::put, value, options.context, options.level, options.sync, deadline, nullptr, nullptr, fences},
-            via, see);
+        auto written = write({key, RecordKind::put, value, options.context, options.level, options.sync, deadline,
+                              nullptr, nullptr, schema_checks},
+                             via, see);
         if (deadline != no_deadline) ttl_state_.note_deadline(deadline); // a failed write may have taken effect, too
         return written;
     }
@@ -308,7 +316,7 @@ public:
             }
         if constexpr (P::durable)
             if (request.level != ConsistencyLevel::standard && !request.sync) note_write_level(request.level);
-        StoreCall call = request.kind == Kind::put ? StoreCall::put : StoreCall::erase;
+        StoreCall call = request.kind == RecordKind::put ? StoreCall::put : StoreCall::erase;
         std::size_t bytes = request.value.size();
         if constexpr (Ring::has_commits)
             if (request.commit != nullptr) call = request.commit->call, bytes = request.commit->records.size();
@@ -347,10 +355,10 @@ public:
                 KVILT_TRY(read(key, options.level, via, [&](const std::optional<Cell>& cell, const ReadSummary&) {
                     if (cell) context = C::context(*cell);
                 }));
-                return replicate({key, Kind::tombstone, {}, context, options.level, options.sync}, via);
+                return replicate({key, RecordKind::tombstone, {}, context, options.level, options.sync}, via);
             }
         }
-        return write({key, Kind::tombstone, {}, options.context, options.level, options.sync}, via);
+        return write({key, RecordKind::tombstone, {}, options.context, options.level, options.sync}, via);
     }
 
     // Calls use(const std::optional<Cell>&, const ReadSummary&) once a quorum has replied. If `use` returns a Result,
@@ -452,7 +460,7 @@ public:
     Stats stats() const {
         Stats sum;
         bool any = false;
-        const Supervisor::Impatience impatience(nodes_.supervisor());
+        const Supervisor::ScopedTimeout short_timeout(nodes_.supervisor());
         (void)nodes_.each([&](NodeId node, Node& member) -> Result<void> {
             if (nodes_.is_congested(node)) return {};
             if (std::exchange(any, true))
@@ -484,9 +492,16 @@ public:
     const typename Ring::Placement& placement() const noexcept { return nodes_.placement(); }
     NodeId front() const noexcept { return nodes_.front(); }
     bool known(NodeId node) const noexcept { return nodes_.known(node); }
+    // Validates a node that an operator has named.
+    Result<void> check_known(NodeId node) {
+        const typename Gate::Pass pass(nodes_.gate());
+        if (known(node)) return {};
+        return failure(Errc::invalid_argument, "name node",
+                       "there is no node " + std::to_string(node.number) + ": nodes() lists them");
+    }
     NodeSlot<Ring>& node_slot(NodeId node) const noexcept { return nodes_.slot(node); }
     Coordinator& front_coordinator() noexcept { return *front_; }
-    kvilt::detail::InProcessNetwork& network() noexcept { return nodes_.network(); }
+    detail::InProcessNetwork& network() noexcept { return nodes_.network(); }
     auto& operator_mutex() noexcept { return operator_mutex_; } // held while nodes start, stop or are repaired
     BulkRequests<Cluster> bulk() noexcept { return BulkRequests<Cluster>(*this); }
     auto& writer_gate() noexcept { return writer_gate_; }
@@ -603,12 +618,12 @@ private:
     // Reveals a failing replica without changing the value. A change that failed on it would be visible on the others.
     Result<void> rewrite_on_all_replicas(Bytes key) {
         std::string value, context;
-        Kind kind = Kind::tombstone;
+        RecordKind kind = RecordKind::tombstone;
         KVILT_TRY(read(key, ConsistencyLevel::all, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
             if (!cell) return;
             if constexpr (C::needs_current_value) context = context_of<C>(key, *cell);
             C::for_each_value(*cell, [&](Bytes stored) {
-                kind = Kind::put;
+                kind = RecordKind::put;
                 value = stored;
             });
         }));
@@ -669,13 +684,13 @@ private:
     }
 
     // Calls act() for the engine of each running node, and returns the first error.
-    Result<void> each_engine(kvilt::detail::FunctionRef<Result<void>(Engine&)> act) const {
-        const Supervisor::Impatience impatience(nodes_.supervisor());
+    Result<void> each_engine(detail::FunctionRef<Result<void>(Engine&)> act) const {
+        const Supervisor::ScopedTimeout short_timeout(nodes_.supervisor());
         nodes_.drain();
         return nodes_.each([&](NodeId, Node& member) {
             Result<void> result = act(member.engine());
-            if constexpr (isolates_disks<Ring>) // a node with a fenced disk counts as down
-                if (nodes_.supervisor() != nullptr && isolated_disk_of(member.engine()).is_fenced())
+            if constexpr (isolates_disks<Ring>) // a node with a quarantined disk counts as down
+                if (nodes_.supervisor() != nullptr && isolated_disk_of(member.engine()).is_quarantined())
                     return Result<void>();
             return result;
         });
@@ -733,4 +748,4 @@ private:
     std::unique_ptr<RepairScheduler<Ring>> scheduler_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -17,7 +17,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A ClusterScan's position in a shard. A scan has one per shard, or a single one if the partition policy preserves key
 // order.
@@ -42,7 +42,7 @@ struct ComesLater {
 // sequence; otherwise it merges all of them, and holds a page of each. Shards may be split or moved during the scan.
 // Must not outlive the store.
 template <class Ring>
-class ClusterScan : public kvilt::detail::CursorBase<ClusterScan<Ring>> {
+class ClusterScan : public detail::CursorBase<ClusterScan<Ring>> {
 public:
     using Coordinator = typename Ring::Coordinator;
     using Page = KeyPage;
@@ -55,7 +55,7 @@ public:
                 KeySpace rows, std::optional<ShardId> only = std::nullopt)
         : coordinator_(&coordinator), nodes_(&nodes), range_(std::move(range)), level_(level), rows_(rows), only_(only),
           page_bytes_(only || !ordered ? page_bytes_min : page_bytes_max) {
-        static_assert(kvilt::detail::Cursor<ClusterScan>);
+        static_assert(detail::Cursor<ClusterScan>);
     }
     ClusterScan(ClusterScan&&) noexcept = default; // not copyable: current_ would point into the original
     ClusterScan& operator=(ClusterScan&&) noexcept = default;
@@ -87,22 +87,22 @@ public:
     // Calls use(Bytes) with each value of the current key, and returns its context.
     template <class Use>
     std::string read_siblings(Use&& use) const {
-        cluster::for_each_sibling<C>(loaded_cell(), use);
+        ring::for_each_sibling<C>(loaded_cell(), use);
         return context();
     }
     std::string context() const { return context_of<C>(key(), loaded_cell()); }
 
 private:
-    friend kvilt::detail::CursorBase<ClusterScan>;
+    friend detail::CursorBase<ClusterScan>;
     using Gate = typename RingNodes<Ring>::Gate;
     static constexpr bool ordered = Ring::Partition::Map::ordered;
     static constexpr std::uint32_t snapshot_page_bytes_min = 512; // such a page costs no round trip
     static constexpr std::uint32_t page_bytes_min = 4 * 1024;
     static constexpr std::uint32_t page_bytes_max = 64 * 1024;
 
-    bool start(kvilt::detail::Direction direction, std::optional<Bytes> gap) {
-        reverse_ = direction == kvilt::detail::Direction::backward;
-        pass_ = kvilt::detail::remainder(range_, direction, gap);
+    bool start(detail::Direction direction, std::optional<Bytes> gap) {
+        reverse_ = direction == detail::Direction::backward;
+        pass_ = detail::remainder(range_, direction, gap);
         cursors_.clear();
         heap_.clear();
         passed_.reset();
@@ -122,7 +122,7 @@ private:
         return find_entry();
     }
 
-    bool advance(kvilt::detail::Direction) {
+    bool advance(detail::Direction) {
         ++current_->at;
         return enqueue(*current_) && find_entry();
     }
@@ -143,7 +143,7 @@ private:
         heap_.pop_back();
         if constexpr (!C::total_order)
             if (!keeps_siblings_) {
-                if (auto used = cluster::use_value_of<C>(key(), loaded_cell(), [this](Bytes value) { value_ = value; });
+                if (auto used = ring::use_value_of<C>(key(), loaded_cell(), [this](Bytes value) { value_ = value; });
                     !used)
                     status_ = std::unexpected(std::move(used).error());
                 return status_.has_value();
@@ -171,7 +171,7 @@ private:
     Cell loaded_cell() const noexcept {
         coding::Reader whole(loaded());
         const Bytes stamp = whole.length_prefixed();
-        return {Kind::put, stamp, whole.rest()};
+        return {RecordKind::put, stamp, whole.rest()};
     }
 
     // Loads pages until the cursor has an entry or runs out of shards. Returns false after an error.
@@ -308,4 +308,4 @@ private:
     Result<void> status_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

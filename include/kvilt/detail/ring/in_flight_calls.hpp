@@ -8,7 +8,7 @@
 #include <thread>
 #include <type_traits>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Calls usually finish within microseconds, but waiting for one that is blocked on a slow disk must not spin.
 inline void pause_between_polls(unsigned& polls) {
@@ -29,7 +29,7 @@ class InFlightCalls {
         static void leave(Slot&) noexcept {}
         [[KVILT_NO_UNIQUE_ADDRESS]] Slot slot{};
     };
-    using Pins = std::conditional_t<Threads::many, kvilt::detail::ShortPins<Threads>, NoPins>;
+    using Pins = std::conditional_t<Threads::many, detail::ShortPins<Threads>, NoPins>;
 
 public:
     class [[nodiscard]] CallGuard {
@@ -74,4 +74,4 @@ private:
     [[KVILT_NO_UNIQUE_ADDRESS]] Pins pins_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -13,14 +13,14 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Calls act(number) for each number in [0, count), and returns the results in that order. The calls must be
 // independent. Executor threads help the calling thread and are joined before the function returns, so it is also
 // usable under threads::One. If no threads are available, as in most tests, the calling thread makes all calls
 // sequentially.
 inline std::vector<Result<void>> in_parallel(Executor* executor, std::size_t count,
-                                             kvilt::detail::FunctionRef<Result<void>(std::size_t)> act) {
+                                             detail::FunctionRef<Result<void>(std::size_t)> act) {
     constexpr std::size_t threads_max = 16; // more threads barely help on one device
     std::vector<std::optional<Result<void>>> done(count);
     std::atomic<std::size_t> next{0};
@@ -31,7 +31,7 @@ inline std::vector<Result<void>> in_parallel(Executor* executor, std::size_t cou
         std::vector<std::unique_ptr<Worker>> helpers;
         KVILT_TRY_BLOCK {
             while (executor != nullptr && helpers.size() + 1 < std::min(count, threads_max)) {
-                if (!kvilt::detail::start_worker(helpers.emplace_back(), *executor, work)) break;
+                if (!detail::start_worker(helpers.emplace_back(), *executor, work)) break;
                 helpers.back()->wake();
             }
         }
@@ -45,4 +45,4 @@ inline std::vector<Result<void>> in_parallel(Executor* executor, std::size_t cou
     return results;
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -14,7 +14,7 @@
 #include <cstdint>
 #include <string>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Whether writes use a context obtained from a read.
 template <class C>
@@ -56,4 +56,4 @@ inline Result<Bytes> unbind_context(Bytes key, Bytes bound) {
                    "the context does not come from a read of this key: fetch() the key and pass its context unchanged");
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

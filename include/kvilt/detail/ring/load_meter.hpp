@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The Space-Saving algorithm: finds the heavy hitters of a stream in constant memory, without allocating. A new key
 // replaces the least frequent key and inherits its count. A key whose share exceeds 1 / `keys` is therefore always
@@ -41,14 +41,15 @@ public:
     }
 
     // Returns only keys whose share is guaranteed, most frequent first.
-    std::vector<HotKey> list() const {
-        std::vector<HotKey> found;
+    std::vector<RingLoad::HotKey> list() const {
+        std::vector<RingLoad::HotKey> found;
         for (std::size_t at = 0; at < keys; ++at) {
             const double share = static_cast<double>(counts_[at] - overcounted_[at]) / static_cast<double>(total_);
             if (counts_[at] > overcounted_[at] && share >= share_min)
                 found.push_back({{names_[at].text, names_[at].bytes}, share});
         }
-        std::sort(found.begin(), found.end(), [](const HotKey& a, const HotKey& b) { return a.share > b.share; });
+        std::sort(found.begin(), found.end(),
+                  [](const RingLoad::HotKey& a, const RingLoad::HotKey& b) { return a.share > b.share; });
         return found;
     }
 
@@ -139,10 +140,10 @@ private:
 
     typename Threads::template Atomic<bool> measures_{false};
     [[KVILT_NO_UNIQUE_ADDRESS]] typename Threads::Mutex mutex_{};
-    std::vector<ShardLoad> shards_{};
+    std::vector<RingLoad::Shard> shards_{};
     FrequentKeys keys_{};
     std::vector<std::string> recent_keys_{};
     std::size_t kept_at_ = 0; // next slot of recent_keys_ to overwrite
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

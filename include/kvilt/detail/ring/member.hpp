@@ -21,7 +21,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The component types of a ring, selected by its policies.
 template <class P_, PartitionPolicy Partition_, ReplicationPolicy Replication_>
@@ -31,7 +31,7 @@ struct RingParts {
     using Replication = Replication_;
     using Conflict = typename P::Conflict;
     using Threads = typename P::Threads;
-    using Coordinator = cluster::Coordinator<Threads, Partition, Replication, Conflict>;
+    using Coordinator = ring::Coordinator<Threads, Partition, Replication, Conflict>;
     using CoordinatorBase = typename Coordinator::Base;
     using Placement = typename Coordinator::Placement;
     static constexpr bool has_leader = Coordinator::has_leader;
@@ -44,7 +44,7 @@ struct RingParts {
     template <class WithLeaders, class Without>
     using Choose = std::conditional_t<has_leader, WithLeaders, Without>;
     using RequestHandler =
-        Choose<LeaderRequestHandler<P, Coordinator>, cluster::RequestHandler<P, MembersOf<P, Coordinator>>>;
+        Choose<LeaderRequestHandler<P, Coordinator>, ring::RequestHandler<P, MembersOf<P, Coordinator>>>;
     using Write = Choose<LeaderWrite<Coordinator>, WriteOperation<Coordinator>>;
     using Read = Choose<LeaderKeyRead<Coordinator>, ReadOperation<Coordinator>>;
     using Pages = Choose<LeaderPage<Coordinator>, PageOperation<Coordinator>>;
@@ -333,4 +333,4 @@ private:
     typename Ring::RequestHandler request_handler_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

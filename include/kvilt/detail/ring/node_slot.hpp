@@ -16,7 +16,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Whether the ring keeps a slow disk from delaying requests, provided that its executor dedicates threads.
 template <class Ring>
@@ -53,7 +53,7 @@ public:
         count_missed_writes();
         return record_;
     }
-    void change_record(kvilt::detail::FunctionRef<void(NodeRecord&)> change) {
+    void change_record(detail::FunctionRef<void(NodeRecord&)> change) {
         const std::lock_guard lock(record_mutex_);
         count_missed_writes();
         change(record_);
@@ -98,17 +98,17 @@ public:
         return failing;
     }
     // Returns whether a call into the running node would probably block for a long time, or fail because its disk has
-    // been fenced.
+    // been quarantined.
     bool is_congested() const {
         if constexpr (Threads::many)
-            return isolated_ != nullptr && (isolated_->is_congested() || isolated_->is_fenced());
+            return isolated_ != nullptr && (isolated_->is_congested() || isolated_->is_quarantined());
         return false;
     }
     // Returns whether the node's queue has dropped writes that anti-entropy has not repaired yet.
     bool lacks_dropped_writes() const {
         if (isolated() == nullptr) return false;
         const NodeRecord now = record();
-        return isolated()->missed_writes() != 0 && now.doubts != now.settled_doubts;
+        return isolated()->missed_writes() != 0 && now.dirty_epoch != now.settled_epoch;
     }
 
     // Stays true after a crash, until the node has closed cleanly or other nodes have synced its writes.
@@ -129,13 +129,13 @@ protected:
     void record_start(bool is_first_run, bool lost_nothing, const std::string& directory) {
         change_record([&](NodeRecord& record) {
             const bool in_doubt = !is_first_run && (record.runs != 0 || !lost_nothing);
-            const std::uint64_t settled = is_first_run ? record.doubts : record.settled_doubts;
+            const std::uint64_t settled = is_first_run ? record.dirty_epoch : record.settled_epoch;
             if (!directory.empty()) record.directory = directory;
             record = {.directory = std::move(record.directory),
                       .down_since_us = record.down_since_us, // the node counts as down until open()
                       .runs = record.runs + 1,
-                      .doubts = record.doubts + in_doubt,
-                      .settled_doubts = settled,
+                      .dirty_epoch = record.dirty_epoch + in_doubt,
+                      .settled_epoch = settled,
                       .damage = is_first_run ? std::nullopt : record.damage};
         });
     }
@@ -155,7 +155,7 @@ private:
     void count_missed_writes() const noexcept {
         if (isolated() == nullptr) return;
         const std::uint64_t missed = isolated()->missed_writes();
-        record_.doubts += missed - std::exchange(counted_misses_, missed);
+        record_.dirty_epoch += missed - std::exchange(counted_misses_, missed);
     }
 
     mutable InFlightCalls<Threads> in_flight_{};
@@ -217,7 +217,7 @@ public:
             before.down_reason.reset();
             before.is_down_with_hints = false;
             before.runs = record.runs;
-            before.doubts = record.doubts + 1;
+            before.dirty_epoch = record.dirty_epoch + 1;
             record = before;
         });
     }
@@ -261,7 +261,7 @@ private:
         }
         const bool is_durable = member_->engine().syncs({.sync = request.sync});
         if (!isolation_->may_try(request, is_durable)) return false;
-        const kvilt::detail::NoWait no_wait(is_durable);
+        const detail::NoWait no_wait(is_durable);
         member_->receive(request, sink);
         return !no_wait.must_repeat();
     }
@@ -273,4 +273,4 @@ private:
         isolation_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -9,7 +9,7 @@
 #include <optional>
 #include <span>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The lookup in one replica. The node cannot be closed while this object exists.
 template <class P>
@@ -36,4 +36,4 @@ void prefetch_replicas(const Nodes& nodes, std::span<const NodeId> replicas, con
     interleave(std::span<ReplicaPrefetch<typename Ring::P>>(lookups));
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -12,7 +12,7 @@
 #include <thread>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A request releases its pass at its quorum, while some of its messages may still be queued. The observer drains or
 // discards them.
@@ -31,7 +31,7 @@ protected:
 // that has neither fences nor membership changes.
 template <ThreadsTag Threads, bool can_close>
 class RequestGate {
-    using Pins = kvilt::detail::ShortPins<Threads>;
+    using Pins = detail::ShortPins<Threads>;
 
 public:
     void set_observer(GateObserver& observer) noexcept { observer_ = &observer; }
@@ -159,7 +159,7 @@ public:
         void end() noexcept {}
 
     private:
-        typename kvilt::detail::ExclusiveUse<Threads>::Scope entered_;
+        typename detail::ExclusiveUse<Threads>::Scope entered_;
     };
     struct Closed {
         explicit Closed(RequestGate&) noexcept {}
@@ -175,7 +175,7 @@ public:
     };
 
 private:
-    kvilt::detail::ExclusiveUse<Threads> exclusive_use_{};
+    detail::ExclusiveUse<Threads> exclusive_use_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

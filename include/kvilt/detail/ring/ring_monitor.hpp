@@ -2,12 +2,12 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
-#include <kvilt/detail/monitoring/call_sampler.hpp>
+#include <kvilt/detail/engine/monitor/call_sampler.hpp>
 
 #include <array>
 #include <memory>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 enum class Repaired : std::uint8_t { hints, cells, bytes, nodes };
 
@@ -56,4 +56,4 @@ private:
     std::unique_ptr<Counts> counts_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

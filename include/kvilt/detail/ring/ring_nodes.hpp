@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Whether shards can be split while the ring is in use.
 template <class Ring>
@@ -26,8 +26,8 @@ inline constexpr bool members_can_change = Ring::Coordinator::members_can_change
 
 // Whether the ring can be reopened with another replication factor.
 template <class Ring>
-inline constexpr bool copies_can_change =
-    !Ring::has_leader && members_can_change<Ring> && Ring::P::on_disk && Ring::Placement::copies_can_change;
+inline constexpr bool replication_factor_can_change =
+    !Ring::has_leader && members_can_change<Ring> && Ring::P::on_disk && Ring::Placement::replication_factor_can_change;
 
 // Thread-safe under threads::Many. If nodes can join, other threads must hold a gate pass while they use the placement
 // or look up a slot.
@@ -50,7 +50,7 @@ public:
     NodeId front() const noexcept { return front_; }
     Placement& placement() noexcept { return placement_; }
     const Placement& placement() const noexcept { return placement_; }
-    kvilt::detail::InProcessNetwork& network() noexcept { return network_; }
+    detail::InProcessNetwork& network() noexcept { return network_; }
     Gate& gate() const noexcept { return gate_; }
     ElectionLocks<typename Ring::Threads>& election_locks() noexcept { return election_locks_; }
 
@@ -91,7 +91,7 @@ public:
         if constexpr (isolates_disks<Ring>) return isolation_ != nullptr ? &isolation_->supervisor : nullptr;
         return nullptr;
     }
-    Supervisor::Impatience impatience() const { return Supervisor::Impatience(supervisor()); }
+    Supervisor::ScopedTimeout scoped_timeout() const { return Supervisor::ScopedTimeout(supervisor()); }
     LagObserver* lag_observer() noexcept { return supervisor() != nullptr ? this : nullptr; }
 
     NodeDisks& disks() const noexcept { return *isolation_->disks; }
@@ -115,13 +115,13 @@ public:
         return {};
     }
 
-    // A node whose disk has been fenced counts as down.
+    // A node whose disk has been quarantined counts as down.
     Result<void> check_all_running(const char* operation) const {
         const typename Gate::Pass pass(gate_);
         for (std::uint32_t number = 0; number < slots_.size(); ++number) {
             const SlotBase& each = *slots_[number];
             if (known(NodeId{number}) &&
-                (!each.is_running() || (each.isolated() != nullptr && each.isolated()->is_fenced())))
+                (!each.is_running() || (each.isolated() != nullptr && each.isolated()->is_quarantined())))
                 return failure(Errc::unavailable, operation,
                                "node " + std::to_string(number) + " is down and was skipped: start or replace it");
         }
@@ -160,7 +160,7 @@ public:
     }
 
     // Calls act() for each running node, and returns the first error.
-    Result<void> each(kvilt::detail::FunctionRef<Result<void>(NodeId, Node&)> act) const {
+    Result<void> each(detail::FunctionRef<Result<void>(NodeId, Node&)> act) const {
         Result<void> first;
         const auto visit = [&](std::uint32_t number, SlotBase& slot) {
             static_cast<NodeSlot<Ring>&>(slot).with([&](Node& member) {
@@ -195,7 +195,7 @@ private:
     using SlotBase = typename NodeSlot<Ring>::Base; // so that all rings share the type of `slots_`
 
     struct Isolation {
-        Isolation(std::shared_ptr<NodeDisks> of_nodes, const kvilt::detail::InProcessNetwork& network,
+        Isolation(std::shared_ptr<NodeDisks> of_nodes, const detail::InProcessNetwork& network,
                   const replication::SlowDiskOptions& chosen)
             : options(chosen), disks(std::move(of_nodes)), timers(to_us(options.request_timeout)),
               supervisor(*disks, network, options) {}
@@ -204,7 +204,7 @@ private:
         std::shared_ptr<NodeDisks> disks;
         RequestTimers timers;
         Supervisor supervisor;
-        std::optional<Supervisor::Impatience> while_gate_is_closed{};
+        std::optional<Supervisor::ScopedTimeout> while_gate_is_closed{};
     };
 
     // The slots themselves never move.
@@ -248,7 +248,7 @@ private:
     Placement placement_;
     NodeId front_;
     const Clock& clock_;
-    kvilt::detail::InProcessNetwork network_;
+    detail::InProcessNetwork network_;
     std::vector<std::unique_ptr<SlotBase>> slots_{};
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable Gate gate_{};
     ElectionLocks<typename Ring::Threads> election_locks_{};
@@ -258,4 +258,4 @@ private:
     mutable RingMonitor<typename Ring::Threads> monitor_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,5 +1,5 @@
 // Ring-wide TTL state: whether the ring has ever stored a deadline, and when the next value expires.
-// docs/decisions/0076-ttls-with-leaders-and-vector-clocks.md
+// docs/decisions/0076-support-ttls-with-leaders-and-vector-clocks.md
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
@@ -8,7 +8,7 @@
 #include <atomic>
 #include <mutex>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // True if releases without TTL support for C use the same format name, so that the first TTL must mark the store.
 template <class C>
@@ -69,4 +69,4 @@ private:
     [[KVILT_NO_UNIQUE_ADDRESS]] typename Threads::Mutex manifest_mutex_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

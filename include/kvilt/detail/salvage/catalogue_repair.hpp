@@ -13,7 +13,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::salvaging {
+namespace kvilt::inline KVILT_ABI::detail::salvage {
 
 // Invariants after the repair:
 //   1. An index is disabled if any of its entries, or any rows of its table, may be lost or stale.
@@ -65,7 +65,7 @@ private:
     std::set<std::uint64_t> numbers_{};          // the collections and indexes that have keys
 };
 
-} // namespace kvilt::salvaging
+} // namespace kvilt::inline KVILT_ABI::detail::salvage
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/salvage/catalogue_repair.ipp>

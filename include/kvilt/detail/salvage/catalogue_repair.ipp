@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/salvage/catalogue_repair.hpp>
 
-namespace kvilt::salvaging {
+namespace kvilt::inline KVILT_ABI::detail::salvage {
 
 KVILT_DECL Result<void> CatalogueRepair::observe(const Record& record) {
     was_lost_ |= record.key.starts_with(collections::lost_key_prefix);
@@ -147,4 +147,4 @@ KVILT_DECL bool CatalogueRepair::overlap(const Range& keys, const std::string& r
     return keys.before_end(rows) && (keys.from <= rows || keys.from.starts_with(rows));
 }
 
-} // namespace kvilt::salvaging
+} // namespace kvilt::inline KVILT_ABI::detail::salvage

@@ -8,7 +8,7 @@
 #include <memory>
 #include <string>
 
-namespace kvilt::salvaging {
+namespace kvilt::inline KVILT_ABI::detail::salvage {
 
 // Unreadable sectors come back as zeros, which fail every checksum, and a missing file reads as empty. Other errors,
 // such as missing permissions, say nothing about the data and are returned to the caller. The file is never mapped,
@@ -55,4 +55,4 @@ inline Result<std::string> read_file(FileSystem& files, const std::string& path,
     return file.read(0, bytes_max);
 }
 
-} // namespace kvilt::salvaging
+} // namespace kvilt::inline KVILT_ABI::detail::salvage

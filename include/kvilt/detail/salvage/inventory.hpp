@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::salvaging {
+namespace kvilt::inline KVILT_ABI::detail::salvage {
 
 // Returns every valid frame in file `number`, resynchronizing after damage.
 KVILT_DECL std::vector<Frame> find_frames(Bytes file, std::uint64_t identity, std::uint32_t number);
@@ -56,7 +56,7 @@ private:
     std::vector<std::uint32_t> manifests_{}; // file numbers, ascending
 };
 
-} // namespace kvilt::salvaging
+} // namespace kvilt::inline KVILT_ABI::detail::salvage
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/salvage/inventory.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/salvage/inventory.hpp>
 
-namespace kvilt::salvaging {
+namespace kvilt::inline KVILT_ABI::detail::salvage {
 
 KVILT_DECL std::vector<Frame> find_frames(Bytes file, std::uint64_t identity, std::uint32_t number) {
     std::vector<Frame> frames;
@@ -53,16 +53,15 @@ KVILT_DECL Result<void> Inventory::list() {
     const auto names = files_->list(directory);
     if (!names) return names.error() == Errc::not_found ? Result<void>() : std::unexpected(names.error());
     for (const std::string& name : *names) {
-        const std::string path = kvilt::detail::join_path(directory, name);
+        const std::string path = detail::join_path(directory, name);
         const Bytes stem =
-            Bytes(name).substr(0, name.ends_with(table_file::new_table_suffix) ? name.rfind('.') : name.npos);
-        if (const auto table = table::number_of(stem)) tables.emplace(*table, path);
+            Bytes(name).substr(0, name.ends_with(sstable::new_table_suffix) ? name.rfind('.') : name.npos);
+        if (const auto table = table::detail::number_of(stem)) tables.emplace(*table, path);
         if (log::detail::segment_file_number(name)) logs.push_back(path);
         if (const auto number = number_after("manifest-", name)) manifests_.push_back(*number);
         if (const auto shard = number_after("shard-", name))
             shard_directories = std::max(shard_directories, std::size_t{*shard} + 1);
-        has_clock =
-            has_clock || (name == "CLOCK" && kvilt::detail::origin_of(*files_, path) != kvilt::detail::Origin::other);
+        has_clock = has_clock || (name == "CLOCK" && detail::origin_of(*files_, path) != detail::Origin::other);
     }
     std::sort(manifests_.begin(), manifests_.end());
     return {};
@@ -80,11 +79,11 @@ KVILT_DECL Result<void> Inventory::elect_identity() {
             votes[coding::load<std::uint64_t>(header.data() + 16)] += intact ? intact_votes : 1;
     }
     for (const auto& [number, path] : tables) {
-        constexpr std::size_t bytes = table_file::Footer::bytes;
+        constexpr std::size_t bytes = sstable::Footer::bytes;
         KVILT_TRY_ASSIGN(file, DamagedFile::open(*files_, path));
         if (file.size() < bytes) continue;
         KVILT_TRY_ASSIGN(footer, file.read(file.size() - bytes, bytes));
-        const bool intact = table_file::Footer::read(footer, file.size()).has_value();
+        const bool intact = sstable::Footer::read(footer, file.size()).has_value();
         votes[coding::load<std::uint64_t>(footer.data() + 24)] += intact ? intact_votes : 1;
     }
     votes[0] = 0; // wiped bytes
@@ -115,4 +114,4 @@ KVILT_DECL Result<void> Inventory::replay(std::uint32_t number) {
     return {};
 }
 
-} // namespace kvilt::salvaging
+} // namespace kvilt::inline KVILT_ABI::detail::salvage

@@ -11,11 +11,11 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::salvaging {
+namespace kvilt::inline KVILT_ABI::detail::salvage {
 
 // One shard's part of a cross-shard commit.
 struct CommitPart {
-    cluster::BatchParts all{};
+    shards::BatchParts all{};
     SalvageLoss if_incomplete{};
 };
 
@@ -88,7 +88,7 @@ private:
     std::vector<SalvageLoss> gaps_{};       // since the last readable commit
 };
 
-} // namespace kvilt::salvaging
+} // namespace kvilt::inline KVILT_ABI::detail::salvage
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/salvage/log_scanner.ipp>

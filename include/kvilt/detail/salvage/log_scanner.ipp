@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/salvage/log_scanner.hpp>
 
-namespace kvilt::salvaging {
+namespace kvilt::inline KVILT_ABI::detail::salvage {
 
 KVILT_DECL Result<void> LogScanner::run() {
     KVILT_TRY(load());
@@ -117,24 +117,24 @@ KVILT_DECL void LogScanner::walk(SegmentNumber number, const Segment& segment) {
     const Bytes tail = bytes.substr(std::min(at, bytes.size()), commit_bytes_min);
     if (end != 0)
         skip_to(end);
-    else if (!marked && !table_file::zeros(tail))
+    else if (!marked && !sstable::zeros(tail))
         skip_to(bytes.size());
     else if (state().reopened.number == number)
         skip_to(state().reopened.offset); // the segment was durable up to this offset
 }
 
 KVILT_DECL void LogScanner::take(const Frame& frame, const std::string& path) {
-    std::optional<cluster::BatchParts> descriptor;
+    std::optional<shards::BatchParts> descriptor;
     std::vector<const LogRecord*> found;
     bool first = true;
     frame.for_each([&](const LogRecord& record) {
         if (std::exchange(first, false) && frame.kind == FrameKind::part)
-            descriptor = cluster::BatchParts::parse(record.value());
+            descriptor = shards::BatchParts::parse(record.value());
         else
             found.push_back(&record);
     });
     for (const LogRecord* const record : found) {
-        if (record->kind() == Kind::range_tombstone)
+        if (record->kind() == RecordKind::range_tombstone)
             range_tombstones.emplace_back(*record);
         else if (record->sequence() > flushed_)
             records.push_back(record->record());
@@ -170,7 +170,7 @@ KVILT_DECL void LogScanner::add_gap(const std::string& path, std::size_t offset,
         bytes.remove_prefix(record->bytes());
     }
     gaps_.back().is_one_frame =
-        !gaps_.back().probable_keys.empty() && bytes.empty() && table_file::zeros(rest.substr(frame_bytes));
+        !gaps_.back().probable_keys.empty() && bytes.empty() && sstable::zeros(rest.substr(frame_bytes));
 }
 
 KVILT_DECL void LogScanner::close_gaps(Sequence last) {
@@ -183,4 +183,4 @@ KVILT_DECL void LogScanner::close_gaps(Sequence last) {
     }
 }
 
-} // namespace kvilt::salvaging
+} // namespace kvilt::inline KVILT_ABI::detail::salvage

@@ -1,5 +1,5 @@
 // Salvages all shards of a store, knowing only the formats of its files.
-// docs/decisions/0056-salvage-merges-by-sequence.md
+// docs/decisions/0056-salvage-into-a-new-store.md
 #pragma once
 
 #include <kvilt/detail/engine/expiry/expiry_clock.hpp>
@@ -14,9 +14,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt {
-
-namespace salvaging {
+namespace kvilt::inline KVILT_ABI::detail::salvage {
 
 // The properties of a composition that salvage depends on.
 struct Layout {
@@ -108,8 +106,7 @@ private:
     SalvageReport report_{};
 };
 
-} // namespace salvaging
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::detail::salvage
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/salvage/salvager.ipp>

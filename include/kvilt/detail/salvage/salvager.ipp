@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/salvage/salvager.hpp>
 
-namespace kvilt::salvaging {
+namespace kvilt::inline KVILT_ABI::detail::salvage {
 
 KVILT_DECL std::string format_of(const engine::Formats& formats, Bytes slot) {
     for (const auto& [name, format] : formats)
@@ -23,7 +23,7 @@ KVILT_DECL Result<engine::Formats> stored_formats(const Environment& environment
     KVILT_TRY_ASSIGN(root, Inventory::take(environment, directory));
     engine::Formats formats = root.manifest.formats;
     for (std::size_t shard = 0; formats.empty() && shard < root.shard_directories; ++shard) {
-        KVILT_TRY_ASSIGN(one, Inventory::take(environment, cluster::shard_directory(directory, shard)));
+        KVILT_TRY_ASSIGN(one, Inventory::take(environment, shards::shard_directory(directory, shard)));
         formats = one.manifest.formats;
     }
     return of_composition(std::move(formats));
@@ -38,7 +38,7 @@ KVILT_DECL Result<SalvageReport> Salvager::run(const std::string& given_from, co
         return std::unexpected(std::move(prepared).error());
     }
     for (const Inventory& original : originals)
-        KVILT_TRY(copy_shard(original, sharded() ? cluster::shard_directory(to, writers_.size()) : to));
+        KVILT_TRY(copy_shard(original, sharded() ? shards::shard_directory(to, writers_.size()) : to));
     report_partial_commits();
     KVILT_TRY(write_catalogue(from, originals));
     for (std::size_t shard = 0; shard < writers_.size(); ++shard) {
@@ -49,8 +49,8 @@ KVILT_DECL Result<SalvageReport> Salvager::run(const std::string& given_from, co
         }
         KVILT_TRY(writers_[shard].finish(std::move(formats), highest_[shard], expires_));
     }
-    if (sharded() && cluster::LoadMarker(*files_, from).exists() == true)
-        KVILT_TRY(cluster::LoadMarker(*files_, to).create());
+    if (sharded() && shards::LoadMarker(*files_, from).exists() == true)
+        KVILT_TRY(shards::LoadMarker(*files_, to).create());
     if (sharded()) KVILT_TRY(engine::Manifest::create(options_.environment, to, {.formats = layout_.formats}));
     return std::move(report_);
 }
@@ -65,7 +65,7 @@ KVILT_DECL Result<std::vector<Inventory>> Salvager::inspect(const std::string& f
     KVILT_TRY(check_composition(root, true));
     std::vector<Inventory> shards;
     for (const std::string& chosen : layout_.shard_directories) {
-        const std::string directory = chosen.empty() ? cluster::shard_directory(from, shards.size()) : chosen;
+        const std::string directory = chosen.empty() ? shards::shard_directory(from, shards.size()) : chosen;
         KVILT_TRY_ASSIGN(shard, Inventory::take(options_.environment, directory));
         KVILT_TRY(check_composition(shard, false));
         shards.push_back(std::move(shard));
@@ -193,7 +193,7 @@ KVILT_DECL Result<void> Salvager::read_older_catalogue() {
     bool has_catalogue = false;
     for (std::size_t shard = 0; shard < writers_.size() && !has_catalogue; ++shard) {
         KVILT_TRY_ASSIGN(
-            found, Inventory::take(options_.environment, sharded() ? cluster::shard_directory(older, shard) : older));
+            found, Inventory::take(options_.environment, sharded() ? shards::shard_directory(older, shard) : older));
         KVILT_TRY(check_composition(found, false));
         ShardReader reader(*files_, std::move(found), layout_.decompressor, !tables_);
         KVILT_TRY(reader.run([&](const Record& record) {
@@ -212,4 +212,4 @@ KVILT_DECL Result<void> Salvager::copy_clock(const std::string& from, const std:
     return clock.copy_to(*files_, to);
 }
 
-} // namespace kvilt::salvaging
+} // namespace kvilt::inline KVILT_ABI::detail::salvage

@@ -8,7 +8,7 @@
 #include <memory>
 #include <vector>
 
-namespace kvilt::salvaging {
+namespace kvilt::inline KVILT_ABI::detail::salvage {
 
 // The version with the highest sequence number wins. That rule depends on neither SSTable levels nor WAL order, so it
 // works even without a manifest.
@@ -61,7 +61,7 @@ private:
     bool cleaned_;
 };
 
-} // namespace kvilt::salvaging
+} // namespace kvilt::inline KVILT_ABI::detail::salvage
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/salvage/shard_reader.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/salvage/shard_reader.hpp>
 
-namespace kvilt::salvaging {
+namespace kvilt::inline KVILT_ABI::detail::salvage {
 
 KVILT_DECL Result<void> ShardReader::run(const std::function<Result<void>(const Record&)>& use) {
     KVILT_TRY_ASSIGN(flushed, check_manifest());
@@ -23,7 +23,7 @@ KVILT_DECL Result<void> ShardReader::run(const std::function<Result<void>(const 
         if (!previous || *previous != record.key) {
             previous = record.key;
             const bool hidden = erased != nullptr && erased->hides(record.key, record.sequence, sequence_max);
-            if (record.cell.kind == Kind::put && !hidden) KVILT_TRY(use(record));
+            if (record.cell.kind == RecordKind::put && !hidden) KVILT_TRY(use(record));
         }
         if (++source.at == source.records.size()) KVILT_TRY(refill(source));
         if (source.records.empty())
@@ -55,7 +55,7 @@ KVILT_DECL Result<Sequence> ShardReader::check_manifest() {
                                             [&](const auto& file) { return !inventory_.tables.contains(file.number); });
     Sequence flushed = manifest.sequence;
     for (const auto& [number, path] : inventory_.tables) {
-        if (path.ends_with(table_file::new_table_suffix) || find_listed(number)) continue;
+        if (path.ends_with(sstable::new_table_suffix) || find_listed(number)) continue;
         KVILT_TRY_ASSIGN(newest, highest_in({path, number}));
         if (newest > manifest.sequence || listed_missing) inventory_.lists_all_files = false;
         flushed = std::max(flushed, newest);
@@ -94,7 +94,7 @@ KVILT_DECL std::vector<TableScanner::Table> ShardReader::live_tables() const {
         for (const TableFile& file : inventory_.manifest.tables)
             if (!inventory_.tables.contains(file.number))
                 live.push_back(
-                    {detail::join_path(inventory_.directory, table_file::table_name(file.number)), file.number, file});
+                    {detail::join_path(inventory_.directory, sstable::table_name(file.number)), file.number, file});
     return live;
 }
 
@@ -118,4 +118,4 @@ KVILT_DECL Result<void> ShardReader::refill(Source& source) {
     return source.table ? source.table->next(source.records, losses) : Result<void>();
 }
 
-} // namespace kvilt::salvaging
+} // namespace kvilt::inline KVILT_ABI::detail::salvage

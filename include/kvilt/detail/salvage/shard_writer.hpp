@@ -11,7 +11,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::salvaging {
+namespace kvilt::inline KVILT_ABI::detail::salvage {
 
 // Writes SSTables, or WAL segments if the store has no SSTables. The SSTables are uncompressed and use the default
 // filter. Every composition can read them, and its compactions later rewrite them with its own settings.
@@ -34,7 +34,7 @@ public:
     const std::string& directory() const noexcept { return context_.directory; }
 
 private:
-    using Builder = table_file::TableBuilder<filter::Locator, compression::None>;
+    using Builder = sstable::TableBuilder<filter::Locator, compression::None>;
 
     KVILT_DECL Result<void> finish_table();
 
@@ -55,7 +55,7 @@ private:
     std::size_t log_bytes_ = 0;
 };
 
-} // namespace kvilt::salvaging
+} // namespace kvilt::inline KVILT_ABI::detail::salvage
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/salvage/shard_writer.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/salvage/shard_writer.hpp>
 
-namespace kvilt::salvaging {
+namespace kvilt::inline KVILT_ABI::detail::salvage {
 
 KVILT_DECL Result<void> ShardWriter::add(const Record& record) {
     manifest_.sequence = std::max(manifest_.sequence, record.sequence);
@@ -73,4 +73,4 @@ KVILT_DECL Result<void> ShardWriter::finish_segment() {
     return file->close();
 }
 
-} // namespace kvilt::salvaging
+} // namespace kvilt::inline KVILT_ABI::detail::salvage

@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::salvaging {
+namespace kvilt::inline KVILT_ABI::detail::salvage {
 
 // A block ends with a trailer that holds its size, and its checksum is valid only at its original offset in its
 // original file. The scanner therefore needs no index: it tries every multiple of eight as the end of a block. The file
@@ -32,7 +32,7 @@ public:
     KVILT_DECL Result<void> next(std::vector<Record>& records, std::vector<SalvageLoss>& losses);
 
 private:
-    using Trailer = table_file::BlockTrailer;
+    using Trailer = sstable::BlockTrailer;
 
     KVILT_DECL Result<void> read_footer(const DamagedFile& file);
 
@@ -50,7 +50,7 @@ private:
     Table table_;
     std::uint64_t identity_;
     compression::Codecs decompressor_;
-    std::optional<table_file::Footer> footer_{};
+    std::optional<sstable::Footer> footer_{};
     std::uint64_t searched_ = 0;       // all blocks that end at or before this offset have been found
     std::uint64_t taken_ = 0;          // the end of the last intact block
     std::string lost_from_{};          // the smallest key whose newest version may be in a later block
@@ -58,7 +58,7 @@ private:
     std::deque<std::string> keys_{};   // their keys, where these were prefix-compressed
 };
 
-} // namespace kvilt::salvaging
+} // namespace kvilt::inline KVILT_ABI::detail::salvage
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/salvage/table_scanner.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/salvage/table_scanner.hpp>
 
-namespace kvilt::salvaging {
+namespace kvilt::inline KVILT_ABI::detail::salvage {
 
 KVILT_DECL TableScanner::TableScanner(FileSystem& files, Table table, std::uint64_t identity,
                                       compression::Codecs decompressor)
@@ -33,7 +33,7 @@ KVILT_DECL Result<void> TableScanner::next(std::vector<Record>& records, std::ve
 }
 
 KVILT_DECL Result<void> TableScanner::read_footer(const DamagedFile& file) {
-    using table_file::Footer;
+    using sstable::Footer;
     KVILT_TRY_ASSIGN(tail, file.read(file.size() - std::min<std::uint64_t>(file.size(), Footer::bytes), Footer::bytes));
     const auto footer = Footer::read(tail, file.size());
     if (!footer) return {};
@@ -51,18 +51,18 @@ KVILT_DECL Result<void> TableScanner::try_block(const DamagedFile& file, Bytes b
     const std::uint64_t end = searched_ + 8;
     const std::size_t size = Trailer::padded(trailer.payload_bytes, trailer.body_bytes) + Trailer::bytes;
     const bool packed = trailer.compression != compression::Kind::none;
-    if (size > end - taken_ || table_file::BlockView::entries_bytes(trailer.body_bytes, trailer.count) == 0 ||
+    if (size > end - taken_ || sstable::BlockView::entries_bytes(trailer.body_bytes, trailer.count) == 0 ||
         (packed ? trailer.payload_bytes >= trailer.body_bytes : trailer.payload_bytes != trailer.body_bytes))
         return {};
     KVILT_TRY_ASSIGN(body, size <= before.size() ? std::string(before.substr(before.size() - size))
                                                  : file.read(end - size, size));
-    if (body.size() != size || trailer.check(body, table_file::seed(identity_, table_.number, end - size))) return {};
+    if (body.size() != size || trailer.check(body, sstable::seed(identity_, table_.number, end - size))) return {};
     if (packed) {
         KVILT_TRY_ASSIGN(unpacked, unpack(trailer, body));
         if (!unpacked) return {};
     }
     const Bytes kept = bodies_.emplace_back(std::move(body));
-    const table_file::BlockView block(kept.substr(0, trailer.body_bytes), trailer.count, trailer.skip);
+    const sstable::BlockView block(kept.substr(0, trailer.body_bytes), trailer.count, trailer.skip);
     if (block.check_body() != nullptr) return {};
     if (end - size != taken_) { // the lost blocks may have held a newer version of this block's first key
         const Bytes first = block.first_record(0).key;
@@ -81,7 +81,7 @@ KVILT_DECL Result<bool> TableScanner::unpack(const Trailer& trailer, std::string
     if (!decompressor_.has(trailer.compression))
         return failure(Errc::incompatible, "salvage",
                        table_.path + " is compressed with " + std::string(name_of(trailer.compression)) +
-                           ": for a Database, " + kvilt::detail::how_to_link(trailer.compression) +
+                           ": for a Database, " + detail::how_to_link(trailer.compression) +
                            "; a Store needs that compression policy, or the option table.codecs");
     const std::string stored = std::exchange(block, std::string(trailer.body_bytes, '\0'));
     return decompressor_[trailer.compression].decompress(Bytes(stored).substr(0, trailer.payload_bytes), block.data(),
@@ -100,4 +100,4 @@ KVILT_DECL void TableScanner::add_loss(std::vector<SalvageLoss>& losses, std::op
             {.kind = SalvageLoss::Kind::blocks, .file = table_.path, .offset = taken_, .keys = std::move(keys)});
 }
 
-} // namespace kvilt::salvaging
+} // namespace kvilt::inline KVILT_ABI::detail::salvage

@@ -2,7 +2,7 @@
 // calls the steps in order, and explains why the result is consistent.
 #pragma once
 
-#include <kvilt/detail/core/pages.hpp>
+#include <kvilt/detail/core/containers/pages.hpp>
 #include <kvilt/detail/engine/manifest.hpp>
 
 #include <map>
@@ -11,13 +11,13 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::secondary {
+namespace kvilt::inline KVILT_ABI::detail::secondary {
 
 // The first `bytes` of a file, in private memory.
 struct FileCopy {
     explicit FileCopy(std::size_t capacity) : memory(capacity) {}
 
-    kvilt::detail::ZeroedPages memory;
+    detail::ZeroedPages memory;
     std::size_t bytes = 0;
 };
 
@@ -104,7 +104,7 @@ private:
     std::vector<std::shared_ptr<FileCopy>> followed_{}; // the memory of the frames from follow_log()
 };
 
-} // namespace kvilt::secondary
+} // namespace kvilt::inline KVILT_ABI::detail::secondary
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/secondary/directory_copy.ipp>

@@ -11,7 +11,7 @@
 #include <algorithm>
 #include <cstring>
 
-namespace kvilt::secondary {
+namespace kvilt::inline KVILT_ABI::detail::secondary {
 
 inline Result<std::optional<FileHeader>> read_log_header(const File& file) {
     char first[FileHeader::bytes];
@@ -49,7 +49,7 @@ inline CapturedFile capture(Bytes contents) {
 
 KVILT_DECL Result<std::string> DirectoryCopy::read_file(const std::string& name, std::size_t offset,
                                                         std::size_t end) const {
-    auto file = files_->open(kvilt::detail::join_path(path_, name), OpenMode::read);
+    auto file = files_->open(detail::join_path(path_, name), OpenMode::read);
     if (!file && file.error() == Errc::not_found) return std::string();
     if (!file) return std::unexpected(std::move(file).error());
     KVILT_TRY_ASSIGN(size, (*file)->size());
@@ -113,9 +113,9 @@ KVILT_DECL Result<void> DirectoryCopy::open_tables() {
     for (const TableFile& table : state_.tables) {
         if (tables_.contains(table.number)) continue;
         // The writer removes the suffix after the manifest edit, so this order cannot miss the file.
-        const std::string path = kvilt::detail::join_path(path_, table_file::table_name(table.number));
+        const std::string path = detail::join_path(path_, sstable::table_name(table.number));
         auto file = files_->open(path, OpenMode::read);
-        for (const char* suffix : {table_file::new_table_suffix, ""})
+        for (const char* suffix : {sstable::new_table_suffix, ""})
             if (!file && file.error() == Errc::not_found) file = files_->open(path + suffix, OpenMode::read);
         if (file)
             tables_[table.number] = std::move(*file);
@@ -130,7 +130,7 @@ Result<void> DirectoryCopy::visit_log_files(Visit visit) const {
     KVILT_TRY_ASSIGN(names, files_->list(path_));
     for (const std::string& name : names) {
         if (!log::detail::segment_file_number(name)) continue;
-        auto file = files_->open(kvilt::detail::join_path(path_, name), OpenMode::read);
+        auto file = files_->open(detail::join_path(path_, name), OpenMode::read);
         if (!file && (file.error() == Errc::not_found || file.error().os_code == detail::os::is_directory)) continue;
         if (!file) return std::unexpected(std::move(file).error());
         KVILT_TRY_ASSIGN(header, read_log_header(**file));
@@ -216,7 +216,7 @@ KVILT_DECL Result<bool> DirectoryCopy::has_gap(const File& file, const Segment& 
     };
     KVILT_TRY_ASSIGN(is_idle, ends_here());
     if (!is_idle) return false; // a long search would only let a busy writer get further ahead
-    const kvilt::detail::ZeroedPages memory(segment.capacity);
+    const detail::ZeroedPages memory(segment.capacity);
     for (std::size_t at = segment.end; at < segment.capacity; at = file.seek_data(at + 1_MiB))
         KVILT_TRY(file.read_at(at, memory.data() + at, std::min<std::size_t>(1_MiB, segment.capacity - at)));
     const Bytes whole(memory.data(), segment.capacity);
@@ -234,7 +234,7 @@ KVILT_DECL Result<void> DirectoryCopy::copy_if_damaged(Segment& segment) const {
     if (segment.header && (state_.log.find_sealed(segment.header->number) != nullptr ||
                            std::any_of(segments_.begin(), segments_.end(), follows)))
         return {};
-    auto file = files_->open(kvilt::detail::join_path(path_, segment.name), OpenMode::read);
+    auto file = files_->open(detail::join_path(path_, segment.name), OpenMode::read);
     if (!file && file.error() == Errc::not_found) return {};
     if (!file) return std::unexpected(std::move(file).error());
     KVILT_TRY_ASSIGN(damaged, segment.header ? has_gap(**file, segment) : true);
@@ -252,11 +252,11 @@ KVILT_DECL Result<void> DirectoryCopy::copy_if_damaged(Segment& segment) const {
 
 KVILT_DECL Result<void> DirectoryCopy::finish(std::map<std::string, CapturedFile>& to) {
     const auto add = [&](const std::string& name, CapturedFile file) {
-        to[kvilt::detail::join_path(path_, name)] = std::move(file);
+        to[detail::join_path(path_, name)] = std::move(file);
     };
     add("CURRENT", capture(current_));
     add(engine::manifest_name(engine::parse_current(current_).value_or(0)), capture(manifest_));
-    for (auto& [number, file] : tables_) add(table_file::table_name(number), {.table = std::move(file)});
+    for (auto& [number, file] : tables_) add(sstable::table_name(number), {.table = std::move(file)});
     for (Segment& segment : segments_) {
         if (segment.copy != nullptr) segment.copy->bytes = segment.end;
         KVILT_TRY(copy_if_damaged(segment));
@@ -293,4 +293,4 @@ KVILT_DECL Result<bool> DirectoryCopy::clock_unchanged() const {
     return clock == clock_;
 }
 
-} // namespace kvilt::secondary
+} // namespace kvilt::inline KVILT_ABI::detail::secondary

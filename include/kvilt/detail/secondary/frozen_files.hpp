@@ -1,5 +1,5 @@
 // A read-only file system that shows a store as it was at one time, although another process keeps writing to it.
-// docs/decisions/0077-secondaries-recover-a-copy.md
+// docs/decisions/0077-open-a-secondary-by-recovering-a-copy-of-the-live-files.md
 #pragma once
 
 #include <kvilt/detail/core/function_ref.hpp>
@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::secondary {
+namespace kvilt::inline KVILT_ABI::detail::secondary {
 
 // The files look as if the writer had crashed, so an ordinary read-only open recovers them. Nothing is locked and
 // nothing is written. take() works like the reader of a seqlock, with the manifests as the version number: it reads
@@ -47,7 +47,7 @@ public:
     // Passes the body of each new commit to `apply`, in order. That is possible only if the store has one directory,
     // and nothing but its rows has changed. Once this has failed, or `apply` has returned false, only a new copy can
     // catch up. The bodies live as long as this object. Not thread-safe with itself or with is_current().
-    KVILT_DECL Result<Progress> catch_up(kvilt::detail::FunctionRef<bool(Bytes records)> apply);
+    KVILT_DECL Result<Progress> catch_up(detail::FunctionRef<bool(Bytes records)> apply);
 
     KVILT_DECL Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override;
     KVILT_DECL Result<bool> exists(const std::string& path) const override;
@@ -86,7 +86,7 @@ private:
     bool has_lost_commits_ = false; // catch_up() has read commits that it did not apply
 };
 
-} // namespace kvilt::secondary
+} // namespace kvilt::inline KVILT_ABI::detail::secondary
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/secondary/frozen_files.ipp>

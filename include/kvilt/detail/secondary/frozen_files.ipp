@@ -6,7 +6,7 @@
 
 #include <algorithm>
 
-namespace kvilt::secondary {
+namespace kvilt::inline KVILT_ABI::detail::secondary {
 
 // All mappings of a file share its copy. Recovery changes only the links between records, which no checksum covers.
 class CopyMapping final : public Mapping {
@@ -111,7 +111,7 @@ KVILT_DECL Result<bool> FrozenFiles::is_current() const {
     return manifests_unchanged(); // last, because a flush may have removed the new frames before the probe
 }
 
-KVILT_DECL Result<FrozenFiles::Progress> FrozenFiles::catch_up(kvilt::detail::FunctionRef<bool(Bytes)> apply) {
+KVILT_DECL Result<FrozenFiles::Progress> FrozenFiles::catch_up(detail::FunctionRef<bool(Bytes)> apply) {
     if (shared_->directories.size() > 1) { // the parts of a cross-shard batch would have to be matched
         KVILT_TRY_ASSIGN(current, is_current());
         return current ? Progress::none : Progress::needs_new_copy;
@@ -130,12 +130,12 @@ KVILT_DECL Result<FrozenFiles::Progress> FrozenFiles::catch_up(kvilt::detail::Fu
 }
 
 KVILT_DECL bool FrozenFiles::is_frozen(const std::string& path) const {
-    const auto holds_it = [&](const DirectoryCopy& one) { return one.path() == kvilt::detail::directory_of(path); };
+    const auto holds_it = [&](const DirectoryCopy& one) { return one.path() == detail::directory_of(path); };
     if (std::none_of(shared_->directories.begin(), shared_->directories.end(), holds_it)) return false;
     // KVILT-LOADING is never copied, so that a bulk load in the writer does not make a refresh fail.
     for (const char* start :
          {"CURRENT", "KVILT-LOADING", "CLOCK", "HISTORY", "history-", "log-", "manifest-", "table-"})
-        if (kvilt::detail::file_name_of(path).starts_with(start)) return true;
+        if (detail::file_name_of(path).starts_with(start)) return true;
     return false;
 }
 
@@ -153,16 +153,15 @@ KVILT_DECL Result<bool> FrozenFiles::exists(const std::string& path) const {
 }
 
 KVILT_DECL Result<std::vector<std::string>> FrozenFiles::list(const std::string& directory) const {
-    if (!is_frozen(kvilt::detail::join_path(directory, "CURRENT"))) return shared_->live.list(directory);
+    if (!is_frozen(detail::join_path(directory, "CURRENT"))) return shared_->live.list(directory);
     std::vector<std::string> names;
     for (const auto& [path, file] : shared_->files)
-        if (kvilt::detail::directory_of(path) == directory) names.emplace_back(kvilt::detail::file_name_of(path));
+        if (detail::directory_of(path) == directory) names.emplace_back(detail::file_name_of(path));
     return names;
 }
 
 KVILT_DECL Result<std::unique_ptr<DirectoryLock>> FrozenFiles::lock(const std::string& directory, LockMode mode) {
-    if (mode != LockMode::shared || !is_frozen(kvilt::detail::join_path(directory, "CURRENT")))
-        return refuse(directory);
+    if (mode != LockMode::shared || !is_frozen(detail::join_path(directory, "CURRENT"))) return refuse(directory);
     return std::make_unique<DirectoryLock>();
 }
 
@@ -174,4 +173,4 @@ KVILT_DECL std::unexpected<Error> FrozenFiles::refuse(const std::string& path) {
     return failure(Errc::read_only, "write", path + " belongs to a store that is open as a secondary");
 }
 
-} // namespace kvilt::secondary
+} // namespace kvilt::inline KVILT_ABI::detail::secondary

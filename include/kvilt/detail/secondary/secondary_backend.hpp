@@ -1,5 +1,5 @@
 // The backend of a secondary: a sequence of read-only stores, of which the newest serves all new reads.
-// docs/decisions/0077-secondaries-recover-a-copy.md
+// docs/decisions/0077-open-a-secondary-by-recovering-a-copy-of-the-live-files.md
 #pragma once
 
 #include <kvilt/core/stats.hpp>
@@ -12,7 +12,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::secondary {
+namespace kvilt::inline KVILT_ABI::detail::secondary {
 
 // One state of the primary: a read-only store that was opened from FrozenFiles.
 struct Generation {
@@ -37,7 +37,8 @@ struct Primary {
 //      refresh() opens the next generation without blocking readers, and then swaps a pointer.
 //   2. Every call, cursor, snapshot and transaction shares ownership of the generation in which it started.
 //   3. The identity and the open collections belong to this object, so maps and tables outlive the generations.
-//   4. If the catalogue differs, the fences are broken under the same lock as the swap. A query that reads the new
+//   4. If the catalogue differs, the schema checks are broken under the same lock as the swap. A query that reads the
+//   new
 //      generation therefore checks again that its index exists.
 class SecondaryBackend final : public detail::AnyOwner {
 public:
@@ -97,11 +98,12 @@ public:
 
     // ---- writing
 
-    Result<void> write(Bytes, const std::optional<Bytes>&, const ExpiringWriteOptions&, const detail::Fence*) override {
+    Result<void> write(Bytes, const std::optional<Bytes>&, const ExpiringWriteOptions&,
+                       const detail::SchemaCheck*) override {
         return refuse("write");
     }
     Result<bool> write_if(Bytes, const std::optional<Bytes>&, const Equals&, const ExpiringWriteOptions&,
-                          const detail::Fence*) override {
+                          const detail::SchemaCheck*) override {
         return refuse("write");
     }
     Result<void> commit(const Batch&, const WriteOptions&) override { return refuse("write"); }
@@ -138,7 +140,7 @@ private:
     std::shared_ptr<const Generation> newest_;
 };
 
-} // namespace kvilt::secondary
+} // namespace kvilt::inline KVILT_ABI::detail::secondary
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/secondary/secondary_backend.ipp>

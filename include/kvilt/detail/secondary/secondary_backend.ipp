@@ -5,7 +5,7 @@
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/secondary/secondary_backend.hpp>
 
-namespace kvilt::secondary {
+namespace kvilt::inline KVILT_ABI::detail::secondary {
 
 // A cursor that keeps its generation open.
 class GenerationCursor final : public detail::AnyCursor {
@@ -116,4 +116,4 @@ KVILT_DECL std::unexpected<Error> SecondaryBackend::refuse(const char* operation
                    primary_.directories.front() + " is open as a secondary, which only reads: use open() instead");
 }
 
-} // namespace kvilt::secondary
+} // namespace kvilt::inline KVILT_ABI::detail::secondary

@@ -9,7 +9,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::shards {
 
 // The encoding is one entry per part: u64 shard | u64 first sequence.
 class BatchParts {
@@ -48,4 +48,4 @@ private:
     std::string text_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::shards

@@ -1,5 +1,5 @@
 // Cross-shard batches, which are applied to all of their shards or to none, even across a crash.
-// docs/decisions/0002-batches-over-shards.md
+// docs/decisions/0002-commit-cross-shard-batches-without-a-commit-record.md
 #pragma once
 
 #include <kvilt/detail/core/assert.hpp>
@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::shards {
 
 // There is no coordinator log. The batch is split into one part per shard, and each part goes into that shard's own
 // log, preceded by a descriptor (BatchParts) that lists all the parts.
@@ -46,7 +46,7 @@ public:
     template <class Condition>
     Result<bool> apply(const std::vector<Part>& parts, const std::vector<std::size_t>& read, Condition&& holds,
                        const WriteOptions& options) {
-        kvilt::detail::UniqueLock writing(mutex_);
+        detail::UniqueLock writing(mutex_);
         for (;;) {
             bool applied = false;
             KVILT_TRY_ASSIGN(blocked, try_apply(parts, read, holds, applied));
@@ -68,7 +68,7 @@ public:
     auto& mutex() noexcept { return mutex_; }
 
 private:
-    using Mutex = kvilt::detail::HookDeferringMutex<typename P::Threads::Mutex>;
+    using Mutex = detail::HookDeferringMutex<typename P::Threads::Mutex>;
     using Staged = typename engine::Writer<P>::Staged;
     using Locks = std::vector<std::unique_lock<typename engine::State<P>::WriterMutex>>;
 
@@ -130,7 +130,7 @@ private:
         }
         KVILT_CATCH(...) {
             for (std::size_t part = 0; part < staged.size(); ++part) writer_of(parts[part]).roll_back(staged[part]);
-            kvilt::detail::rethrow();
+            detail::rethrow();
         }
         return staged;
     }
@@ -168,7 +168,7 @@ private:
     }
 
     const std::vector<std::unique_ptr<Engine>>& shards_;
-    [[KVILT_NO_UNIQUE_ADDRESS]] kvilt::detail::CheckedMutex<Mutex> mutex_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] detail::CheckedMutex<Mutex> mutex_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::shards

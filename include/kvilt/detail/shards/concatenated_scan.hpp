@@ -8,15 +8,15 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::shards {
 
 // A detail::Cursor over one or more shards. It does not know the shard boundaries, so a pass seeks in each shard in
 // turn until it finds its first entry.
 template <class P>
-class ConcatenatedScan : public kvilt::detail::CursorBase<ConcatenatedScan<P>> {
+class ConcatenatedScan : public detail::CursorBase<ConcatenatedScan<P>> {
 public:
     explicit ConcatenatedScan(std::vector<engine::Scan<P>> scans) : scans_(std::move(scans)), current_(scans_.data()) {
-        static_assert(kvilt::detail::Cursor<ConcatenatedScan>);
+        static_assert(detail::Cursor<ConcatenatedScan>);
     }
     ConcatenatedScan(ConcatenatedScan&&) noexcept = default; // a copy's current_ would point into the original
     ConcatenatedScan& operator=(ConcatenatedScan&&) noexcept = default;
@@ -27,8 +27,8 @@ public:
     Result<void> status() const { return current_->status(); }
 
 private:
-    friend kvilt::detail::CursorBase<ConcatenatedScan>;
-    using Direction = kvilt::detail::Direction;
+    friend detail::CursorBase<ConcatenatedScan>;
+    using Direction = detail::Direction;
 
     // Starts a pass. Without a `gap`, no seek is needed, because every shard's scan is then either new or already at
     // the end of the range where this pass starts.
@@ -40,7 +40,7 @@ private:
     }
 
     bool advance(Direction direction) {
-        while (!kvilt::detail::step(*current_, direction)) {
+        while (!detail::step(*current_, direction)) {
             if (current_ == first_shard(opposite(direction)) || !current_->status()) return false;
             current_ += direction == Direction::forward ? 1 : -1;
         }
@@ -55,4 +55,4 @@ private:
     engine::Scan<P>* current_; // points into scans_
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::shards

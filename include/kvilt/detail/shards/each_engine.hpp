@@ -13,16 +13,18 @@
 #include <string>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI {
 struct Metrics;
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table::detail {
+
 template <class Tables, ThreadsTag Threads>
 class BulkRun; // detail/table/bulk_run.hpp, which <kvilt/table/lsm.hpp> includes
-} // namespace kvilt::table
 
-namespace kvilt::detail {
+} // namespace kvilt::inline KVILT_ABI::table::detail
+
+namespace kvilt::inline KVILT_ABI::detail {
 
 // In a sharded store, blocks cross-shard batches and checkpoints while the result exists.
 template <class B>
@@ -36,7 +38,7 @@ template <class B>
 template <class B>
 class LoadOf final : public engine::AnyLoad {
     using P = typename B::Policies;
-    using Run = table::BulkRun<typename engine::TablesOf<P>::type, typename P::Threads>;
+    using Run = table::detail::BulkRun<typename engine::TablesOf<P>::type, typename P::Threads>;
 
 public:
     LoadOf(B& backend, bool direct_io) : backend_(backend) {
@@ -88,34 +90,34 @@ public:
         return {};
     }
 
-    Result<void> install(const Batch& fences) override {
+    Result<void> install(const Batch& schema_checks) override {
         [[maybe_unused]] const auto held = detail::hold_back_batches(backend_);
         if constexpr (Provides<B, Capability::sharded, Capability::syncs>) {
             // Sync explicitly, because a shard that received no entries is not flushed by the load.
             KVILT_TRY(backend_.sync());
             std::size_t loaded_shards = 0;
             for (const auto& run : runs_) loaded_shards += !run->empty();
-            if (loaded_shards > 1) return install_marked(fences);
+            if (loaded_shards > 1) return install_marked(schema_checks);
         }
-        return install_runs(fences);
+        return install_runs(schema_checks);
     }
 
 private:
     // The marker is also removed after an error, because the caller then learns of the partial load.
-    Result<void> install_marked(const Batch& fences) {
-        const cluster::LoadMarker marker(*backend_.disk().environment.files, backend_.disk().directory);
+    Result<void> install_marked(const Batch& schema_checks) {
+        const shards::LoadMarker marker(*backend_.disk().environment.files, backend_.disk().directory);
         Result<void> done = marker.create();
-        if (done) done = install_runs(fences);
+        if (done) done = install_runs(schema_checks);
         if (auto removed = marker.remove(); done) done = std::move(removed);
         if (!done) done.error().subject += "; some shards may hold their part of the load: repeat it";
         return done;
     }
 
-    Result<void> install_runs(const Batch& fences) {
+    Result<void> install_runs(const Batch& schema_checks) {
         for (std::size_t shard = 0; shard < runs_.size(); ++shard)
             for (bool installed = runs_[shard]->empty(); !installed;) {
                 KVILT_TRY(runs_[shard]->finish(published(shard)));
-                KVILT_TRY(fences.check_fences());
+                KVILT_TRY(schema_checks.check_schemas());
                 KVILT_TRY_ASSIGN(done,
                                  engine::RunInstaller(backend_.engine_at(shard), *runs_[shard], absent_).install());
                 installed = done;
@@ -260,4 +262,4 @@ private:
     B& backend_;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

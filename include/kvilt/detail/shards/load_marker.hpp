@@ -7,17 +7,17 @@
 
 #include <string>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::shards {
 
 // The marker is durable before the first shard installs its run, and is removed after the last one has. Loads,
 // checkpoints and backups exclude each other during that time.
 class LoadMarker {
 public:
     LoadMarker(FileSystem& files, const std::string& directory)
-        : files_(files), directory_(directory), path_(kvilt::detail::join_path(directory, "KVILT-LOADING")) {}
+        : files_(files), directory_(directory), path_(detail::join_path(directory, "KVILT-LOADING")) {}
 
     Result<void> create() const {
-        KVILT_TRY(kvilt::detail::recreate(files_, path_));
+        KVILT_TRY(detail::recreate(files_, path_));
         return files_.sync_directory(directory_);
     }
 
@@ -43,4 +43,4 @@ private:
     std::string path_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::shards

@@ -9,15 +9,15 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::shards {
 
 // A detail::Cursor over a heap of scans with disjoint keys. Each step takes at most 2 * log2(shards) comparisons. An
 // error in any shard ends the whole scan, because the result would otherwise silently omit keys.
 template <class P>
-class MergedScan : public kvilt::detail::CursorBase<MergedScan<P>> {
+class MergedScan : public detail::CursorBase<MergedScan<P>> {
 public:
     explicit MergedScan(std::vector<engine::Scan<P>> scans) : scans_(std::move(scans)) {
-        static_assert(kvilt::detail::Cursor<MergedScan>);
+        static_assert(detail::Cursor<MergedScan>);
     }
 
     Bytes key() const noexcept { return scans_[heap_.front()].key(); }
@@ -26,8 +26,8 @@ public:
     Result<void> status() const { return status_; }
 
 private:
-    friend kvilt::detail::CursorBase<MergedScan>;
-    using Direction = kvilt::detail::Direction;
+    friend detail::CursorBase<MergedScan>;
+    using Direction = detail::Direction;
 
     // Starts a pass. Without a `gap`, no seek is needed, because every shard's scan is then either new or already at
     // the end of the range where this pass starts.
@@ -36,7 +36,7 @@ private:
         heap_.clear();
         for (std::size_t scan = 0; scan < scans_.size(); ++scan) {
             if (gap) scans_[scan].seek(*gap);
-            if (kvilt::detail::step(scans_[scan], direction))
+            if (detail::step(scans_[scan], direction))
                 heap_.push_back(scan);
             else if (!check_status(scan))
                 return false;
@@ -47,7 +47,7 @@ private:
 
     bool advance(Direction direction) {
         const std::size_t scan = heap_.front();
-        if (!kvilt::detail::step(scans_[scan], direction)) {
+        if (!detail::step(scans_[scan], direction)) {
             if (!check_status(scan)) return false;
             heap_.front() = heap_.back();
             heap_.pop_back();
@@ -81,4 +81,4 @@ private:
     bool reverse_ = false;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::shards

@@ -21,7 +21,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::shards {
 
 // Implements the Backend concept (docs/design/backend.md).
 //
@@ -43,7 +43,7 @@ public:
     using EraseOptions = WriteOptions;
     using WriteResult = Result<void>;
     using ShardCursor = engine::Scan<P>;
-    using Transaction = kvilt::detail::TransactionBackend<Router>;
+    using Transaction = detail::TransactionBackend<Router>;
     using Committer = engine::OptimisticCommit<Router>;
     static constexpr Capabilities provides = P::provides | Partition::provides | Capabilities{Capability::sharded};
 
@@ -88,13 +88,14 @@ public:
 
     // ---- writing: see Engine
 
-    template <class Condition, class Options = PutOptions, std::same_as<kvilt::detail::Fence>... Fences>
+    template <class Condition, class Options = PutOptions, std::same_as<detail::SchemaCheck>... SchemaChecks>
     [[KVILT_ALWAYS_INLINE]] Result<std::conditional_t<std::same_as<Condition, Always>, void, bool>>
     write(Bytes key, std::optional<Bytes> value, const Condition& condition, const Options& options,
-          const Fences&... fences) {
+          const SchemaChecks&... schema_checks) {
         if constexpr (TtlOptions<Options>) KVILT_TRY(enable_expiry_for(options));
-        return synced(options,
-                      [&](const Options& rest) { return shard_of(key).write(key, value, condition, rest, fences...); });
+        return synced(options, [&](const Options& rest) {
+            return shard_of(key).write(key, value, condition, rest, schema_checks...);
+        });
     }
 
     Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
@@ -114,7 +115,7 @@ public:
         for (const ExpectedValue& one : condition.values) read.push_back(shard_index(one.key));
         std::sort(read.begin(), read.end());
         read.erase(std::unique(read.begin(), read.end()), read.end());
-        return commit_if(batch, [&] { return kvilt::detail::all_equal(*this, condition); }, options, std::move(read));
+        return commit_if(batch, [&] { return detail::all_equal(*this, condition); }, options, std::move(read));
     }
 
     // Applies the batch if `check()`, which returns Result<bool>, yields true. Returns the result of the check. `read`
@@ -130,13 +131,13 @@ public:
         const std::vector<Part> parts = split(batch);
         for (const Part& part : parts) std::erase(read, part.shard);
         return synced(options, [&](const WriteOptions& rest) -> Result<bool> {
-            const auto fenced = [&]() -> Result<bool> {
-                KVILT_TRY(batch.check_fences());
+            const auto checked = [&]() -> Result<bool> {
+                KVILT_TRY(batch.check_schemas());
                 return check();
             };
             const auto attempt = [&]() -> Result<bool> {
                 if (parts.size() == 1 && read.empty()) return shards_[parts[0].shard]->commit_if(batch, check, rest);
-                return batches_.apply(parts, read, fenced, rest);
+                return batches_.apply(parts, read, checked, rest);
             };
             auto committed = attempt();
             // Does what Expiry::write() does, but for all shards, so that idle shards drop their expired records too.
@@ -421,7 +422,7 @@ private:
         const std::vector<std::size_t> failed = failed_shards();
         for (const std::size_t number : failed) {
             Engine& shard = *shards_[number];
-            const kvilt::detail::MutexLock lock(shard.state().maintainer);
+            const detail::MutexLock lock(shard.state().maintainer);
             KVILT_TRY(shard.state().check_present());
             KVILT_TRY(engine::rewrite_log(shard.state(), shard.writer()));
         }
@@ -447,7 +448,7 @@ private:
                 if (!shard->state().health.failed_for_space()) KVILT_TRY(shard->state().health.check_no_failure());
                 KVILT_TRY(engine::prepare_to_resume(shard->state()));
             }
-            poison_all({Errc::full, kvilt::detail::os::no_space, "write"});
+            poison_all({Errc::full, os::no_space, "write"});
             return rewrite_failed_logs();
         }
         return {};
@@ -496,7 +497,7 @@ private:
             parts[part_of[shard]].records.add(record.record());
         };
         batch.for_each([&](const LogRecord& record) {
-            if (record.kind() != Kind::range_tombstone) return add(shard_index(record.key()), record);
+            if (record.kind() != RecordKind::range_tombstone) return add(shard_index(record.key()), record);
             for (std::size_t shard = 0; shard < shards_.size(); ++shard) add(shard, record); // a range can span shards
         });
         std::sort(parts.begin(), parts.end(), [](const Part& a, const Part& b) { return a.shard < b.shard; });
@@ -505,11 +506,10 @@ private:
 
     [[KVILT_NO_UNIQUE_ADDRESS]] StoreDirectory disk_;
     Map map_;
-    [[KVILT_NO_UNIQUE_ADDRESS]] kvilt::detail::ExclusiveUse<typename P::Threads>
-        exclusive_use_{}; // shared by all shards
+    [[KVILT_NO_UNIQUE_ADDRESS]] detail::ExclusiveUse<typename P::Threads> exclusive_use_{}; // shared by all shards
     std::vector<std::unique_ptr<Engine>> shards_;
     BatchWriter<P> batches_{shards_};
     typename P::Threads::Mutex resuming_{}; // acquired before any lock of a shard
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::shards

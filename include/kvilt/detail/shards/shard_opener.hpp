@@ -13,10 +13,10 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::shards {
 
 inline std::string shard_directory(const std::string& directory, std::size_t shard) {
-    return kvilt::detail::join_path(directory, "shard-" + std::to_string(shard));
+    return detail::join_path(directory, "shard-" + std::to_string(shard));
 }
 
 // The store's top-level directory holds the lock, and a manifest that records the file formats and the partition
@@ -109,7 +109,7 @@ private:
             bool exists = false;
             if (names)
                 for (const std::string& name : *names) {
-                    const bool has_records = kvilt::detail::may_hold_records(*disk_.environment.files, directory, name);
+                    const bool has_records = detail::may_hold_records(*disk_.environment.files, directory, name);
                     if (has_records) used = directory;
                     exists = exists || has_records || name == "CURRENT";
                 }
@@ -192,4 +192,4 @@ private:
     std::vector<Shard> shards_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::shards

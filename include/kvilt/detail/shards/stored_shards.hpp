@@ -1,5 +1,5 @@
 // Maps each shard of a ring to the location of its records on a node, taking shard splits into account.
-// docs/decisions/0047-a-split-moves-nothing.md
+// docs/decisions/0047-split-range-shards-without-moving-data.md
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::shards {
 
 inline constexpr std::size_t shards_max = 4096; // limits splitting, because every node keeps a digest per shard
 
@@ -53,4 +53,4 @@ private:
     std::vector<Part> parts_{}; // one per shard; empty until the first split
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::shards

@@ -17,7 +17,7 @@
 #include <algorithm>
 #include <array>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 inline constexpr std::size_t skip_max = 255;
 inline constexpr std::size_t expansion_max = 1024; // maximum ratio of a body's size to its stored size
@@ -286,4 +286,4 @@ struct BlockTrailer {
     }
 };
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

@@ -2,14 +2,14 @@
 #pragma once
 
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/table/block.hpp>
 
 #include <string>
 #include <vector>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 // Records must be added in ascending key order, and newest first within a key. Not thread-safe.
 //
@@ -124,7 +124,7 @@ private:
     std::size_t block_bytes_;
     std::size_t key_bytes_per_entry_;
     std::string entries_;
-    kvilt::detail::LeanVector<Restart> restarts_;
+    detail::LeanVector<Restart> restarts_;
     std::size_t group_entries_ = 0;  // in the last restart point; 0 if it cannot become a group
     std::size_t group_end_ = 0;      // the end of the last entry without padding, if group_entries_ is not 0
     std::string group_key_;          // the last key, if group_entries_ exceeds 1
@@ -183,4 +183,4 @@ inline std::string& BlockBuilder::finish(BlockTrailer& trailer) {
     return entries_;
 }
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

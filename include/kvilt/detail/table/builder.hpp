@@ -2,7 +2,7 @@
 // docs/formats/table.md
 #pragma once
 
-#include <kvilt/detail/core/pages.hpp>
+#include <kvilt/detail/core/containers/pages.hpp>
 #include <kvilt/detail/table/block_builder.hpp>
 #include <kvilt/detail/table/direct_writer.hpp>
 #include <kvilt/detail/table/format.hpp>
@@ -16,11 +16,11 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 // Appends to a file in aligned chunks of 2 MiB, the size of a huge page. Some file systems cache each write in
-// contiguous memory, which they can then map as a huge page (docs/decisions/0022-tables-are-written-in-huge-pages.md).
-// The destructor deletes an unfinished file.
+// contiguous memory, which they can then map as a huge page
+// (docs/decisions/0022-write-sstables-in-2-mib-chunks-to-get-huge-pages.md). The destructor deletes an unfinished file.
 class OutputFile {
 public:
     static constexpr std::size_t write_bytes = 2_MiB; // the last write may be smaller
@@ -67,9 +67,9 @@ private:
 
     FileSystem* files_;
     std::string path_;
-    std::unique_ptr<File> file_;         // null when finished
-    kvilt::detail::ZeroedPages pages_{}; // the write buffer
-    std::size_t waiting_ = 0;            // bytes buffered
+    std::unique_ptr<File> file_;  // null when finished
+    detail::ZeroedPages pages_{}; // the write buffer
+    std::size_t waiting_ = 0;     // bytes buffered
     std::uint64_t written_ = 0;
     DirectWriter* direct_ = nullptr;
 };
@@ -172,7 +172,7 @@ private:
 
     void count(const Record& record) {
         if (properties_.entries++ == 0) properties_.key_first = record.key;
-        properties_.tombstones += record.cell.kind == Kind::tombstone ? 1 : 0;
+        properties_.tombstones += record.cell.kind == RecordKind::tombstone ? 1 : 0;
         properties_.sequence_lowest = std::min(properties_.sequence_lowest, record.sequence);
         properties_.sequence_highest = std::max(properties_.sequence_highest, record.sequence);
         sequence_last_ = record.sequence;
@@ -248,7 +248,7 @@ Result<TableFile> TableBuilder<Filter, Compression>::finish(std::unique_ptr<File
     footer.filter = built.kind;
     footer.filter_bytes = built.bytes.size();
     KVILT_TRY_ASSIGN(filter_checksum, append(built.bytes));
-    kvilt::detail::discard_pages(built.bytes.data(), built.bytes.size()); // see PagedArray
+    detail::discard_pages(built.bytes.data(), built.bytes.size()); // see PagedArray
     footer.filter_checksum = filter_checksum;
     const std::string index = index_.finish(kind_ != compression::Kind::none);
     if (index.empty()) return failure(Errc::full, "build SSTable", "the index keys of an SSTable cannot exceed 4 GiB");
@@ -268,7 +268,7 @@ Result<TableFile> TableBuilder<Filter, Compression>::finish(std::unique_ptr<File
     return properties_.table_file(number_, bytes);
 }
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/table/builder.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/table/builder.hpp>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 KVILT_DECL OutputFile::~OutputFile() {
     if (file_ == nullptr) return;
@@ -31,7 +31,7 @@ KVILT_DECL Result<void> OutputFile::finish(std::unique_ptr<File>* unsynced) {
 
 KVILT_DECL void OutputFile::make_room(std::size_t bytes) {
     if (bytes <= pages_.bytes()) return;
-    kvilt::detail::ZeroedPages larger(bytes <= 64_KiB ? std::bit_ceil(bytes) : write_bytes);
+    detail::ZeroedPages larger(bytes <= 64_KiB ? std::bit_ceil(bytes) : write_bytes);
     if (waiting_ != 0) std::memcpy(larger.data(), pages_.data(), waiting_);
     pages_ = std::move(larger);
 }
@@ -47,4 +47,4 @@ KVILT_DECL Result<void> OutputFile::flush() {
     return {};
 }
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

@@ -1,8 +1,8 @@
 // Writes the sorted run for a bulk load. Its SSTables belong to no Version until the run is installed.
-// docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
+// docs/decisions/0035-bulk-load-by-writing-sstables-with-reserved-sequence-numbers.md
 #pragma once
 
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/merge.hpp>
 #include <kvilt/detail/table/run_cursor.hpp>
 #include <kvilt/detail/table/run_writer.hpp>
@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table::detail {
 
 // Records arrive in sorted groups, and each group is written as a separate piece. Records that arrive already in order
 // are streamed into the first piece, however many there are. If the pieces do not overlap, they already form a sorted
@@ -128,12 +128,12 @@ private:
     };
 
     // The writer for a run that a single thread writes from start to finish.
-    table_file::DirectWriter& long_run_writer() noexcept {
+    sstable::DirectWriter& long_run_writer() noexcept {
         if constexpr (Threads::many) return write_behind_;
         return direct_writer_;
     }
 
-    std::unique_ptr<Writer> new_writer(SyncFiles sync_files, table_file::DirectWriter& direct) const {
+    std::unique_ptr<Writer> new_writer(SyncFiles sync_files, sstable::DirectWriter& direct) const {
         auto writer = std::make_unique<Writer>(tables_->directory(), 0, 0, tables_->options().file_bytes_max,
                                                typename Directory::Retention::Snapshots{}, OlderRuns<Reader>(), nullptr,
                                                sync_files);
@@ -143,7 +143,7 @@ private:
 
     // Whether the pieces are disjoint, and every piece has been synced or still can be.
     bool are_one_run() const {
-        kvilt::detail::LeanVector<OpenFile<Reader>> files;
+        detail::LeanVector<OpenFile<Reader>> files;
         for (std::size_t n = 0; n < pieces_.size(); ++n) {
             if (!pieces_[n].stays && n + unsynced_max < pieces_.size()) return false;
             for (const auto& file : pieces_[n].writer->files()) files.push_back(file);
@@ -157,9 +157,9 @@ private:
     Result<void> merge(Sequence committed) {
         std::sort(pieces_.begin(), pieces_.end(),
                   [](const Piece& a, const Piece& b) { return a.sequence > b.sequence; });
-        kvilt::detail::LeanVector<RunCursor<Reader>> sources;
-        for (const Piece& piece : pieces_) sources.emplace_back(piece.writer->files(), reads::CacheUse::bypass);
-        kvilt::detail::Merge<RunCursor<Reader>> records(std::move(sources));
+        detail::LeanVector<RunCursor<Reader>> sources;
+        for (const Piece& piece : pieces_) sources.emplace_back(piece.writer->files(), sstable::CacheUse::bypass);
+        detail::Merge<RunCursor<Reader>> records(std::move(sources));
         const Sequence sequence = committed + ahead_;
         Piece merged{new_writer(SyncFiles::later, long_run_writer()), sequence, true};
         std::string key_before;
@@ -185,8 +185,8 @@ private:
 
     Tables* tables_;
     bool direct_io_;
-    table_file::DirectWriter direct_writer_{};
-    table_file::WriteBehind write_behind_;
+    sstable::DirectWriter direct_writer_{};
+    sstable::WriteBehind write_behind_;
     [[KVILT_NO_UNIQUE_ADDRESS]] typename Threads::Mutex mutex_{};
     std::vector<Piece> pieces_{};
     bool one_value_ = false; // set by refuse_two_values()
@@ -195,4 +195,4 @@ private:
     Sequence sequence_highest_ = 0;
 };
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table::detail

@@ -2,8 +2,8 @@
 #pragma once
 
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/erase.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/merge.hpp>
 #include <kvilt/detail/table/erased_files.hpp>
 #include <kvilt/detail/table/run_cursor.hpp>
@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table::detail {
 
 // Merges the input files that overlap. A file that overlaps no other input is normally moved to the output level
 // without being rewritten (a trivial move). Reads and flushes continue while the job runs. The directory must outlive
@@ -34,7 +34,7 @@ namespace kvilt::table {
 //    are held back until installing them frees twice the growth that is projected for the whole job. The disk has then
 //    proved that it has room for the rest, and a job that fails before that point gives all of its space back.
 //
-// docs/decisions/0071-space-amplification-goal.md
+// docs/decisions/0071-give-lazy-leveling-a-space-amplification-goal.md
 template <class TableDirectory>
 class CompactionJob {
 public:
@@ -100,7 +100,7 @@ public:
     }
 
 private:
-    using Merge = kvilt::detail::Merge<RunCursor<Reader>>;
+    using Merge = detail::Merge<RunCursor<Reader>>;
 
     // A range of overlapping files within the sorted inputs. Most sets contain a single file.
     struct OverlapSet {
@@ -121,10 +121,10 @@ private:
     // Sorts the inputs by key, finds which of them overlap, and decides which files to merge and which to move.
     void group_inputs(const Version<Reader>& version, const CompactionPlan& plan, const Snapshots& snapshots,
                       const RangeTombstones* erased) {
-        kvilt::detail::LeanVector<OpenFile<Reader>> inputs;
+        detail::LeanVector<OpenFile<Reader>> inputs;
         for (const std::size_t input : plan.inputs) inputs.push_back(version.open_files()[input]);
         sort_files<Reader>(inputs, OpenFile<Reader>::by_key);
-        kvilt::detail::LeanVector<OverlapSet> overlap_sets;
+        detail::LeanVector<OverlapSet> overlap_sets;
         for (std::size_t begin = 0; begin < inputs.size(); begin = overlap_sets.back().end) {
             std::size_t end = begin + 1;
             Bytes key_last = inputs[begin].last;
@@ -161,7 +161,7 @@ private:
     }
 
     // Marks four or more consecutive small files for merging, so that a run does not fragment into many small files.
-    static void merge_small_files(kvilt::detail::LeanVector<OverlapSet>& overlap_sets) {
+    static void merge_small_files(detail::LeanVector<OverlapSet>& overlap_sets) {
         for (std::size_t begin = 0, end = 0; begin < overlap_sets.size(); begin = end + 1) {
             end = begin;
             while (end < overlap_sets.size() && overlap_sets[end].small) ++end;
@@ -267,11 +267,11 @@ private:
 
     void open_merge() {
         const std::span<const OpenFile<Reader>> files(merging_);
-        kvilt::detail::LeanVector<RunCursor<Reader>> sources;
+        detail::LeanVector<RunCursor<Reader>> sources;
         for (std::size_t run = 0, next = 0; run < files.size(); run = next) {
             while (next < files.size() && files[next].same_run(files[run])) ++next;
             sources.emplace_back(files.subspan(run, next - run),
-                                 reads::CacheUse::bypass); // avoid polluting the block cache
+                                 sstable::CacheUse::bypass); // avoid polluting the block cache
         }
         merge_ = Merge(std::move(sources));
     }
@@ -287,16 +287,16 @@ private:
     std::uint32_t level_;
     std::uint64_t run_;
     std::uint64_t file_bytes_max_;
-    table_file::EarlyWriteback writeback_{};
+    sstable::EarlyWriteback writeback_{};
     RunWriter<TableDirectory> writer_;
     TableEdit edit_{};
     // The inputs to merge, grouped by ascending key range. These references keep the files open if the Version is
     // freed.
-    kvilt::detail::LeanVector<kvilt::detail::LeanVector<OpenFile<Reader>>> groups_{};
+    detail::LeanVector<detail::LeanVector<OpenFile<Reader>>> groups_{};
     std::size_t next_group_ = 0;
-    kvilt::detail::LeanVector<OpenFile<Reader>> merging_{}; // the current group, which merge_ reads
+    detail::LeanVector<OpenFile<Reader>> merging_{}; // the current group, which merge_ reads
     Merge merge_{{}};
-    kvilt::detail::LeanVector<Subcompaction> subcompactions_{}; // in key order; the last one ends with the job
+    detail::LeanVector<Subcompaction> subcompactions_{}; // in key order; the last one ends with the job
     std::size_t finished_count_ = 0;
     std::size_t taken_count_ = 0; // the subcompactions that take_finished() has returned
     std::uint64_t bytes_taken_ = 0;
@@ -305,4 +305,4 @@ private:
     bool failed_ = false;
 };
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table::detail

@@ -1,8 +1,8 @@
 // Numbers, creates, opens, links and deletes the SSTables in a directory.
 #pragma once
 
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/detail/table/builder.hpp>
 #include <kvilt/detail/table/reader.hpp>
@@ -19,7 +19,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table::detail {
 
 // Parses the file number from a name produced by table_name(). Returns nullopt for any other name.
 inline std::optional<std::uint64_t> number_of(Bytes name) {
@@ -28,25 +28,25 @@ inline std::optional<std::uint64_t> number_of(Bytes name) {
     if (!name.starts_with(prefix)) return std::nullopt;
     std::uint64_t number = 0;
     const auto parsed = std::from_chars(name.data() + prefix.size(), name.data() + name.size(), number);
-    if (parsed.ec != std::errc{} || number > number_max || table_file::table_name(number) != name) return std::nullopt;
+    if (parsed.ec != std::errc{} || number > number_max || sstable::table_name(number) != name) return std::nullopt;
     return number;
 }
 
 // Any thread may call allocate_number(), create(), open(), open_to_copy(), remove(), sync(), link() and path(). The
 // other methods are reserved for the thread that runs maintenance.
-template <class Filter, class Compression, class Reads, ThreadsTag Threads, class Retention_ = table::Retention>
+template <class Filter, class Compression, class Reads, ThreadsTag Threads, class Retention_ = detail::Retention>
 class TableDirectory {
 public:
     using Retention = Retention_;
-    using Builder = table_file::TableBuilder<Filter, Compression>;
-    using Reader = table_file::TableReader<Filter, Compression, Reads, Threads>;
+    using Builder = sstable::TableBuilder<Filter, Compression>;
+    using Reader = sstable::TableReader<Filter, Compression, Reads, Threads>;
     using Cache = typename Reader::Cache;
 
-    kvilt::detail::LeanVector<OpenFile<Reader>> pending{}; // finished files that are not in a Version yet
+    detail::LeanVector<OpenFile<Reader>> pending{}; // finished files that are not in a Version yet
 
-    TableDirectory(TableContext context, table_file::TableFileOptions options, std::shared_ptr<Cache> cache)
+    TableDirectory(TableContext context, sstable::TableFileOptions options, std::shared_ptr<Cache> cache)
         : context_(std::move(context)), options_(options), cache_(std::move(cache)) {
-        options_.suffix = table_file::new_table_suffix;
+        options_.suffix = sstable::new_table_suffix;
     }
 
     // Scans the directory for leftovers, which are SSTables that the manifest does not list. Also finds the highest
@@ -62,12 +62,12 @@ public:
         KVILT_TRY_ASSIGN(names, files().list(context_.directory));
         for (const std::string& entry : names) {
             Bytes name = entry;
-            const bool unnamed = name.ends_with(table_file::new_table_suffix);
-            if (unnamed) name.remove_suffix(std::strlen(table_file::new_table_suffix));
+            const bool unnamed = name.ends_with(sstable::new_table_suffix);
+            if (unnamed) name.remove_suffix(std::strlen(sstable::new_table_suffix));
             const auto number = number_of(name);
             if (!number) continue;
             const bool listed = std::binary_search(known.begin(), known.end(), *number);
-            if (!listed && !kvilt::detail::may_hold_records(files(), context_.directory, entry)) continue;
+            if (!listed && !detail::may_hold_records(files(), context_.directory, entry)) continue;
             last = std::max(last, *number);
             if (!listed)
                 leftovers_.push_back(*number);
@@ -97,7 +97,7 @@ public:
     // Any file that cannot be deleted is retried the next time the store is opened.
     void remove_leftovers() {
         if (context_.read_only) return;
-        for (const std::uint64_t number : leftovers_) table_file::remove_leftover_table(context_, number);
+        for (const std::uint64_t number : leftovers_) sstable::remove_leftover_table(context_, number);
         leftovers_.clear();
         for (const std::uint64_t number : not_yet_renamed_) name(number);
         not_yet_renamed_.clear();
@@ -109,7 +109,7 @@ public:
         KVILT_TRY_BLOCK {
             const std::string named = path(number);
             if (files().exists(named) == true) return; // one of the two files is the user's
-            static_cast<void>(files().rename(named + table_file::new_table_suffix, named));
+            static_cast<void>(files().rename(named + sstable::new_table_suffix, named));
         }
         KVILT_CATCH(const std::bad_alloc&) {}
     }
@@ -148,15 +148,15 @@ public:
         return reader;
     }
 
-    void remove(std::uint64_t number) noexcept { table_file::remove_table(context_, number); }
+    void remove(std::uint64_t number) noexcept { sstable::remove_table(context_, number); }
     Result<void> sync() { return files().sync_directory(context_.directory); }
 
     // Hard-links the file into another directory, falling back to a synced copy.
     Result<void> link(std::uint64_t number, const std::string& to_directory) const {
-        const std::string to = kvilt::detail::join_path(to_directory, table_file::table_name(number));
+        const std::string to = detail::join_path(to_directory, sstable::table_name(number));
         std::string from = path(number);
         KVILT_TRY_ASSIGN(named, files().exists(from));
-        if (!named) from += table_file::new_table_suffix;
+        if (!named) from += sstable::new_table_suffix;
         const auto linked = files().link(from, to);
         if (linked) return {};
         if (linked.error() == Errc::exists) return linked;
@@ -166,21 +166,21 @@ public:
 
     Result<void> verify_copy(std::uint64_t number, FileSystem& copy_files, const std::string& copy_path) const {
         KVILT_TRY_ASSIGN(copied, copy_files.open(copy_path, OpenMode::read));
-        auto verified = table_file::verify_checksums(*copied, copy_path);
+        auto verified = sstable::verify_checksums(*copied, copy_path);
         if (verified) return {};
         KVILT_TRY_ASSIGN(original, open_to_copy(number));
-        KVILT_TRY(table_file::verify_checksums(*original, path(number)));
+        KVILT_TRY(sstable::verify_checksums(*original, path(number)));
         return verified;
     }
 
     Result<std::unique_ptr<File>> open_to_copy(std::uint64_t number) const {
         auto file = files().open(path(number), OpenMode::read);
         if (file || file.error() != Errc::not_found) return file;
-        return files().open(path(number) + table_file::new_table_suffix, OpenMode::read);
+        return files().open(path(number) + sstable::new_table_suffix, OpenMode::read);
     }
 
     std::string path(std::uint64_t number) const {
-        return kvilt::detail::join_path(context_.directory, table_file::table_name(number));
+        return detail::join_path(context_.directory, sstable::table_name(number));
     }
     FileSystem& files() const noexcept { return *context_.environment.files; }
     const std::shared_ptr<Cache>& cache() const noexcept { return cache_; }
@@ -192,19 +192,19 @@ private:
         if (!file && file.error() == Errc::not_found) return 0;
         if (!file) return std::unexpected(std::move(file).error());
         KVILT_TRY_ASSIGN(bytes, (*file)->size());
-        if (bytes < table_file::Footer::bytes) return 0;
+        if (bytes < sstable::Footer::bytes) return 0;
         const auto part = [&](std::uint64_t offset, std::uint64_t length) -> Result<std::string> {
             std::string text(static_cast<std::size_t>(length), '\0');
             KVILT_TRY_ASSIGN(count, (*file)->read_at(offset, text.data(), text.size()));
             text.resize(count);
             return text;
         };
-        KVILT_TRY_ASSIGN(end, part(bytes - table_file::Footer::bytes, table_file::Footer::bytes));
-        const auto footer = table_file::Footer::read(end, bytes);
+        KVILT_TRY_ASSIGN(end, part(bytes - sstable::Footer::bytes, sstable::Footer::bytes));
+        const auto footer = sstable::Footer::read(end, bytes);
         if (!footer || footer->identity != context_.identity || footer->number != number) return 0;
         KVILT_TRY_ASSIGN(text, part(footer->properties_offset(), footer->properties_bytes));
         if (checksum64(text, footer->seed(footer->properties_offset())) != footer->properties_checksum) return 0;
-        const auto properties = table_file::Properties::decode(text);
+        const auto properties = sstable::Properties::decode(text);
         return properties ? properties->sequence_highest : 0;
     }
 
@@ -223,11 +223,11 @@ private:
     }
 
     TableContext context_;
-    table_file::TableFileOptions options_;
+    sstable::TableFileOptions options_;
     std::shared_ptr<Cache> cache_;
     typename Threads::template Atomic<std::uint64_t> number_last_{0};
     std::vector<std::uint64_t> leftovers_;       // not in the manifest when the store was opened
     std::vector<std::uint64_t> not_yet_renamed_; // in the manifest, but the process exited before the rename
 };
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table::detail

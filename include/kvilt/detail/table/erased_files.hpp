@@ -1,15 +1,15 @@
 // Finds the SSTables that hold records covered by range tombstones.
-// docs/decisions/0034-a-range-is-erased-by-one-record.md
+// docs/decisions/0034-delete-key-ranges-with-range-tombstones.md
 #pragma once
 
 #include <kvilt/core/storage/range_tombstones.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/table/version.hpp>
 
 #include <optional>
 #include <vector>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table::detail {
 
 // Whether the file may contain a record that the tombstone covers.
 inline bool may_cover(const RangeTombstone& tombstone, const TableFile& file) noexcept {
@@ -47,7 +47,7 @@ struct ErasedFiles {
 template <class Version>
 ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) {
     ErasedFiles found;
-    kvilt::detail::LeanVector<bool> needed(erased.elements().size());
+    detail::LeanVector<bool> needed(erased.elements().size());
     for (const TableFile& file : version.files()) {
         if (covers_all_of(erased, file))
             found.files.push_back(file.number);
@@ -85,4 +85,4 @@ std::optional<CompactionPlan> pick_erased(const Version<Reader>& version, const 
     return std::nullopt;
 }
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table::detail

@@ -1,5 +1,5 @@
 // Decides which versions of a key survive a flush or compaction in a store with TTLs.
-// docs/decisions/0031-expired-records-are-tombstones.md
+// docs/decisions/0031-treat-records-with-an-expired-ttl-as-tombstones.md
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
@@ -7,7 +7,7 @@
 
 #include <utility>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table::detail {
 
 // Wraps Retention and treats expired records as tombstones. `Snapshots_` extends Retention::Snapshots with the time
 // `expired_until`; a record that has expired by then is invisible to every reader. Not thread-safe.
@@ -23,7 +23,7 @@ public:
     template <class Oldest, class Emit>
     Result<void> process(const Record& record, Oldest&& oldest, Emit&& emit) {
         Record seen = record;
-        if (DeadlineStamp::read(record.cell) <= expired_until_) seen.cell = {.kind = Kind::tombstone};
+        if (DeadlineStamp::read(record.cell) <= expired_until_) seen.cell = {.kind = RecordKind::tombstone};
         return retention_.process(seen, std::forward<Oldest>(oldest), [&](const Record& kept) {
             file_.add(DeadlineStamp::read(kept.cell), LogRecord::bytes_for(kept));
             return emit(kept);
@@ -45,4 +45,4 @@ private:
     DeadlineSummary file_;
 };
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table::detail

@@ -5,16 +5,16 @@
 #include <kvilt/detail/table/format.hpp>
 #include <kvilt/detail/table/index.hpp>
 
-namespace kvilt::reads {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 /// How a cursor reads blocks. With `fill`, a mapped block is verified only on its first read. `bypass` leaves the block
 /// cache unchanged and yields private copies of blocks, verified after copying. Code that writes the records to another
 /// file must use `bypass`.
 enum class CacheUse : std::uint8_t { fill, bypass };
 
-} // namespace kvilt::reads
+} // namespace kvilt::inline KVILT_ABI::detail::sstable
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 struct FileParts {
     std::string path{};
@@ -81,7 +81,7 @@ private:
     KVILT_DECL Result<void> check_properties(Bytes properties_bytes, const TableFile& file) const;
 };
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/table/file_parts.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/table/file_parts.hpp>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 KVILT_DECL std::unexpected<Error> FileParts::corruption(std::uint64_t offset, const char* why) const {
     return failure(Errc::corruption, "read SSTable",
@@ -71,7 +71,7 @@ KVILT_DECL Result<void> FileParts::check_footer(const TableContext& context, con
         return corruption("the file is a different SSTable of this store that has been renamed");
     if (!readable)
         return refuse(std::string("the file is compressed with ") + std::string(name_of(footer.compression)) +
-                      ": for a Database, " + kvilt::detail::how_to_link(footer.compression) +
+                      ": for a Database, " + detail::how_to_link(footer.compression) +
                       "; a Store needs that compression policy, or the option table.codecs");
     return {};
 }
@@ -87,4 +87,4 @@ KVILT_DECL Result<void> FileParts::check_properties(Bytes properties_bytes, cons
     return stored == file ? Result<void>() : corruption("the properties block does not match the manifest");
 }
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

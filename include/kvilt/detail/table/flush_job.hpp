@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table::detail {
 
 // Writes a new sorted run at level 0. The source yields every version of every key, in ascending key order and newest
 // first within a key. It provides valid(), record(), next() and, if it can fail, status(). `Source` may be a reference
@@ -56,4 +56,4 @@ private:
     TableEdit edit_{};
 };
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table::detail

@@ -16,7 +16,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 // For example "table-000012". A number with more than six digits is written in full.
 KVILT_DECL std::string table_name(std::uint64_t number);
@@ -84,7 +84,7 @@ struct Footer {
     std::uint64_t index_offset() const noexcept { return filter_offset() + filter_bytes; }
     std::uint64_t properties_offset() const noexcept { return index_offset() + index_bytes; }
     std::uint64_t footer_offset() const noexcept { return properties_offset() + properties_bytes; }
-    std::uint64_t seed(std::uint64_t offset) const noexcept { return table_file::seed(identity, number, offset); }
+    std::uint64_t seed(std::uint64_t offset) const noexcept { return sstable::seed(identity, number, offset); }
 
     KVILT_DECL void append_to(std::string& to) const;
 
@@ -143,7 +143,7 @@ struct Properties {
     KVILT_DECL TableFile table_file(std::uint64_t number, std::uint64_t bytes) const;
 };
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/table/format.ipp>

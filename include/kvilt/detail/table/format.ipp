@@ -4,7 +4,7 @@
 #include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/detail/table/format.hpp>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 KVILT_DECL std::string table_name(std::uint64_t number) {
     char name[32];
@@ -13,7 +13,7 @@ KVILT_DECL std::string table_name(std::uint64_t number) {
 }
 
 KVILT_DECL std::string table_path(const TableContext& context, std::uint64_t number) {
-    return kvilt::detail::join_path(context.directory, table_name(number));
+    return detail::join_path(context.directory, table_name(number));
 }
 
 KVILT_DECL void remove_table(const TableContext& context, std::uint64_t number) noexcept {
@@ -30,8 +30,7 @@ KVILT_DECL void remove_table(const TableContext& context, std::uint64_t number) 
 
 KVILT_DECL void remove_leftover_table(const TableContext& context, std::uint64_t number) {
     for (const char* suffix : {new_table_suffix, ""})
-        (void)kvilt::detail::remove_own(*context.environment.files, table_path(context, number) + suffix,
-                                        context.identity);
+        (void)detail::remove_own(*context.environment.files, table_path(context, number) + suffix, context.identity);
 }
 
 KVILT_DECL void Footer::append_to(std::string& to) const {
@@ -88,4 +87,4 @@ KVILT_DECL TableFile Properties::table_file(std::uint64_t number, std::uint64_t 
     return file;
 }
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

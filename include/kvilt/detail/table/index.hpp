@@ -17,7 +17,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 inline constexpr std::size_t index_trailer_bytes = 16;
 inline constexpr std::uint64_t file_bytes_max = std::uint64_t{1} << 43; // 40 bits, in units of 8 bytes
@@ -233,7 +233,7 @@ inline std::size_t IndexView::block_at(std::uint64_t address) const noexcept {
     return low;
 }
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/table/index.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/table/index.hpp>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 KVILT_DECL std::string IndexBuilder::finish(bool with_addresses) const {
     if (separators_.size() > 0xffff'ffff || blocks() > 0xffff'ffff) return {};
@@ -26,4 +26,4 @@ KVILT_DECL std::string IndexBuilder::finish(bool with_addresses) const {
     return to;
 }
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

@@ -1,5 +1,5 @@
 // Replaces page faults on a mapped SSTable with explicit reads when the file is not in memory.
-// docs/decisions/0067-reading-mapped-files-beyond-memory.md
+// docs/decisions/0067-request-whole-ranges-of-mapped-sstables-that-are-not-in-memory.md
 #pragma once
 
 #include <kvilt/env/clock.hpp>
@@ -10,7 +10,7 @@
 #include <cstdint>
 #include <mutex> // provides the std::chrono duration types, and compiles faster than <chrono>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 // A page fault reads one page and blocks, whereas MADV_WILLNEED reads a whole range in the background. But asking the
 // kernel costs more than a lookup in memory, so a file is either warm or cold:
@@ -86,4 +86,4 @@ private:
     mutable std::atomic<unsigned> hits_left_{0};
 };
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

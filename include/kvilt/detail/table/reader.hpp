@@ -15,7 +15,7 @@
 #include <optional>
 #include <utility>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 // Immutable, except that the filter and index are loaded on first use. Thread-safe under threads::Many.
 // detail/compose/rules.def rejects the combination of compression and mapped reads.
@@ -23,7 +23,7 @@ template <filter::FilterPolicy Filter, compression::CompressionPolicy Compressio
           ThreadsTag Threads = threads::Many>
 class TableReader {
     using Blocks = typename Reads::template Blocks<Compression, Threads>;
-    using BlockView = table_file::BlockView;
+    using BlockView = sstable::BlockView;
     using Metadata = std::conditional_t<Reads::mapped, MappedMetadata, CachedMetadata<Filter, Blocks>>;
     static constexpr bool can_page_filter = !Reads::mapped && requires { typename Filter::PagedView; };
 
@@ -146,7 +146,7 @@ public:
             return static_cast<std::uint64_t>(share * static_cast<double>(file_.bytes));
         }
         std::uint64_t bytes = 0;
-        Cursor cursor(*this, reads::CacheUse::bypass);
+        Cursor cursor(*this, sstable::CacheUse::bypass);
         for (cursor.seek(range.from); cursor.valid() && range.before_end(cursor.record().key); cursor.next())
             bytes += LogRecord::bytes_for(cursor.record());
         KVILT_TRY(cursor.status());
@@ -212,7 +212,7 @@ private:
                                         "a separator in the index does not match the block");
             block.for_each([&](const Record& record) {
                 ++counted.entries;
-                counted.tombstones += record.cell.kind == Kind::tombstone ? 1 : 0;
+                counted.tombstones += record.cell.kind == RecordKind::tombstone ? 1 : 0;
                 key_before = record.key;
             });
         }
@@ -222,7 +222,7 @@ private:
     }
 
     [[KVILT_NOINLINE]] Result<void> load_now() const {
-        if (Threads::many && kvilt::detail::NoWait::is_active()) return kvilt::detail::would_wait();
+        if (Threads::many && detail::NoWait::is_active()) return detail::would_wait();
         const std::lock_guard lock(loading_);
         if (loaded_.load(std::memory_order_relaxed)) return {};
         if constexpr (Reads::mapped) {
@@ -262,7 +262,7 @@ private:
         requires can_page_filter
     {
         if (metadata_.can_promote(parts_, blocks_)) {
-            if (Threads::many && kvilt::detail::NoWait::is_active()) return kvilt::detail::would_wait();
+            if (Threads::many && detail::NoWait::is_active()) return detail::would_wait();
             const std::lock_guard lock(loading_);
             KVILT_TRY(metadata_.promote(parts_, blocks_, filter_));
         }
@@ -297,7 +297,7 @@ private:
     // When a file does not fit in memory, its locator competes with the data for the page cache, and lookups often
     // have to read one of its pages first. That pays off only for absent keys. If nearly all recent lookups found their
     // key, the much smaller index serves them with fewer device reads.
-    // docs/decisions/0067-reading-mapped-files-beyond-memory.md
+    // docs/decisions/0067-request-whole-ranges-of-mapped-sstables-that-are-not-in-memory.md
     bool skips_filter() const noexcept {
         return Filter::locates && blocks_.is_cold() && hit_score_.load(std::memory_order_relaxed) >= hit_score_to_skip;
     }
@@ -347,4 +347,4 @@ private:
     std::atomic<bool> obsolete_{false};
 };
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

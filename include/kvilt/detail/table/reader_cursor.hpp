@@ -7,7 +7,7 @@
 #include <bit>
 #include <vector>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 // Yields every version of every key, in ascending key order and newest first within a key. The cursor pins its current
 // block in memory. After an error, valid() is false and status() returns the error until the next seek. The reader must
@@ -19,7 +19,7 @@ template <filter::FilterPolicy Filter, compression::CompressionPolicy Compressio
           ThreadsTag Threads>
 class TableReader<Filter, Compression, Reads, Threads>::Cursor {
 public:
-    explicit Cursor(const TableReader& reader, reads::CacheUse use = reads::CacheUse::fill) noexcept
+    explicit Cursor(const TableReader& reader, sstable::CacheUse use = sstable::CacheUse::fill) noexcept
         : reader_(&reader), use_(use) {}
 
     // Continues with another file, and must be followed by a seek. seek_first() and seek_last() keep the last key
@@ -162,7 +162,7 @@ private:
     // direction.
     void read_ahead(std::size_t here, std::size_t left, bool forwards) noexcept {
         constexpr std::size_t begins_after = 4;
-        const std::size_t half_window_bytes = use_ == reads::CacheUse::bypass ? 512_KiB : 4_MiB;
+        const std::size_t half_window_bytes = use_ == sstable::CacheUse::bypass ? 512_KiB : 4_MiB;
         const auto block_bytes = static_cast<std::size_t>(block_.entries_end() - block_.entry_at(0));
         const std::size_t blocks_max = std::clamp<std::size_t>(half_window_bytes >> std::bit_width(block_bytes), 1, 64);
         const std::size_t walked = std::min(++blocks_walked_, blocks_max);
@@ -191,9 +191,9 @@ private:
 
     [[KVILT_ALWAYS_INLINE]] Result<BlockView> read_block(std::size_t number) {
         if constexpr (checked_once)
-            if (use_ == reads::CacheUse::bypass && reader_->blocks_.reads_in_place())
+            if (use_ == sstable::CacheUse::bypass && reader_->blocks_.reads_in_place())
                 return reader_->blocks_.copy(reader_->parts_, number, copy_);
-        if (use_ != reads::CacheUse::bypass) previous_pin_ = std::move(pin_);
+        if (use_ != sstable::CacheUse::bypass) previous_pin_ = std::move(pin_);
         return reader_->blocks_.block(reader_->parts_, number, pin_, use_);
     }
 
@@ -285,11 +285,11 @@ private:
     }
 
     [[KVILT_ALWAYS_INLINE]] const char* read_entry(const char* at, Record& record) const noexcept {
-        return table_file::entry::read(at, block_.entries_end(), record);
+        return entry::read(at, block_.entries_end(), record);
     }
 
     const TableReader* reader_;
-    reads::CacheUse use_;
+    sstable::CacheUse use_;
     bool valid_ = false;
     bool in_group_ = false; // whether the current entry is in a group
     Pin pin_{};
@@ -309,4 +309,4 @@ private:
     Result<void> status_{};
 };
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table::detail {
 
 // Snapshots divide the sequence numbers into stripes: (.., s1], (s1, s2], .. (sn, ..). Only the newest version of a key
 // in each stripe is visible to any reader, so the other versions are dropped. A tombstone is also dropped if it shadows
@@ -40,13 +40,13 @@ public:
             return {};
         }
         stripe_ = stripe;
-        if (record.cell.kind == Kind::tombstone && oldest(record.key)) {
+        if (record.cell.kind == RecordKind::tombstone && oldest(record.key)) {
             hold(record); // supersedes any newer held tombstone, which is now redundant
             return {};
         }
         if (holding_) {
             holding_ = false;
-            KVILT_TRY(emit(Record{key_, held_sequence_, {.kind = Kind::tombstone, .stamp = held_stamp_}}));
+            KVILT_TRY(emit(Record{key_, held_sequence_, {.kind = RecordKind::tombstone, .stamp = held_stamp_}}));
         }
         return emit(record);
     }
@@ -76,4 +76,4 @@ private:
     std::string held_stamp_{};
 };
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table::detail

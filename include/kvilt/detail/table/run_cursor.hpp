@@ -7,7 +7,7 @@
 #include <optional>
 #include <span>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table::detail {
 
 // A bidirectional source for Merge, positioned in one file at a time. `files` must be sorted and non-overlapping, and
 // the files and their readers must outlive the cursor. Not thread-safe.
@@ -15,7 +15,7 @@ template <class Reader>
 class RunCursor {
 public:
     RunCursor() = default; // an empty run
-    explicit RunCursor(std::span<const OpenFile<Reader>> files, reads::CacheUse use = reads::CacheUse::fill)
+    explicit RunCursor(std::span<const OpenFile<Reader>> files, sstable::CacheUse use = sstable::CacheUse::fill)
         : files_(files), use_(use) {}
     template <class Tables>
     RunCursor(const Tables&, const Version<Reader>& version, std::size_t run) : files_(version.files_of(run)) {}
@@ -115,9 +115,9 @@ private:
     }
 
     std::span<const OpenFile<Reader>> files_{};
-    reads::CacheUse use_ = reads::CacheUse::fill;
+    sstable::CacheUse use_ = sstable::CacheUse::fill;
     std::size_t file_index_ = 0;
     std::optional<typename Reader::Cursor> cursor_{};
 };
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table::detail

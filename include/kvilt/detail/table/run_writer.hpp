@@ -3,7 +3,7 @@
 
 #include <kvilt/core/storage/range_tombstones.hpp>
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/table/direct_writer.hpp>
 #include <kvilt/detail/table/retention.hpp>
 #include <kvilt/detail/table/version.hpp>
@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table::detail {
 
 // Determines whether any run older than the output may contain a key. Keys must be queried in ascending order. Not
 // thread-safe.
@@ -56,7 +56,7 @@ private:
 
     const Version<Reader>* searched_ = nullptr;
     std::size_t run_ = 0;
-    kvilt::detail::LeanVector<OpenFile<Reader>>
+    detail::LeanVector<OpenFile<Reader>>
         files_;            // sorted by key; copied, since the Version may be freed before the job ends
     std::size_t next_ = 0; // the first file that starts after the last key queried
     Bytes last_{};         // the largest key in the files before next_
@@ -88,7 +88,7 @@ public:
 
     // Hands the data blocks of every file but the first to `writer`. The first file is written normally, because a
     // small run is likely to be read or compacted soon.
-    void use_direct_io(table_file::DirectWriter& writer) noexcept { direct_ = &writer; }
+    void use_direct_io(sstable::DirectWriter& writer) noexcept { direct_ = &writer; }
 
     // Consumes records in merge order and writes those that are visible to at least one reader.
     Result<void> add(const Record& record) {
@@ -197,15 +197,15 @@ private:
     std::uint64_t run_;
     std::uint64_t file_bytes_max_;
     SyncFiles sync_files_;
-    kvilt::detail::LeanVector<std::unique_ptr<File>> unsynced_{}; // finished files, oldest first
+    detail::LeanVector<std::unique_ptr<File>> unsynced_{}; // finished files, oldest first
     Retention retention_;
     OlderRuns<Reader> older_;
     RangeTombstonesPtr erased_; // range tombstones whose covered records are invisible to every reader
-    table_file::DirectWriter* direct_ = nullptr;
+    sstable::DirectWriter* direct_ = nullptr;
     bool is_first_file_ = true;
     std::optional<Builder> builder_{};
     typename Builder::FilterBuilder filter_{}; // kept so that the next file can reuse its memory
-    kvilt::detail::LeanVector<OpenFile<Reader>> finished_{};
+    detail::LeanVector<OpenFile<Reader>> finished_{};
 };
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table::detail

@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <vector>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table::detail {
 
 struct SortedRecords {
     bool in_order;       // the input was already sorted
@@ -18,7 +18,7 @@ struct SortedRecords {
 // Sorts the records and keeps only the last write of each key. Their addresses must ascend in write order.
 KVILT_DECL SortedRecords sort_records(std::vector<const LogRecord*>& records);
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/table/sort_records.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/table/sort_records.hpp>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table::detail {
 
 KVILT_DECL SortedRecords sort_records(std::vector<const LogRecord*>& records) {
     const auto descends = [](const LogRecord* a, const LogRecord* b) { return a->key() > b->key(); };
@@ -17,7 +17,7 @@ KVILT_DECL SortedRecords sort_records(std::vector<const LogRecord*>& records) {
         };
         std::size_t skip = records.front()->key().size();
         for (const LogRecord* record : records)
-            skip = std::min(skip, table_file::common_prefix(records.front()->key(), record->key()));
+            skip = std::min(skip, sstable::common_prefix(records.front()->key(), record->key()));
         std::vector<Head> heads;
         heads.reserve(records.size());
         for (const LogRecord* record : records) {
@@ -43,4 +43,4 @@ KVILT_DECL SortedRecords sort_records(std::vector<const LogRecord*>& records) {
     return {in_order, has_two_values};
 }
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table::detail

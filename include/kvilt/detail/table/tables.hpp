@@ -3,7 +3,7 @@
 
 #include <kvilt/core/range.hpp>
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/table/compaction_job.hpp>
 #include <kvilt/detail/table/directory.hpp>
 #include <kvilt/detail/table/flush_job.hpp>
@@ -19,7 +19,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table::detail {
 
 // Estimates how much space overwritten records take.
 //
@@ -27,7 +27,7 @@ namespace kvilt::table {
 // therefore samples keys at even byte intervals from every run but the oldest, and looks each key up in the older runs.
 // It assumes that a record is as large as the version it replaces. An unreadable sample counts as a new key, and the
 // error is left for the read or compaction that needs the block. Requires at least one run.
-// docs/decisions/0071-space-amplification-goal.md
+// docs/decisions/0071-give-lazy-leveling-a-space-amplification-goal.md
 template <class Reader>
 std::uint64_t estimate_garbage_bytes(const Version<Reader>& version) {
     constexpr std::uint64_t samples = 128; // a standard error of at most 4.5 % of the sampled runs
@@ -41,7 +41,7 @@ std::uint64_t estimate_garbage_bytes(const Version<Reader>& version) {
         for (const OpenFile<Reader>& file : version.files_of(run)) {
             const Reader& reader = *file.reader;
             for (; offset < reader.file().bytes; offset += stride) {
-                typename Reader::Cursor cursor(reader, reads::CacheUse::bypass);
+                typename Reader::Cursor cursor(reader, sstable::CacheUse::bypass);
                 cursor.seek(reader.key_near(offset));
                 if (!cursor.valid()) continue;
                 const auto exists_below = [&](std::size_t above) {
@@ -76,9 +76,9 @@ class Tables {
 
 public:
     using Directory = TableDirectory<Filter, Compression, Reads, Threads, Retention>;
-    using Files = kvilt::detail::LeanVector<OpenFile<typename Directory::Reader>>;
+    using Files = detail::LeanVector<OpenFile<typename Directory::Reader>>;
     using Reader = typename Directory::Reader;
-    using Version = table::Version<Reader>;
+    using Version = detail::Version<Reader>;
     using Found = typename Reader::Found;
     using Cursor = RunCursor<Reader>;
     static constexpr bool stable_values = Reader::stable_values;
@@ -321,12 +321,12 @@ public:
     std::uint64_t debt_bytes(const Version& version) const noexcept { return version.debt_bytes(); }
 
     [[KVILT_NOINLINE]] ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) const {
-        return table::find_erased(version, erased);
+        return detail::find_erased(version, erased);
     }
     std::uint64_t covered_bytes(const Version& version, const RangeTombstone& tombstone) const {
         std::uint64_t bytes = 0;
         for (const auto& file : version.open_files())
-            bytes += table::covered_bytes(tombstone, file.reader->file(), *file.reader);
+            bytes += detail::covered_bytes(tombstone, file.reader->file(), *file.reader);
         return bytes;
     }
 
@@ -398,7 +398,7 @@ public:
 
     std::vector<TableFile> files(const Version& version) const { return version.files(); }
     Result<std::unique_ptr<File>> open_to_copy(std::uint64_t number, std::string& name) const {
-        name = table_file::table_name(number);
+        name = sstable::table_name(number);
         return directory_.open_to_copy(number);
     }
 
@@ -409,7 +409,7 @@ public:
             stats.entries += file.entries;
             stats.tombstones += file.tombstones;
         }
-        const table_file::BlockCacheStats cache = directory_.cache()->stats();
+        const sstable::BlockCacheStats cache = directory_.cache()->stats();
         stats.cache_bytes = cache.bytes;
         stats.cache_hits = cache.hits;
         stats.cache_misses = cache.misses;
@@ -472,10 +472,10 @@ private:
         const Sequence oldest = snapshots.empty() ? sequence_max : snapshots.front();
         std::string previous;
         bool has_previous = false;
-        Cursor cursor({&file, 1}, reads::CacheUse::bypass);
+        Cursor cursor({&file, 1}, sstable::CacheUse::bypass);
         for (cursor.seek(range.from); cursor.valid() && range.before_end(cursor.record().key); cursor.next()) {
             const Record& record = cursor.record();
-            if (record.cell.kind == Kind::tombstone || (has_previous && record.key == previous)) return true;
+            if (record.cell.kind == RecordKind::tombstone || (has_previous && record.key == previous)) return true;
             if (erased != nullptr && erased->hides(record.key, record.sequence, sequence_max)) return true;
             if constexpr (Retention::expires)
                 if (DeadlineStamp::read(record.cell) <= snapshots.expired_until) return true;
@@ -497,13 +497,13 @@ private:
         const Sequence oldest = snapshots.empty() ? sequence_max : snapshots.front();
         double all_bytes = 1;
         double garbage_bytes = 0;
-        Cursor cursor({&file, 1}, reads::CacheUse::bypass);
+        Cursor cursor({&file, 1}, sstable::CacheUse::bypass);
         for (std::uint64_t at = 0; at < stretches; ++at) {
             cursor.seek(at == 0 ? Bytes("") : file.reader->key_near(file.reader->file().bytes * at / stretches));
             std::optional<std::string> settled; // the last key with a version that every reader sees
             for (int n = 0; n < stretch_records && cursor.valid(); ++n, cursor.next()) {
                 const Record& record = cursor.record();
-                bool is_dead = record.cell.kind == Kind::tombstone;
+                bool is_dead = record.cell.kind == RecordKind::tombstone;
                 if constexpr (Retention::expires)
                     is_dead |= DeadlineStamp::read(record.cell) <= snapshots.expired_until;
                 Found older;
@@ -536,7 +536,7 @@ private:
         if constexpr (Retention::expires) has_garbage |= input.deadlines.any_expired(snapshots.expired_until);
         RunWriter<Directory> writer(directory_, file.level, file.run, purged_file_bytes_max(), snapshots,
                                     {*current_, run}, erased);
-        Cursor cursor({&file, 1}, reads::CacheUse::bypass);
+        Cursor cursor({&file, 1}, sstable::CacheUse::bypass);
         for (cursor.seek_first(); cursor.valid();) {
             KVILT_TRY_ASSIGN(is_above, current_->contains_above(run, cursor.record().key, oldest));
             const bool shadowed = is_above || (superseded && superseded(cursor.record()));
@@ -592,4 +592,4 @@ private:
     std::uint64_t unsampled_bytes_ = garbage_bytes_max_;
 };
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table::detail

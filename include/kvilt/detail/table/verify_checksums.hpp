@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <string>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 /// Reads the whole file and verifies all its checksums, which together cover every byte. Decompresses nothing.
 ///
@@ -17,7 +17,7 @@ namespace kvilt::table_file {
 /// @retval Errc::incompatible The file has a later format version.
 KVILT_DECL Result<void> verify_checksums(const File& file, const std::string& path);
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/table/verify_checksums.ipp>

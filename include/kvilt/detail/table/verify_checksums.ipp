@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/table/verify_checksums.hpp>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 KVILT_DECL Result<void> verify_checksums(const File& file, const std::string& path) {
     FileParts parts{.path = path};
@@ -38,4 +38,4 @@ KVILT_DECL Result<void> verify_checksums(const File& file, const std::string& pa
     return {};
 }
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

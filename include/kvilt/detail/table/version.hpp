@@ -3,7 +3,7 @@
 
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/table/encoding/entry.hpp>
 #include <kvilt/table/compaction.hpp>
 #include <kvilt/table/concept.hpp>
@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::table {
+namespace kvilt::inline KVILT_ABI::table::detail {
 
 // An SSTable and its position in a Version. Caches the key range and the first eight bytes of each bound for searching.
 template <class Reader>
@@ -34,10 +34,10 @@ struct OpenFile {
     bool same_run(const OpenFile& other) const noexcept { return level == other.level && run == other.run; }
 
     [[KVILT_ALWAYS_INLINE]] bool ends_below(Bytes key, std::uint64_t head) const noexcept {
-        return last_head != head ? last_head < head : table_file::compare_keys(last, key) < 0;
+        return last_head != head ? last_head < head : sstable::compare_keys(last, key) < 0;
     }
     [[KVILT_ALWAYS_INLINE]] bool begins_above(Bytes key, std::uint64_t head) const noexcept {
-        return first_head != head ? first_head > head : table_file::compare_keys(first, key) > 0;
+        return first_head != head ? first_head > head : sstable::compare_keys(first, key) > 0;
     }
 
     std::shared_ptr<Reader> reader;
@@ -58,8 +58,8 @@ void sort_files(std::span<OpenFile<Reader>> files, bool (*before)(const OpenFile
 
 // Moves the file with this number from `from` to the end of `to`, and returns whether it was found. May reorder `from`.
 template <class Reader>
-bool move_file(std::uint64_t number, kvilt::detail::LeanVector<OpenFile<Reader>>& from,
-               kvilt::detail::LeanVector<OpenFile<Reader>>& to) {
+bool move_file(std::uint64_t number, detail::LeanVector<OpenFile<Reader>>& from,
+               detail::LeanVector<OpenFile<Reader>>& to) {
     for (OpenFile<Reader>& file : from) {
         if (file.reader->file().number != number) continue;
         to.push_back(file);
@@ -95,8 +95,7 @@ struct LookupKey {
 template <class Reader>
 class Version {
 public:
-    Version(kvilt::detail::LeanVector<OpenFile<Reader>> files, const LevelLimits& limits)
-        : open_files_(std::move(files)) {
+    Version(detail::LeanVector<OpenFile<Reader>> files, const LevelLimits& limits) : open_files_(std::move(files)) {
         sort_files<Reader>(open_files_, OpenFile<Reader>::by_run);
         for (const OpenFile<Reader>& file : open_files_) {
             if (runs_.empty() || runs_.back().level != file.level || runs_.back().run != file.run)
@@ -116,9 +115,7 @@ public:
         return {open_files_.data() + runs_[run].begin, runs_[run].end - runs_[run].begin};
     }
     const std::vector<TableFile>& files() const noexcept { return files_; } // newest run first, by key within a run
-    const kvilt::detail::LeanVector<OpenFile<Reader>>& open_files() const noexcept {
-        return open_files_;
-    } // in the same order
+    const detail::LeanVector<OpenFile<Reader>>& open_files() const noexcept { return open_files_; } // in the same order
     std::uint64_t debt_bytes() const noexcept { return debt_bytes_; }
     CompactionPicker picker(const LevelLimits& limits) const { return CompactionPicker(limits, files_, runs_); }
 
@@ -233,10 +230,10 @@ private:
         return false;
     }
 
-    kvilt::detail::LeanVector<RunBounds> runs_;
-    kvilt::detail::LeanVector<OpenFile<Reader>> open_files_;
+    detail::LeanVector<RunBounds> runs_;
+    detail::LeanVector<OpenFile<Reader>> open_files_;
     std::vector<TableFile> files_;
     std::uint64_t debt_bytes_ = 0;
 };
 
-} // namespace kvilt::table
+} // namespace kvilt::inline KVILT_ABI::table::detail

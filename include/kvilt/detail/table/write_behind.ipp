@@ -3,12 +3,12 @@
 
 #include <kvilt/detail/table/write_behind.hpp>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
-KVILT_DECL Result<void> WriteBehind::write(File& file, std::uint64_t offset, kvilt::detail::ZeroedPages& pages,
+KVILT_DECL Result<void> WriteBehind::write(File& file, std::uint64_t offset, detail::ZeroedPages& pages,
                                            std::size_t count) {
     // Without a thread, the next call of finish() writes the piece.
-    const Result<void> started = kvilt::detail::start_worker(worker_, executor_, [this] {
+    const Result<void> started = detail::start_worker(worker_, executor_, [this] {
         const std::lock_guard lock(mutex_);
         write_piece();
     });
@@ -46,4 +46,4 @@ KVILT_DECL void WriteBehind::write_piece() {
     file_ = nullptr;
 }
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

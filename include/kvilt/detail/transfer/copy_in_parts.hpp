@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Instantiated first, so that this message is the first compiler error.
 template <class From>
@@ -118,4 +118,4 @@ private:
     CopyOptions options_;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

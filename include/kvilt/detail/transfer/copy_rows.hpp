@@ -4,6 +4,7 @@
 
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/core/batch.hpp>
+#include <kvilt/core/copy_options.hpp>
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/backend/clock_shift.hpp>
@@ -12,7 +13,6 @@
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/front/snapshot.hpp>
-#include <kvilt/transfer/copy_options.hpp>
 
 #include <algorithm>
 #include <chrono>
@@ -23,7 +23,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Checks that a collection may be copied to a ring: see docs/guides/moving_data.md.
 inline Result<void> check_fits_ring(const CatalogueEntry& entry, bool holds_local_indexes) {
@@ -268,7 +268,7 @@ struct CurrentValue {
         if (value)
             batch.add({.key = key, .cell = {.stamp = stamp.bytes(), .value = *value}});
         else
-            batch.add({.key = key, .cell = {.kind = Kind::tombstone}});
+            batch.add({.key = key, .cell = {.kind = RecordKind::tombstone}});
     }
 };
 
@@ -416,7 +416,7 @@ public:
     Result<void> make_durable() {
         if constexpr (Provides<Backend, Capability::syncs>)
             return backend_.sync();
-        else if constexpr (S::template has<Capability::tables>)
+        else if constexpr (S::template has<Capability::sstables>)
             return backend_.flush();
         else
             return {};
@@ -443,8 +443,8 @@ private:
         };
         std::vector<Bytes> values;
         const auto write_record = [&](const LogRecord& record) -> Result<void> {
-            if (record.kind() == Kind::tombstone) return erase(record.key());
-            if (record.kind() == Kind::range_tombstone)
+            if (record.kind() == RecordKind::tombstone) return erase(record.key());
+            if (record.kind() == RecordKind::range_tombstone)
                 return ring.erase_each(range_of(record.key(), record.value()), ring.write_level(),
                                        [&](const auto& row) { return erase(row.key()); });
             KVILT_TRY(check_fits_ring(record.key(), record.value(), holds_local_indexes<S>()));
@@ -466,7 +466,7 @@ private:
         Result<void> done;
         records.for_each([&](const LogRecord& record) {
             if (!done) return;
-            if (record.kind() != Kind::range_tombstone) {
+            if (record.kind() != RecordKind::range_tombstone) {
                 last[record.key()] = &record;
             } else {
                 done = write_all(std::exchange(last, {}));
@@ -545,7 +545,7 @@ private:
         return failure(Errc::invalid_argument, "copy store", name + ": " + done.error().subject);
     }
     Result<void> write_one(const LogRecord& record) {
-        if (record.kind() == Kind::tombstone) {
+        if (record.kind() == RecordKind::tombstone) {
             KVILT_TRY(backend_.write(record.key(), std::nullopt, Always(), typename S::EraseOptions()));
             return {};
         }
@@ -560,7 +560,7 @@ private:
     Result<void> erase_range(Bytes first, Bytes end) {
         if constexpr (Provides<Backend, Capability::range_erase>) {
             Batch range;
-            range.add({.key = first, .cell = {.kind = Kind::range_tombstone, .value = end}});
+            range.add({.key = first, .cell = {.kind = RecordKind::range_tombstone, .value = end}});
             return backend_.erase_ranges(range, WriteOptions());
         }
         if constexpr (!StoreKeys<S>::can_be_found)
@@ -579,7 +579,7 @@ private:
         for (;;) {
             Batch keys;
             KVILT_TRY(StoreKeys<S>::visit(store_, range, [&](Bytes key) {
-                if (key != copy_state_key) keys.add({.key = key, .cell = {.kind = Kind::tombstone}});
+                if (key != copy_state_key) keys.add({.key = key, .cell = {.kind = RecordKind::tombstone}});
                 return keys.count() < keys_max ? Visit::more : Visit::stop;
             }));
             if (keys.empty()) return {};
@@ -591,4 +591,4 @@ private:
     Backend& backend_;
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -1,5 +1,5 @@
 // The backend of DualStore, which writes to two stores during a live migration.
-// docs/decisions/0041-two-stores-become-equal-without-locks.md
+// docs/decisions/0041-migrate-between-live-stores-with-lock-free-dual-writes.md
 #pragma once
 
 #include <kvilt/detail/core/running_transaction.hpp>
@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Instantiated first, so that this message is the first compiler error.
 template <class From, class To>
@@ -98,12 +98,12 @@ public:
 
     // ---- writing
 
-    template <class Condition, class Options = PutOptions, std::same_as<detail::Fence>... Fences>
+    template <class Condition, class Options = PutOptions, std::same_as<detail::SchemaCheck>... SchemaChecks>
     std::conditional_t<std::same_as<Condition, Always>, WriteResult, Result<bool>>
     write(Bytes key, std::optional<Bytes> value, const Condition& condition, const Options& options,
-          const Fences&... fences) {
+          const SchemaChecks&... schema_checks) {
         Unfinished unfinished{&lost_};
-        auto written = first_.write(key, value, condition, options, fences...);
+        auto written = first_.write(key, value, condition, options, schema_checks...);
         bool changed = written.has_value();
         if constexpr (!std::same_as<Condition, Always>) changed = changed && *written;
         const bool unsure = !written && written.error() != Errc::unavailable;
@@ -215,7 +215,7 @@ private:
         const Result<void> passed = propagate(copy);
         if (passed && !unsure) return;
         // A write to the second store with an unknown outcome may also still take effect.
-        unsure = unsure || passed.error() == Errc::unknown;
+        unsure = unsure || passed.error() == Errc::outcome_unknown;
         const std::lock_guard lock(mutex_);
         std::set<std::string>& keys = unsure ? unsure_ : missed_;
         if (keys.size() < missed_max)
@@ -250,7 +250,7 @@ private:
         }
         progress_.entries += keys.size();
         if (values) written = CopyTarget<To>(to_).write(batch, others);
-        const bool unsure = !written && written.error() == Errc::unknown;
+        const bool unsure = !written && written.error() == Errc::outcome_unknown;
         const auto now = collections::read_current(from_, keys);
         for (std::size_t n = 0; n < keys.size(); ++n)
             if (!values || !written || !now || !(*now)[n].equals((*values)[n])) propagate_or_record(keys[n], unsure);
@@ -314,4 +314,4 @@ private:
     bool resumes_ = false;                  // the last complete pass still has missed keys to retry
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

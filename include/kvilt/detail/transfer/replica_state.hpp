@@ -7,13 +7,13 @@
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/feed/positions.hpp>
+#include <kvilt/detail/shards/feed_positions.hpp>
 
 #include <algorithm>
 #include <optional>
 #include <string>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // With each commit, apply() records the name of the resulting state (see CommitLink) and the WriteCount that the
 // replica has once the commit is written.
@@ -58,18 +58,18 @@ public:
         if (is_intact && follows.empty()) return true;
         if (is_intact && name_ && !name_->empty()) {
             if (std::ranges::count(follows, *name_) != 0) return true;
-            if (cluster::is_same_state(*name_, follows.front(), commit.link().timelines)) return true;
+            if (shards::is_same_state(*name_, follows.front(), commit.link().timelines)) return true;
             if (name_ == name_after(commit)) return false;
         }
         if (is_first)
             return failure(Errc::exists, "apply commit",
                            "the replica already holds data, which the source may not have: start with an empty store");
         if (!name_)
-            return failure(Errc::gap, "apply commit",
+            return failure(Errc::history_unavailable, "apply commit",
                            "the replica has no position: fill an empty store with copy_and_subscribe(), or, if it "
                            "already has the source's earlier data, put the position at which the feed began under the "
                            "position key");
-        return failure(Errc::gap, "apply commit",
+        return failure(Errc::history_unavailable, "apply commit",
                        std::string(is_intact ? "the commit does not follow the replica's position: subscribe to the "
                                                "replica's source from that position and apply every commit, or "
                                              : "something other than apply() has written to the replica, so it may "
@@ -80,8 +80,9 @@ public:
     // Must add the last record of the batch.
     void add_record(Batch& records, const Commit& commit) const {
         std::uint64_t after = count_.records + 1;
-        records.for_each(
-            [&](const LogRecord& record) { after += record.kind() == Kind::range_tombstone ? count_.shards : 1; });
+        records.for_each([&](const LogRecord& record) {
+            after += record.kind() == RecordKind::range_tombstone ? count_.shards : 1;
+        });
         std::string value;
         coding::append(value, count_.shards == 0 ? std::uint64_t{0} : after);
         records.add({.key = replica_state_key, .cell = {.value = value.append(name_after(commit))}});
@@ -122,4 +123,4 @@ private:
     std::optional<std::uint64_t> recorded_{}; // 0 if the backend did not count
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // All calls must pass the same snapshot, whose values never change. Not thread-safe.
 template <class Backend>
@@ -53,4 +53,4 @@ private:
 // Takes the place of a ReadCache in a local store.
 struct NoReadCache {};
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,5 +1,6 @@
 // The backend for one attempt of a transaction, layered on the backend of its store.
-// docs/decisions/0029-the-log-tells-of-conflicts.md, docs/decisions/0031-expired-records-are-tombstones.md
+// docs/decisions/0029-validate-optimistic-transactions-against-the-wal.md,
+// docs/decisions/0031-treat-records-with-an-expired-ttl-as-tombstones.md
 #pragma once
 
 #include <kvilt/detail/backend/operations.hpp>
@@ -14,7 +15,7 @@
 #include <span>
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Times one attempt of a transaction. It does nothing unless the store has a monitor; see <kvilt/monitoring.hpp>.
 template <class Store>
@@ -54,7 +55,7 @@ public:
     using EraseOptions = WriteOptions;
     using WriteResult = Result<void>;
     static constexpr Capabilities provides =
-        (Base::provides - Capabilities{Capability::syncs, Capability::tables, Capability::embedded, Capability::files,
+        (Base::provides - Capabilities{Capability::syncs, Capability::sstables, Capability::embedded, Capability::files,
                                        Capability::checkpoints, Capability::transactions, Capability::multi_get,
                                        Capability::consistency_levels, Capability::range_erase,
                                        Capability::replicated}) |
@@ -72,8 +73,8 @@ public:
     Base& outside() const noexcept { return commit_.backend(); }
     SequenceMode& sequence_mode() noexcept { return sequence_mode_; }
 
-    // Commits the buffered writes and returns true, unless the read set has changed or a fence no longer holds. No
-    // other call may follow.
+    // Commits the buffered writes and returns true, unless the read set has changed or a schema check no longer holds.
+    // No other call may follow.
     Result<bool> try_commit(const WriteOptions& options) {
         return monitor_.reported(commit_writes({.sync = options.sync || syncs_}));
     }
@@ -83,19 +84,20 @@ public:
 
     // ---- writing
 
-    template <class Options = PutOptions, std::same_as<Fence>... Fences>
-    Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options, const Fences&... fences) {
-        KVILT_TRY(require(fences...));
+    template <class Options = PutOptions, std::same_as<SchemaCheck>... SchemaChecks>
+    Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options,
+                       const SchemaChecks&... schema_checks) {
+        KVILT_TRY(require(schema_checks...));
         if (options.sync) KVILT_TRY(sync_at_commit());
         KVILT_TRY(check_sizes(key.size(), value.value_or(Bytes()).size()));
         KVILT_TRY_ASSIGN(deadline, deadline_in(options));
         writes_.write(key, value, deadline.value_or(no_deadline));
         return {};
     }
-    template <class Options = PutOptions, std::same_as<Fence>... Fences>
+    template <class Options = PutOptions, std::same_as<SchemaCheck>... SchemaChecks>
     Result<bool> write(Bytes key, std::optional<Bytes> desired, const Equals& condition, const Options& options,
-                       const Fences&... fences) {
-        KVILT_TRY(require(fences...));
+                       const SchemaChecks&... schema_checks) {
+        KVILT_TRY(require(schema_checks...));
         if (options.sync) KVILT_TRY(sync_at_commit());
         KVILT_TRY(check_sizes(key.size(), desired.value_or(Bytes()).size()));
         KVILT_TRY_ASSIGN(deadline, deadline_in(options));
@@ -107,7 +109,7 @@ public:
 
     Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
         if (options.sync) KVILT_TRY(sync_at_commit());
-        for (const auto& fence : batch.fences()) fences_.require(*fence);
+        for (const auto& schema_check : batch.schema_checks()) schema_checks_.require(*schema_check);
         return writes_.apply(batch);
     }
     Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions& options) {
@@ -129,7 +131,7 @@ public:
     {
         KVILT_TRY(ranges.check());
         if (options.sync) KVILT_TRY(sync_at_commit());
-        for (const auto& fence : ranges.fences()) fences_.require(*fence);
+        for (const auto& schema_check : ranges.schema_checks()) schema_checks_.require(*schema_check);
         Result<void> erased;
         ranges.for_each([&](const LogRecord& record) {
             Range range{std::string(record.key())};
@@ -148,7 +150,7 @@ public:
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         if (const auto* const own = writes_.find(key, at.snapshot != nullptr ? at.snapshot->at() : writes_.last())) {
-            const bool is_present = own->kind() == Kind::put;
+            const bool is_present = own->kind() == RecordKind::put;
             if (is_present) use(Record{.key = key, .cell = own->cell()});
             return is_present;
         }
@@ -225,9 +227,9 @@ private:
             return true;
         }
         KVILT_TRY_ASSIGN(batch, writes_.take_batch());
-        for (const auto& fence : fences_.fences()) batch.require(*fence);
+        for (const auto& schema_check : schema_checks_.schema_checks()) batch.require(*schema_check);
         Result<bool> committed = commit_.commit(batch, reads_, options, read_until_);
-        if (!committed && committed.error() == Errc::conflict && !batch.check_fences()) return false;
+        if (!committed && committed.error() == Errc::conflict && !batch.check_schemas()) return false;
         return committed;
     }
 
@@ -237,10 +239,10 @@ private:
         return {};
     }
 
-    // A write's fence must hold both now and at commit time.
-    Result<void> require(const Fence& fence) {
-        KVILT_TRY(fence.check());
-        fences_.require(fence);
+    // A write's schema check must hold both now and at commit time.
+    Result<void> require(const SchemaCheck& schema_check) {
+        KVILT_TRY(schema_check.check());
+        schema_checks_.require(schema_check);
         return {};
     }
     static Result<void> require() noexcept { return {}; }
@@ -254,7 +256,7 @@ private:
                 auto keys = detail::shard_cursor(*this, shard, rest);
                 while (erased.bytes().size() < batch_bytes && keys.next()) {
                     rest.from = keys.key();
-                    erased.add({.key = rest.from, .cell = {.kind = Kind::tombstone}});
+                    erased.add({.key = rest.from, .cell = {.kind = RecordKind::tombstone}});
                 }
                 KVILT_TRY(keys.status());
             }
@@ -294,10 +296,10 @@ private:
     mutable engine::ReadSet reads_{};
     mutable WriteSet writes_{};
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable std::conditional_t<remote, ReadCache<Base>, NoReadCache> cache_{};
-    Batch fences_{};                            // holds only fences, never records
+    Batch schema_checks_{};                     // holds only schema checks, never records
     mutable Deadline read_until_ = no_deadline; // the earliest deadline of any value that was read
     SequenceMode sequence_mode_ = SequenceMode::undecided;
     bool syncs_ = false; // a write had the `sync` option
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -13,7 +13,7 @@
 #include <utility>
 #include <variant>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Matches std::expected and similar types from other libraries.
 template <class T>
@@ -130,7 +130,7 @@ Outcome flatten(T returned) {
 [[KVILT_COLD]] KVILT_DECL std::unexpected<Error> ended_inside_transact(const char* operation);
 [[KVILT_COLD]] KVILT_DECL std::unexpected<Error> ended_by_callback(const char* operation);
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/txn/transaction_outcome.ipp>

@@ -5,7 +5,7 @@
 
 #include <string>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL std::unexpected<Error> too_many_conflicts(std::size_t attempts) {
     return failure(Errc::conflict, "transact",
@@ -30,4 +30,4 @@ KVILT_DECL std::unexpected<Error> ended_by_callback(const char* operation) {
                    "a transaction cannot end inside the callback of its own view(); end it afterwards");
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

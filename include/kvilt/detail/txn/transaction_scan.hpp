@@ -10,7 +10,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // The detail::Cursor of a TransactionBackend. It shows the state at the time of its creation, even if the transaction
 // writes more afterwards, and it must not be used after the transaction ends. `Cursor` is the underlying backend's
@@ -99,7 +99,7 @@ private:
                 step_stored();
             }
             if (!stored_valid_ && !stored_->status()) return false;
-            if (write != nullptr && write->kind() == Kind::put) {
+            if (write != nullptr && write->kind() == RecordKind::put) {
                 shown_ = write;
                 break;
             }
@@ -213,4 +213,4 @@ private:
     Direction direction_ = Direction::forward;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

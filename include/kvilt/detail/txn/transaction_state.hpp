@@ -9,7 +9,7 @@
 
 #include <optional>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // transact() keeps this state on its stack, and begin_transaction() keeps it in a lease of the store. Either way, the
 // transaction ends when the state is destroyed.
@@ -50,4 +50,4 @@ void end_transaction(Lease<TransactionState<Backend>>* state) noexcept {
     HookDeferral::end();
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -4,8 +4,8 @@
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/detail/core/key_index.hpp>
-#include <kvilt/detail/core/pages.hpp>
+#include <kvilt/detail/core/containers/key_index.hpp>
+#include <kvilt/detail/core/containers/pages.hpp>
 #include <kvilt/detail/engine/read/empty_ranges.hpp>
 #include <kvilt/detail/engine/read/read_set.hpp>
 #include <kvilt/detail/engine/read/snapshots.hpp>
@@ -17,7 +17,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // A small multi-version store, so that a scan is unaffected by writes that the transaction makes while iterating. Not
 // thread-safe.
@@ -87,8 +87,8 @@ public:
         KVILT_ASSERT(taken_ == 0);
         const bool is_put = value && deadline != expired;
         const DeadlineStamp stamp(is_put ? deadline : no_deadline);
-        Record record{.key = key, .sequence = last() + 2, .cell = {.kind = Kind::tombstone}};
-        if (is_put) record.cell = {.kind = Kind::put, .stamp = stamp.bytes(), .value = *value};
+        Record record{.key = key, .sequence = last() + 2, .cell = {.kind = RecordKind::tombstone}};
+        if (is_put) record.cell = {.kind = RecordKind::put, .stamp = stamp.bytes(), .value = *value};
         if (is_put)
             for (auto& [place, ranges] : empty_ranges_)
                 if (ranges.any()) ranges.note_put(key);
@@ -116,7 +116,7 @@ public:
                 "a batch that erases a range cannot be applied in a transaction; erase the keys individually");
         ++unfinished_batches_;
         batch.for_each([this](const LogRecord& record) {
-            write(record.key(), record.kind() == Kind::put ? std::optional(record.value()) : std::nullopt,
+            write(record.key(), record.kind() == RecordKind::put ? std::optional(record.value()) : std::nullopt,
                   DeadlineStamp::read(record.cell()));
         });
         --unfinished_batches_;
@@ -245,4 +245,4 @@ private:
     std::size_t room_ = small_bytes;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -5,12 +5,13 @@
 
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/testing/detail/namespaces.hpp>
 
 #include <memory>
 #include <string>
 #include <vector>
 
-namespace kvilt::laws {
+namespace kvilt::inline KVILT_ABI::testing::laws {
 
 namespace detail {
 
@@ -52,7 +53,7 @@ std::string for_each_damage(const std::string& good, std::uint64_t seed, Visitor
 /// @param seed Seeds the random corruptions.
 /// @param less The order that the encoding must preserve.
 /// @return An empty string on success; otherwise the violated law.
-template <CodableKey T, class Less = std::less<T>>
+template <detail::CodableKey T, class Less = std::less<T>>
 std::string check_key_codec(const std::vector<T>& samples, std::uint64_t seed = 1, Less less = {}) {
     using Codec = KeyCodec<T>;
     std::vector<std::string> encoded;
@@ -86,7 +87,7 @@ std::string check_key_codec(const std::vector<T>& samples, std::uint64_t seed = 
 /// encoded again. `seed` determines the random corruptions.
 ///
 /// @return An empty string on success; otherwise the violated law.
-template <CodableValue T>
+template <detail::CodableValue T>
 std::string check_value_codec(const std::vector<T>& samples, std::uint64_t seed = 1) {
     using Codec = ValueCodec<T>;
     for (std::size_t i = 0; i < samples.size(); ++i) {
@@ -111,6 +112,6 @@ std::string check_value_codec(const std::vector<T>& samples, std::uint64_t seed 
     return {};
 }
 
-} // namespace kvilt::laws
+} // namespace kvilt::inline KVILT_ABI::testing::laws
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -5,14 +5,14 @@
 
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/write_options.hpp>
-#include <kvilt/testing/laws/conflict_harness.hpp>
+#include <kvilt/testing/detail/laws/conflict_harness.hpp>
 
 #include <functional>
 #include <initializer_list>
 #include <string>
 #include <vector>
 
-namespace kvilt::laws {
+namespace kvilt::inline KVILT_ABI::testing::laws {
 
 namespace detail {
 
@@ -37,8 +37,8 @@ template <ConflictPolicy C>
 std::string check_cell(const Cell& cell) {
     std::string scratch;
     if (!C::well_formed(cell)) return "a cell is not well formed";
-    if (C::well_formed({Kind::tombstone, cell.stamp, cell.value}))
-        return "well_formed() accepts a Kind::tombstone cell, which the engine would drop";
+    if (C::well_formed({RecordKind::tombstone, cell.stamp, cell.value}))
+        return "well_formed() accepts a RecordKind::tombstone cell, which the engine would drop";
     if (cell.stamp.size() < C::stamp_bytes) return "a stamp is shorter than stamp_bytes";
     const std::vector<std::string> values = values_of<C>(cell);
     if (values.size() != C::values(cell)) return "values() does not match the number of values visited";
@@ -121,16 +121,16 @@ std::string check_deadlines() {
 /// @return An empty string on success; otherwise the violated law.
 template <ConflictPolicy C>
     requires(C::stamp_bytes != 0)
-std::string check_conflict(const std::vector<OwnedCell>& samples) {
+std::string check_conflict(const std::vector<detail::OwnedCell>& samples) {
     std::string wrong;
-    for (const OwnedCell& a : samples) {
+    for (const detail::OwnedCell& a : samples) {
         if (wrong = detail::check_cell<C>(a.cell()); !wrong.empty()) return wrong;
-        for (const OwnedCell& b : samples)
+        for (const detail::OwnedCell& b : samples)
             if (wrong = detail::check_pair<C>(a.cell(), b.cell()); !wrong.empty()) return wrong;
     }
-    for (const OwnedCell& a : samples)
-        for (const OwnedCell& b : samples)
-            for (const OwnedCell& c : samples)
+    for (const detail::OwnedCell& a : samples)
+        for (const detail::OwnedCell& b : samples)
+            for (const detail::OwnedCell& c : samples)
                 if (wrong = detail::check_triple<C>(a.cell(), b.cell(), c.cell()); !wrong.empty()) return wrong;
     return {};
 }
@@ -150,7 +150,7 @@ std::string check_conflict(std::uint64_t seed = 1) {
     if constexpr (C::stamp_bytes == 0) {
         return C::total_order ? "" : "a policy without stamps cannot join cells, so total_order must be true";
     } else {
-        ConflictHarness<C> harness({.seed = seed, .crashes = true});
+        detail::ConflictHarness<C> harness({.seed = seed, .crashes = true});
         std::string wrong = harness.run();
         if (!wrong.empty()) return wrong;
         wrong = check_conflict<C>(harness.samples());
@@ -158,6 +158,6 @@ std::string check_conflict(std::uint64_t seed = 1) {
     }
 }
 
-} // namespace kvilt::laws
+} // namespace kvilt::inline KVILT_ABI::testing::laws
 
 #include <kvilt/detail/core/restore_macros.def>

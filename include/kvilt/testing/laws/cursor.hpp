@@ -5,7 +5,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/backend/cursor.hpp>
-#include <kvilt/testing/laws/test_data.hpp>
+#include <kvilt/testing/detail/laws/test_data.hpp>
 
 #include <algorithm>
 #include <functional>
@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::laws {
+namespace kvilt::inline KVILT_ABI::testing::laws {
 
 /// The expected contents of a store.
 using Entries = std::map<std::string, std::string, std::less<>>;
@@ -30,7 +30,7 @@ struct CursorTest {
     Entries entries{};        ///< The initial contents of the store.
     /// An optional hook that runs between writes, for example to flush, compact, erase a range or let TTLs expire. It
     /// must update the entries to match any change that it makes.
-    std::function<void(TestRandom&, Entries&)> disturb{};
+    std::function<void(detail::TestRandom&, Entries&)> disturb{};
 };
 
 /// Returns the keys that check_cursor() writes, in sorted order. They span the range of first bytes, and include the
@@ -147,7 +147,7 @@ inline std::string printable(Bytes bytes) {
 }
 
 // One random walk of one cursor.
-template <kvilt::detail::Cursor Cursor>
+template <detail::Cursor Cursor>
 class CursorWalk {
 public:
     CursorWalk(Cursor cursor, const Range& range, CursorWorkload& workload)
@@ -191,7 +191,7 @@ private:
     }
 
     bool step(Direction direction) {
-        const bool found = kvilt::detail::step(*cursor_, direction);
+        const bool found = detail::step(*cursor_, direction);
         model_.step(direction);
         trace_ += direction == Direction::forward ? " next" : " prev";
         if (const Result<void> status = cursor_->status(); !status) return fail("failed: " + status.error().message());
@@ -253,6 +253,6 @@ std::string check_scans(Store& store, const CursorTest& test = {}) {
     return check_cursor([&](const Range& range) { return store.scan(range).release(); }, write, test);
 }
 
-} // namespace kvilt::laws
+} // namespace kvilt::inline KVILT_ABI::testing::laws
 
 #include <kvilt/detail/core/restore_macros.def>

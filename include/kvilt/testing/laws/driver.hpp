@@ -1,19 +1,19 @@
-// The conformance suite for a remote::Driver.
+// The conformance suite for a kvilt::remote::ext::Driver.
 // docs/guides/drivers.md
 #pragma once
 
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/remote/driver_store.hpp>
+#include <kvilt/testing/detail/laws/driver_races.hpp>
 #include <kvilt/testing/laws/cursor.hpp>
-#include <kvilt/testing/laws/driver_races.hpp>
 
 #include <algorithm>
 #include <functional>
 #include <string>
 #include <vector>
 
-namespace kvilt::laws {
+namespace kvilt::inline KVILT_ABI::testing::laws {
 
 /// Configures check_driver().
 struct DriverTest {
@@ -29,7 +29,7 @@ template <class D>
 class DriverLaws : DriverPair<D> {
     using Pair = DriverPair<D>;
     using Pair::a, Pair::b, Pair::commit, Pair::find, Pair::put, Pair::unchanged;
-    using Wants = remote::KeyGuard::Wants;
+    using Wants = remote::ext::KeyGuard::Wants;
     using Keys = std::vector<std::string>;
 
 public:
@@ -40,7 +40,7 @@ public:
         for (const std::string& key : keys) put(key, key);
         const auto entries = b.get_many(std::vector<Bytes>(keys.begin(), keys.end()), nullptr).value();
         insist(entries.size() == keys.size(), "get_many() must return what another client has written");
-        for (const remote::Entry& entry : entries)
+        for (const remote::ext::Entry& entry : entries)
             insist(entry.key == entry.value && entry.deadline == no_deadline, "an entry must stay as it was written");
         insist(b.get_many(std::vector<Bytes>{"absent", "missing"}, nullptr).value().empty(),
                "absent keys have no entry");
@@ -95,20 +95,21 @@ public:
 
     void guards_keys() {
         put("key", "value");
-        const remote::Entry old = find("key").value();
+        const remote::ext::Entry old = find("key").value();
         put("key", "value");
-        const remote::KeyGuard broken[]{unchanged(old),
-                                        {"key"},
-                                        {"key", Wants::value, 0, "other"},
-                                        {"missing", Wants::value, 0, ""},
-                                        {"missing", Wants::version, old.version}};
-        for (const remote::KeyGuard& guard : broken)
-            for (const remote::Mutation& own : {remote::Mutation{guard.key, "new"}, {guard.key}, {"other", "new"}})
+        const remote::ext::KeyGuard broken[]{unchanged(old),
+                                             {"key"},
+                                             {"key", Wants::value, 0, "other"},
+                                             {"missing", Wants::value, 0, ""},
+                                             {"missing", Wants::version, old.version}};
+        for (const remote::ext::KeyGuard& guard : broken)
+            for (const remote::ext::Mutation& own :
+                 {remote::ext::Mutation{guard.key, "new"}, {guard.key}, {"other", "new"}})
                 insist(!commit({{guard}}, {{{"first", "new"}, own}}) && !find("first") &&
                            find("key").value().value == "value",
                        "a commit must write nothing if a key guard does not hold");
 
-        const remote::Entry current = find("key").value();
+        const remote::ext::Entry current = find("key").value();
         insist(commit({{unchanged(current), {"key", Wants::value, 0, "value"}, {"missing"}}}, {{{"key"}}}) &&
                    !find("key") && !find("missing"),
                "a commit must succeed if its guards hold");
@@ -117,12 +118,12 @@ public:
     }
 
     void guards_ranges() {
-        const auto commits_after = [&](const remote::Mutation& change) {
+        const auto commits_after = [&](const remote::ext::Mutation& change) {
             commit({}, {{{"b", "old"}, {"c"}, {"d", "old"}}});
             typename D::Snapshot at;
-            const remote::Page page = a.scan_page({range("b", "e"), false, 10}, at).value();
-            remote::RangeGuard guard{range("b", "e")};
-            for (const remote::Entry& entry : page.entries) guard.entries.push_back(unchanged(entry));
+            const remote::ext::Page page = a.scan_page({range("b", "e"), false, 10}, at).value();
+            remote::ext::RangeGuard guard{range("b", "e")};
+            for (const remote::ext::Entry& entry : page.entries) guard.entries.push_back(unchanged(entry));
             b.commit({}, {{change}}, nullptr).value();
             return a.commit({.ranges = {guard}}, {{{"result", ""}}}, &at).value();
         };
@@ -135,7 +136,7 @@ public:
     void erases_ranges() {
         Keys keys;
         for (int n = 0; n < 1'000; ++n) keys.push_back(std::to_string(1'000 + n));
-        remote::Mutations fill;
+        remote::ext::Mutations fill;
         for (const std::string& key : keys) fill.keys.push_back({key, "value"});
         commit({}, fill);
         insist(!commit({{{"1000"}}}, {.erased_ranges = {all()}}), "a range erase must respect its guards");
@@ -145,7 +146,7 @@ public:
     }
 
     void reports_changes()
-        requires remote::HasFeed<D>
+        requires remote::ext::HasFeed<D>
     {
         put("before", "");
         typename D::Snapshot start;
@@ -154,7 +155,7 @@ public:
         put("last", "2");
         insist(list({all(), false, 10}, start) == Keys{"before"}, "a feed must start at its snapshot");
         const std::string end = feed.current_end().value();
-        const remote::FeedCommit first = feed.next({}).value().value();
+        const remote::ext::FeedCommit first = feed.next({}).value().value();
         insist(first.changes.size() == 2 && !feed.has_reached(end), "a feed must deliver one whole commit at a time");
         typename D::Snapshot middle;
         auto resumed = b.subscribe(first.position, middle).value();
@@ -170,13 +171,13 @@ private:
         return bytes;
     }
 
-    Keys list(remote::PageRequest request, typename D::Snapshot& at) {
+    Keys list(remote::ext::PageRequest request, typename D::Snapshot& at) {
         Keys keys;
         while (!request.range.empty()) {
-            const remote::Page page = b.scan_page(request, at).value();
+            const remote::ext::Page page = b.scan_page(request, at).value();
             insist(page.entries.size() <= request.entries_max, "a page must not exceed entries_max");
             insist(!page.more || !page.entries.empty(), "only the last page may be empty");
-            for (const remote::Entry& entry : page.entries) {
+            for (const remote::ext::Entry& entry : page.entries) {
                 insist(request.range.contains(entry.key), "a page must stay within its range");
                 keys.push_back(entry.key);
             }
@@ -190,24 +191,24 @@ private:
 
 } // namespace detail
 
-/// Checks that the driver `D` keeps the promises of remote::Driver, and of remote::HasFeed if it has a feed.
+/// Checks that the driver `D` keeps the promises of remote::ext::Driver, and of remote::ext::HasFeed if it has a feed.
 ///
 /// The checks cover reads, pages, snapshots, deadlines, every kind of guard and the store's cursors. Two clients then
 /// race for lost updates, write skew, phantoms, half-applied commits and commits that become visible out of order. The
-/// suite injects no faults, so test failovers and Errc::unknown separately.
+/// suite injects no faults, so test failovers and Errc::outcome_unknown separately.
 ///
 /// `new_store()` is called about ten times. Each time it must return options for a new, empty store, which two drivers
 /// then open.
 ///
 /// @return An empty string on success; otherwise the first broken promise, or the error of a call that failed.
-template <remote::Driver D>
+template <remote::ext::Driver D>
 std::string check_driver(const std::function<typename D::Options()>& new_store, const DriverTest& test = {}) {
     using Laws = detail::DriverLaws<D>;
     try {
         for (const auto law : {&Laws::stores_bytes, &Laws::keeps_deadlines, &Laws::returns_pages, &Laws::pins_snapshots,
                                &Laws::guards_keys, &Laws::guards_ranges, &Laws::erases_ranges})
             (Laws(new_store()).*law)();
-        if constexpr (remote::HasFeed<D>) Laws(new_store()).reports_changes();
+        if constexpr (remote::ext::HasFeed<D>) Laws(new_store()).reports_changes();
         auto store = remote::DriverStore<D>::open(new_store()).value();
         if (std::string broken = check_scans(store, {.cursors = 8}); !broken.empty()) return broken;
         detail::DriverRaces<D>(new_store()).run(test.races, test.commit_order);
@@ -219,6 +220,6 @@ std::string check_driver(const std::function<typename D::Options()>& new_store, 
     }
 }
 
-} // namespace kvilt::laws
+} // namespace kvilt::inline KVILT_ABI::testing::laws
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -6,13 +6,15 @@
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/env/file_system.hpp>
+#include <kvilt/testing/detail/namespaces.hpp>
 
 #include <algorithm>
 
-namespace kvilt::laws {
+namespace kvilt::inline KVILT_ABI::testing::laws {
 
 /// @cond
-namespace file_system {
+
+namespace detail::file_system {
 
 struct Violation {
     std::string law;
@@ -29,7 +31,7 @@ void require_error(const Result<T>& outcome, Errc code, const char* law) {
 
 // For the calls that Windows refuses while a file is open. Returns whether the call succeeded.
 inline bool unless_in_use(const Result<void>& outcome) {
-    if (!outcome && outcome.error().os_code == kvilt::detail::os::in_use) return false;
+    if (!outcome && outcome.error().os_code == os::in_use) return false;
     outcome.value();
     return true;
 }
@@ -308,7 +310,8 @@ inline void history(FileSystem& files, const std::string& at, std::uint64_t seed
     files.remove(at + "/f").value();
 }
 
-} // namespace file_system
+} // namespace detail::file_system
+
 /// @endcond
 
 /// Checks that `files` obeys the FileSystem contract: paths, directories, reads and writes, mappings and locks.
@@ -321,16 +324,16 @@ inline void history(FileSystem& files, const std::string& at, std::uint64_t seed
 inline std::string check_file_system(FileSystem& files, const std::string& directory, std::uint64_t seed = 1) {
     const auto violation = [seed](std::string law) { return law + " (seed " + std::to_string(seed) + ")"; };
     try {
-        file_system::names(files, directory);
-        file_system::directories(files, directory);
-        file_system::open_directories(files, directory);
-        file_system::bytes(files, directory);
-        file_system::mappings(files, directory);
-        file_system::locks(files, directory);
-        file_system::history(files, directory, seed);
-        file_system::require(files.list(directory).value().empty(),
-                             "the directory must be empty after all files are removed");
-    } catch (const file_system::Violation& found) {
+        detail::file_system::names(files, directory);
+        detail::file_system::directories(files, directory);
+        detail::file_system::open_directories(files, directory);
+        detail::file_system::bytes(files, directory);
+        detail::file_system::mappings(files, directory);
+        detail::file_system::locks(files, directory);
+        detail::file_system::history(files, directory, seed);
+        detail::file_system::require(files.list(directory).value().empty(),
+                                     "the directory must be empty after all files are removed");
+    } catch (const detail::file_system::Violation& found) {
         return violation(found.law);
     } catch (const std::bad_expected_access<Error>& refused) {
         return violation("a call fails unexpectedly: " + refused.error().message());
@@ -338,6 +341,6 @@ inline std::string check_file_system(FileSystem& files, const std::string& direc
     return {};
 }
 
-} // namespace kvilt::laws
+} // namespace kvilt::inline KVILT_ABI::testing::laws
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -3,9 +3,9 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
-#include <kvilt/testing/laws/log_harness.hpp>
+#include <kvilt/testing/detail/laws/log_harness.hpp>
 
-namespace kvilt::laws {
+namespace kvilt::inline KVILT_ABI::testing::laws {
 
 /// @cond
 // Returns options with segments so small that even a short run rotates, frees and recycles many of them.
@@ -61,7 +61,7 @@ bool step_log(Harness& harness, std::uint64_t draw) {
 template <LogPolicy L>
 std::string check_log(const Environment& environment, const std::string& directory, std::uint64_t seed = 1) {
     const LogContext context{.environment = environment, .directory = directory, .identity = mix(seed)};
-    LogHarness<L> harness(context, small_segments<L>(), seed);
+    detail::LogHarness<L> harness(context, small_segments<L>(), seed);
     constexpr bool durable = L::provides.has(Capability::durable);
     if (std::string violation = harness.recover(0, 0); !violation.empty()) return violation;
     SegmentNumber highest = 0;
@@ -92,6 +92,6 @@ std::string check_log(const Environment& environment, const std::string& directo
     return harness.check_segments();
 }
 
-} // namespace kvilt::laws
+} // namespace kvilt::inline KVILT_ABI::testing::laws
 
 #include <kvilt/detail/core/restore_macros.def>

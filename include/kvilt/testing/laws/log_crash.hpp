@@ -6,7 +6,7 @@
 #include <kvilt/testing/laws/log.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
-namespace kvilt::laws {
+namespace kvilt::inline KVILT_ABI::testing::laws {
 
 /// @cond
 // Implements check_log_crashes(). On average, it simulates a crash once every `calls_every` file system calls.
@@ -21,7 +21,7 @@ public:
         // Windows' rules also require a log to flush its mappings.
         MemoryWorld world({.seed = seed_, .file_bytes_max = 1_MiB, .rules = FileRules::windows});
         if (!world.files().create_directory(directory)) return "cannot create the log directory in the MemoryWorld";
-        LogHarness<L> harness(context(world), small_segments<L>(), seed_);
+        detail::LogHarness<L> harness(context(world), small_segments<L>(), seed_);
         watch(world, harness, 0);
         if (std::string violation = harness.recover(); !violation.empty()) return violation;
         for (std::uint64_t step = 0; step < steps_ && violation_.empty(); ++step) {
@@ -38,7 +38,7 @@ public:
     std::uint64_t crashes() const noexcept { return crashes_; }
 
 private:
-    using Harness = LogHarness<L>;
+    using Harness = detail::LogHarness<L>;
     static constexpr const char* directory = "log";
     static constexpr std::uint64_t identity = 0x1234'5678'9abc'def0;
 
@@ -60,7 +60,8 @@ private:
         });
     }
 
-    void crash_at(const MemoryWorld& world, const LogModel& model, unsigned way, unsigned depth, std::uint64_t draw) {
+    void crash_at(const MemoryWorld& world, const detail::LogModel& model, unsigned way, unsigned depth,
+                  std::uint64_t draw) {
         const std::uint64_t safe = std::max(model.first, model.synced);
         const std::uint64_t alive = std::max(model.first, L::survives_process ? model.committed : model.synced);
         switch (way) {
@@ -82,8 +83,8 @@ private:
     }
     static constexpr unsigned ways = 5;
 
-    void recover_crashed(std::unique_ptr<MemoryWorld> world, const LogModel& model, std::uint64_t least, unsigned depth,
-                         const char* what) {
+    void recover_crashed(std::unique_ptr<MemoryWorld> world, const detail::LogModel& model, std::uint64_t least,
+                         unsigned depth, const char* what) {
         if (!violation_.empty()) return;
         ++crashes_;
         Harness harness(context(*world), small_segments<L>(), seed_);
@@ -133,6 +134,6 @@ std::string check_log_crashes(std::uint64_t seed, std::uint64_t steps = 60) {
     return LogCrashTester<L>(seed, steps).run();
 }
 
-} // namespace kvilt::laws
+} // namespace kvilt::inline KVILT_ABI::testing::laws
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -5,7 +5,7 @@
 
 #include <kvilt/detail/core/interleave.hpp>
 #include <kvilt/memtable/concept.hpp>
-#include <kvilt/testing/laws/test_data.hpp>
+#include <kvilt/testing/detail/laws/test_data.hpp>
 
 #include <algorithm>
 #include <array>
@@ -14,7 +14,7 @@
 #include <map>
 #include <set>
 
-namespace kvilt::laws {
+namespace kvilt::inline KVILT_ABI::testing::laws {
 
 namespace detail {
 
@@ -253,13 +253,13 @@ std::string check_memtable_memory(std::size_t bytes_max, std::uint64_t seed = 1,
                                  seed);
     };
     for (const std::size_t window : {live, passing}) {
-        RecordArena arena;
+        detail::RecordArena arena;
         std::vector<LogRecord*> records(window);
         for (std::size_t i = 0; i < passing; ++i) {
             const std::uint64_t number = mix(seed, i);
             LogRecord*& record = records[i % window];
             if (record != nullptr) index.erase(record);
-            record = arena.record(i % 2 == 0 ? decimal_key(number >> 14) : big_endian_key(number));
+            record = arena.record(i % 2 == 0 ? detail::decimal_key(number >> 14) : detail::big_endian_key(number));
             if (index.put(record) != nullptr)
                 return detail::with_seed("put() returns a previous record for a new key", seed);
             if (i % 64 == 0) epochs.collect();
@@ -277,6 +277,6 @@ std::string check_memtable_memory(std::size_t bytes_max, std::uint64_t seed = 1,
     return {};
 }
 
-} // namespace kvilt::laws
+} // namespace kvilt::inline KVILT_ABI::testing::laws
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -8,7 +8,7 @@
 #include <atomic>
 #include <thread>
 
-namespace kvilt::laws {
+namespace kvilt::inline KVILT_ABI::testing::laws {
 
 namespace detail {
 
@@ -172,6 +172,6 @@ std::string check_memtable_readers(std::uint64_t seed = 1, std::size_t key_count
     return detail::with_seed(detail::MemTableReaders<M>(seed, key_count).run(changes), seed);
 }
 
-} // namespace kvilt::laws
+} // namespace kvilt::inline KVILT_ABI::testing::laws
 
 #include <kvilt/detail/core/restore_macros.def>

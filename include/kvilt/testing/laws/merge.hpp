@@ -4,12 +4,13 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/conflict/vector_clock.hpp>
+#include <kvilt/testing/detail/namespaces.hpp>
 
 #include <initializer_list>
 #include <string>
 #include <vector>
 
-namespace kvilt::laws {
+namespace kvilt::inline KVILT_ABI::testing::laws {
 
 /// Checks that a merge function for conflict::VectorClock is idempotent, commutative and associative, so that replicas
 /// converge regardless of the order and number of merges.
@@ -48,6 +49,6 @@ std::string check_merge(const std::vector<std::string>& samples) {
     return {};
 }
 
-} // namespace kvilt::laws
+} // namespace kvilt::inline KVILT_ABI::testing::laws
 
 #include <kvilt/detail/core/restore_macros.def>

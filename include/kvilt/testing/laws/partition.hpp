@@ -5,6 +5,7 @@
 
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/partition/concept.hpp>
+#include <kvilt/testing/detail/namespaces.hpp>
 
 #include <algorithm>
 #include <set>
@@ -12,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::laws {
+namespace kvilt::inline KVILT_ABI::testing::laws {
 
 namespace detail {
 
@@ -25,7 +26,7 @@ public:
         : copies_(copies), map_(options, copies), twin_(options, copies) {}
 
     std::string check(const std::vector<std::string>& sorted_keys, std::uint64_t seed) const {
-        if (std::string violation = check_shape(); !violation.empty()) return violation;
+        if (std::string violation = check_schema(); !violation.empty()) return violation;
         if (std::string violation = check_keys(sorted_keys); !violation.empty()) return violation;
         return check_shards(seed);
     }
@@ -33,7 +34,7 @@ public:
 private:
     using Map = typename P::Map;
 
-    std::string check_shape() const {
+    std::string check_schema() const {
         const std::size_t nodes = map_.nodes().size();
         if (map_.shards() == 0) return "the map has no shards";
         if (nodes == 0) return "the map has no nodes";
@@ -148,13 +149,13 @@ std::string check_partition(const typename P::Options& options = {}, std::uint64
     for (std::string& key : detail::random_keys(seed)) keys.push_back(std::move(key));
     std::sort(keys.begin(), keys.end());
     for (std::size_t copies = 1; copies <= 3; ++copies) {
-        if (copies > 1 && !check_nodes<P>(options, copies)) break;
+        if (copies > 1 && !detail::check_nodes<P>(options, copies)) break;
         const std::string violation = detail::PartitionHarness<P>(options, copies).check(keys, seed);
         if (!violation.empty()) return says(violation);
     }
     return {};
 }
 
-} // namespace kvilt::laws
+} // namespace kvilt::inline KVILT_ABI::testing::laws
 
 #include <kvilt/detail/core/restore_macros.def>

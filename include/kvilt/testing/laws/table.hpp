@@ -3,9 +3,9 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
-#include <kvilt/testing/laws/table_harness.hpp>
+#include <kvilt/testing/detail/laws/table_harness.hpp>
 
-namespace kvilt::laws {
+namespace kvilt::inline KVILT_ABI::testing::laws {
 
 namespace detail {
 
@@ -74,7 +74,7 @@ template <TablePolicy T, ThreadsTag Threads = threads::One>
 std::string check_table(const TableContext& context, const typename T::Options& options,
                         const std::string& link_directory, std::uint64_t seed, std::size_t steps = 100) {
     detail::TableHarness<T, Threads> harness(context, options, seed, 150);
-    TestRandom random(mix(seed));
+    detail::TestRandom random(mix(seed));
     std::string wrong = harness.open();
     for (std::size_t step = 0; wrong.empty() && step < steps; ++step) {
         wrong = detail::table_step(harness, random);
@@ -85,6 +85,6 @@ std::string check_table(const TableContext& context, const typename T::Options& 
     return std::string(T::name) + ": " + wrong + " (seed " + std::to_string(seed) + ")";
 }
 
-} // namespace kvilt::laws
+} // namespace kvilt::inline KVILT_ABI::testing::laws
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -4,12 +4,13 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/testing/detail/namespaces.hpp>
 
 #include <functional>
 #include <string>
 #include <utility>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::testing {
 
 /// A change that has not been synced yet. A power loss may keep or drop each change independently of the others.
 struct Unsynced {
@@ -65,6 +66,6 @@ private:
     Decide decide_;
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::testing
 
 #include <kvilt/detail/core/restore_macros.def>

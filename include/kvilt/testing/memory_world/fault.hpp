@@ -5,13 +5,14 @@
 
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
+#include <kvilt/testing/detail/namespaces.hpp>
 
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::testing {
 
 /// The file system operations that a MemoryWorld counts and can make fail.
 enum class CallKind : std::uint8_t {
@@ -94,6 +95,6 @@ private:
 };
 /// @endcond
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::testing
 
 #include <kvilt/detail/core/restore_macros.def>

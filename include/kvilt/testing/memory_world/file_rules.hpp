@@ -3,9 +3,11 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/testing/detail/namespaces.hpp>
+
 #include <cstdint>
 
-namespace kvilt {
+namespace kvilt::inline KVILT_ABI::testing {
 
 /// The rules of a simulated file system for open and mapped files. They do not depend on the system that runs the test.
 enum class FileRules : std::uint8_t {
@@ -17,6 +19,6 @@ enum class FileRules : std::uint8_t {
     windows,
 };
 
-} // namespace kvilt
+} // namespace kvilt::inline KVILT_ABI::testing
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -5,14 +5,14 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/duration.hpp>
-#include <kvilt/testing/sim/network.hpp>
+#include <kvilt/testing/detail/sim/network.hpp>
 
 #include <algorithm>
 #include <string>
 #include <tuple>
 #include <vector>
 
-namespace kvilt::sim {
+namespace kvilt::inline KVILT_ABI::testing::sim {
 
 /// One entry in a fault schedule. It describes both the start and the end of a fault, so that shrinking removes them
 /// together.
@@ -143,7 +143,7 @@ private:
     KVILT_DECL bool fits(const Fault& fault, const Faults& others) const;
 
     NemesisOptions options_;
-    DeterministicRandom random_;
+    detail::DeterministicRandom random_;
 };
 
 /// @cond
@@ -157,12 +157,16 @@ struct FaultStep {
 // Sorts the steps by time. At equal times, ends come before starts.
 KVILT_DECL std::vector<FaultStep> steps_of(const Faults& faults);
 
+namespace detail {
+
 // Applies a step to the simulated network. The caller handles all other effects: reopening stores, discarding their
 // files, and disturbing disks, clocks and failure detectors.
 KVILT_DECL void apply(const FaultStep& step, Network& network);
 /// @endcond
 
-} // namespace kvilt::sim
+} // namespace detail
+
+} // namespace kvilt::inline KVILT_ABI::testing::sim
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/testing/sim/nemesis.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/testing/sim/nemesis.hpp>
 
-namespace kvilt::sim {
+namespace kvilt::inline KVILT_ABI::testing::sim {
 
 KVILT_DECL bool Fault::takes_node_down() const noexcept {
     return kind == Kind::pause || kind == Kind::crash || kind == Kind::lose_disk;
@@ -54,10 +54,10 @@ KVILT_DECL Faults Nemesis::schedule() {
 KVILT_DECL Fault Nemesis::draw() {
     Fault fault;
     fault.kind = options_.kinds[random_.below(options_.kinds.size())];
-    fault.start_us = random_.below(to_us(options_.duration));
+    fault.start_us = random_.below(detail::to_us(options_.duration));
     const std::uint64_t length_us =
-        random_.between(to_us(options_.fault_duration_min), to_us(options_.fault_duration_max));
-    fault.end_us = std::min(fault.start_us + length_us, to_us(options_.duration));
+        random_.between(detail::to_us(options_.fault_duration_min), detail::to_us(options_.fault_duration_max));
+    fault.end_us = std::min(fault.start_us + length_us, detail::to_us(options_.duration));
     const auto nodes = static_cast<std::uint32_t>(options_.nodes);
     fault.node.number = static_cast<std::uint32_t>(random_.below(nodes));
     const auto distance = static_cast<std::uint32_t>(nodes < 2 ? 0 : random_.between(1, nodes - 1));
@@ -75,12 +75,12 @@ KVILT_DECL Fault Nemesis::draw() {
         fault.amount = static_cast<std::int64_t>(1 + amount % options_.slow_max);
         break;
     case Fault::Kind::slow_disk:
-        fault.amount = static_cast<std::int64_t>(1 + amount % to_us(options_.disk_latency_max));
+        fault.amount = static_cast<std::int64_t>(1 + amount % detail::to_us(options_.disk_latency_max));
         break;
     case Fault::Kind::clock_skew:
     case Fault::Kind::clock_jump:
-        fault.amount =
-            static_cast<std::int64_t>(amount % (2 * to_us(options_.skew_max) + 1) - to_us(options_.skew_max));
+        fault.amount = static_cast<std::int64_t>(amount % (2 * detail::to_us(options_.skew_max) + 1) -
+                                                 detail::to_us(options_.skew_max));
         break;
     default:
         break;
@@ -121,6 +121,8 @@ KVILT_DECL std::vector<FaultStep> steps_of(const Faults& faults) {
     });
     return steps;
 }
+
+namespace detail {
 
 KVILT_DECL void apply(const FaultStep& step, Network& network) {
     const Fault& fault = step.fault;
@@ -166,4 +168,6 @@ KVILT_DECL void apply(const FaultStep& step, Network& network) {
     }
 }
 
-} // namespace kvilt::sim
+} // namespace detail
+
+} // namespace kvilt::inline KVILT_ABI::testing::sim

@@ -3,10 +3,10 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
-#include <kvilt/testing/sim/crash_tester.hpp>
-#include <kvilt/testing/sim/store_harness.hpp>
+#include <kvilt/testing/detail/sim/crash_tester.hpp>
+#include <kvilt/testing/detail/sim/store_harness.hpp>
 
-namespace kvilt::sim {
+namespace kvilt::inline KVILT_ABI::testing::sim {
 
 /// Tests the crash recovery of a persistent store type, such as one that uses your own policies.
 ///
@@ -41,7 +41,7 @@ public:
         : options_(options), world_({.seed = options.seed, .file_bytes_max = 4_MiB, .rules = options.rules}),
           harness_({.store = options.store, .seed = options.seed, .value_bytes_max = options.value_bytes_max}, world_),
           tester_({.seed = options.seed, .every = options.points_every, .only = options.only_point},
-                  [this](const CrashState& crash_state) { return check(crash_state, bounds(), 0); }) {}
+                  [this](const detail::CrashState& crash_state) { return check(crash_state, bounds(), 0); }) {}
 
     /// Runs the test. Call it only once per tester.
     ///
@@ -55,7 +55,7 @@ public:
         }
         if (violation.empty()) violation = harness_.close();
         if (violation.empty()) tester_.point(world_, "after close");
-        CrashTester::unwatch(world_);
+        detail::CrashTester::unwatch(world_);
         return tester_.violation().empty() ? violation : tester_.violation();
     }
 
@@ -72,29 +72,29 @@ public:
     const auto& work() const noexcept { return harness_.work(); }
 
 private:
-    using Harness = StoreHarness<Store>;
+    using Harness = detail::StoreHarness<Store>;
 
     // The minimum and maximum number of commits that survive a crash.
     struct Bounds {
-        CommitCounts power;   // at least this many survive a power loss
-        CommitCounts process; // at least this many survive a process crash
-        CommitCounts most;
+        detail::CommitCounts power;   // at least this many survive a power loss
+        detail::CommitCounts process; // at least this many survive a process crash
+        detail::CommitCounts most;
     };
 
     Bounds bounds() const {
-        const CommitHistory& history = harness_.history();
+        const detail::CommitHistory& history = harness_.history();
         return {history.durable(), Harness::survives_process ? history.acknowledged() : history.durable(),
                 history.begun()};
     }
 
-    std::string check(const CrashState& crash_state, const Bounds& bounds, unsigned depth) {
+    std::string check(const detail::CrashState& crash_state, const Bounds& bounds, unsigned depth) {
         auto world = crash_state.world();
         auto store = harness_.reopen(*world);
         if (!store) return "open fails: " + store.error().message();
-        Content found;
+        detail::Content found;
         if (std::string violation = harness_.read(*store, found); !violation.empty()) return violation;
-        const CommitCounts& least = crash_state.power_lost ? bounds.power : bounds.process;
-        CommitCounts commits;
+        const detail::CommitCounts& least = crash_state.power_lost ? bounds.power : bounds.process;
+        detail::CommitCounts commits;
         std::string violation = harness_.history().check(found, least, bounds.most, commits);
         if (violation.empty() && crash_state.draw % 4 == 0)
             violation = harness_.check_durable(*world, found, "the recovered data");
@@ -111,15 +111,16 @@ private:
     //
     // If the first crash was a process crash, more crash points are tested. That case is harder, because it leaves
     // behind unsynced data that recovery cannot tell apart from durable data.
-    std::string crash_in_recovery(const CrashState& outer, const Bounds& bounds, const CommitCounts& commits,
-                                  unsigned depth) {
+    std::string crash_in_recovery(const detail::CrashState& outer, const Bounds& bounds,
+                                  const detail::CommitCounts& commits, unsigned depth) {
         const Bounds same{outer.power_lost ? commits : bounds.power, commits, commits};
         auto world = outer.world();
-        CrashTester tester({.seed = outer.draw, .every = outer.power_lost ? 40u : 10u},
-                           [&](const CrashState& crash_state) { return check(crash_state, same, depth); });
+        detail::CrashTester tester(
+            {.seed = outer.draw, .every = outer.power_lost ? 40u : 10u},
+            [&](const detail::CrashState& crash_state) { return check(crash_state, same, depth); });
         tester.watch(*world);
         static_cast<void>(harness_.reopen(*world)); // cannot fail: the uninterrupted recovery succeeded
-        CrashTester::unwatch(*world);
+        detail::CrashTester::unwatch(*world);
         crash_states_in_recovery_ += tester.crash_states();
         return tester.violation().empty() ? "" : tester.violation() + ", during recovery";
     }
@@ -127,10 +128,10 @@ private:
     Options options_;
     MemoryWorld world_;
     Harness harness_;
-    CrashTester tester_;
+    detail::CrashTester tester_;
     std::uint64_t crash_states_in_recovery_ = 0;
 };
 
-} // namespace kvilt::sim
+} // namespace kvilt::inline KVILT_ABI::testing::sim
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -4,11 +4,11 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/env/os/error_codes.hpp>
-#include <kvilt/testing/sim/store_harness.hpp>
+#include <kvilt/testing/detail/sim/store_harness.hpp>
 
 #include <set>
 
-namespace kvilt::sim {
+namespace kvilt::inline KVILT_ABI::testing::sim {
 
 /// Tests how a persistent store type handles I/O errors.
 ///
@@ -46,10 +46,10 @@ public:
     };
     /// The failure modes that run() tries: transient and permanent `EIO` and `ENOSPC`.
     static constexpr FailureMode failure_modes[] = {
-        {"once with EIO", kvilt::detail::os::device_error, false, 0},
-        {"permanently with EIO", kvilt::detail::os::device_error, true, 0},
-        {"once with ENOSPC", kvilt::detail::os::no_space, false, 100},
-        {"permanently with ENOSPC", kvilt::detail::os::no_space, true, ~std::uint64_t{0}}};
+        {"once with EIO", detail::os::device_error, false, 0},
+        {"permanently with EIO", detail::os::device_error, true, 0},
+        {"once with ENOSPC", detail::os::no_space, false, 100},
+        {"permanently with ENOSPC", detail::os::no_space, true, ~std::uint64_t{0}}};
 
     /// Fails each file system call of the workload in each of the failure modes, one per run.
     ///
@@ -60,11 +60,11 @@ public:
             for (const FailureMode& mode : failure_modes)
                 for (std::uint64_t call = 1;; ++call) {
                     if (mix(options_.seed, ++draws) % options_.calls_every != 0) continue;
-                    const kvilt::Fault fault{.kind = static_cast<CallKind>(kind),
-                                             .call = call,
-                                             .os_code = mode.os_code,
-                                             .for_ever = mode.for_ever,
-                                             .bytes_done = mode.bytes_done};
+                    const kvilt::testing::Fault fault{.kind = static_cast<CallKind>(kind),
+                                                      .call = call,
+                                                      .os_code = mode.os_code,
+                                                      .for_ever = mode.for_ever,
+                                                      .bytes_done = mode.bytes_done};
                     std::string violation = run(fault);
                     if (!violation.empty())
                         return violation + "; call " + std::to_string(call) + " of kind " + name_of(*fault.kind) +
@@ -83,7 +83,7 @@ public:
     /// Runs the workload once with the given fault, whose `kind` must be set.
     ///
     /// @return An empty string on success; otherwise a description of the violation.
-    std::string run(const kvilt::Fault& fault) {
+    std::string run(const kvilt::testing::Fault& fault) {
         MemoryWorld world({.seed = options_.seed, .file_bytes_max = 4_MiB, .rules = options_.rules});
         world.inject(fault);
         fault_hit_ = false;
@@ -105,17 +105,17 @@ public:
         const auto clear_fault = [&] {
             fault_hit_ = true;
             ++faults_;
-            world.set_capacity(memory::unlimited);
+            world.set_capacity(detail::memory::unlimited);
         };
-        return run(world, {.kind = CallKind::reserve, .os_code = kvilt::detail::os::no_space}, before, clear_fault);
+        return run(world, {.kind = CallKind::reserve, .os_code = detail::os::no_space}, before, clear_fault);
     }
 
 private:
-    using Harness = StoreHarness<Store>;
+    using Harness = detail::StoreHarness<Store>;
 
     // Calls `before(action)` before each action. `clear_fault()` removes the cause of the failures.
     template <class Before, class Mend>
-    std::string run(MemoryWorld& world, const kvilt::Fault& fault, Before before, Mend clear_fault) {
+    std::string run(MemoryWorld& world, const kvilt::testing::Fault& fault, Before before, Mend clear_fault) {
         Harness harness({.store = options_.store, .seed = options_.seed, .value_bytes_max = options_.value_bytes_max},
                         world);
         std::string violation = harness.open();
@@ -136,9 +136,9 @@ private:
     }
 
     template <class Mend>
-    std::string act(Harness& harness, MemoryWorld& world, const kvilt::Fault& fault, Mend clear_fault) {
-        const Action action = harness.workload().next();
-        if (action.kind == Action::Kind::reopen) return reopen(harness, clear_fault);
+    std::string act(Harness& harness, MemoryWorld& world, const kvilt::testing::Fault& fault, Mend clear_fault) {
+        const detail::Action action = harness.workload().next();
+        if (action.kind == detail::Action::Kind::reopen) return reopen(harness, clear_fault);
         const auto done = harness.attempt(action);
         if (std::string violation = harness.check_invariants(); !violation.empty()) return violation;
         const bool writable = harness.store().stats().writable;
@@ -146,10 +146,10 @@ private:
         if (fault.kind == CallKind::read) clear_fault(); // the checks below need to read the store
         if (std::string violation = check_crash_states(harness, world); !violation.empty()) return violation;
         if (!writable) return resume(harness, world, action, fault, clear_fault);
-        if (action.kind == Action::Kind::sync) return "a sync fails, but the store stays writable";
-        const CommitCounts begun = harness.history().begun();
+        if (action.kind == detail::Action::Kind::sync) return "a sync fails, but the store stays writable";
+        const detail::CommitCounts begun = harness.history().begun();
         if (std::string violation = harness.settle_failed_write(); !violation.empty()) return violation;
-        if (action.kind == Action::Kind::write && harness.history().begun() == begun)
+        if (action.kind == detail::Action::Kind::write && harness.history().begun() == begun)
             return "a failed write takes effect, but the store stays writable";
         clear_fault();
         if (auto again = harness.attempt(action); !again)
@@ -179,27 +179,27 @@ private:
     }
 
     std::string check_crash_state(const Harness& harness, std::unique_ptr<MemoryWorld> world, bool power_lost) const {
-        world->set_capacity(memory::unlimited); // an operator would free space before opening the store
+        world->set_capacity(detail::memory::unlimited); // an operator would free space before opening the store
         auto store = harness.reopen(*world);
         if (!store) return "open fails: " + store.error().message();
-        CommitCounts commits;
+        detail::CommitCounts commits;
         if (std::string violation = harness.check(*store, power_lost, commits); !violation.empty()) return violation;
-        Content found;
+        detail::Content found;
         if (std::string violation = harness.read(*store, found); !violation.empty()) return violation;
         return harness.check_durable(*world, found, "the recovered data");
     }
 
     template <class Mend>
-    std::string resume(Harness& harness, MemoryWorld& world, const Action& action, const kvilt::Fault& fault,
-                       Mend clear_fault) {
+    std::string resume(Harness& harness, MemoryWorld& world, const detail::Action& action,
+                       const kvilt::testing::Fault& fault, Mend clear_fault) {
         ++refusals_;
         Store& store = harness.store();
         if (std::string violation = harness.settle_failed_write(); !violation.empty()) return violation;
         // On a disk that is really full, every write tries to resume the store instead of being refused.
-        const bool refuses = world.files().free_bytes(".") == memory::unlimited;
+        const bool refuses = world.files().free_bytes(".") == detail::memory::unlimited;
         if (std::string violation = refuses ? check_refusal(harness, fault) : ""; !violation.empty()) return violation;
         if constexpr (Harness::has_log)
-            if (refuses && action.kind == Action::Kind::sync && store.sync())
+            if (refuses && action.kind == detail::Action::Kind::sync && store.sync())
                 return "a sync succeeds after an earlier sync failed";
         clear_fault();
         if (auto resumed = store.resume(); !resumed) return "resume fails: " + resumed.error().message();
@@ -223,16 +223,18 @@ private:
         std::set<std::size_t> moved;
         for (const std::string& key : harness.workload().keys()) {
             if (spared.contains(key) || !moved.insert(harness.history().shard_of(key)).second) continue;
-            const auto put = harness.attempt({.kind = Action::Kind::write, .batch = harness.workload().put(key)});
+            const auto put =
+                harness.attempt({.kind = detail::Action::Kind::write, .batch = harness.workload().put(key)});
             if (!put) return "a write after resume fails: " + put.error().message();
         }
         return {};
     }
 
     // Checks that writes are rejected with an error that names the cause. Each shard becomes read-only independently.
-    std::string check_refusal(Harness& harness, const kvilt::Fault& fault) const {
+    std::string check_refusal(Harness& harness, const kvilt::testing::Fault& fault) const {
         for (const std::string& key : harness.workload().keys()) {
-            const auto put = harness.attempt({.kind = Action::Kind::write, .batch = harness.workload().put(key)});
+            const auto put =
+                harness.attempt({.kind = detail::Action::Kind::write, .batch = harness.workload().put(key)});
             if (put) continue;
             harness.history().undo_last();
             // A permanent fault can also hit a shard that was still writable, whose first error is not Errc::read_only.
@@ -251,6 +253,6 @@ private:
     bool fault_hit_ = false;
 };
 
-} // namespace kvilt::sim
+} // namespace kvilt::inline KVILT_ABI::testing::sim
 
 #include <kvilt/detail/core/restore_macros.def>

@@ -6,6 +6,7 @@
 namespace disk_errors {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 // Several disks may be bad at once. Large values make nodes start new WAL segments.
 template <class Options>
@@ -33,7 +34,7 @@ ring::Options<Ring> alone_among(std::uint64_t seed, std::size_t nodes) {
     if (Ring::Parts::has_leader) options.clients = {.clients = 1, .operations = 40, .keys = 3, .think_time_max = 4ms};
     if (seed % 4 == 0) options.clients.value_bytes = 500;
     options.faults = sim::disk_errors(seed, nodes, 1);
-    if (seed % 5 == 0) options.gossip = cluster::SwimOptions::every(5ms);
+    if (seed % 5 == 0) options.gossip = detail::ring::SwimOptions::every(5ms);
     options.checks_invariants = true;
     return options;
 }

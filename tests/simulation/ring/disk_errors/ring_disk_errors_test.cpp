@@ -10,13 +10,13 @@ namespace disk_error_tests {
 using namespace disk_errors;
 using disk_errors::expect_no_violation;
 
-using Linearizable = replication::Quorum<3, 2, 2, Mode::linearizable>;
+using Linearizable = replication::Quorum<3, 2, 2, QuorumMode::linearizable>;
 using Linear = ring::Of<conflict::LastWriteWins<>, Linearizable>;
 using OverTables = ring::Exactly<conflict::LastWriteWins<>, Linearizable, partition::Ring<1>, table::Lsm<>>;
 using Strict = ring::Of<conflict::LastWriteWins<clocks::ProcessWide>, replication::Quorum<3, 2, 2>>;
 using Single = ring::Of<conflict::LastWriteWins<>, replication::Quorum<3, 1, 1>>;
 using Siblings = ring::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2>>;
-using Sloppy = ring::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2, Mode::sloppy>>;
+using Sloppy = ring::Of<conflict::VectorClock<>, replication::Quorum<3, 2, 2, QuorumMode::sloppy>>;
 using Led = ring::Of<conflict::Overwrite, replication::LeaderFollower<3>>;
 using AsyncPair = ring::Exactly<conflict::Overwrite, replication::LeaderFollower<2, Ack::async>>;
 
@@ -74,9 +74,9 @@ template <class Ring>
 void expect_bug_found(ring::Campaign<Ring> campaign, void (*change)(Message&)) {
     campaign.make = [make = campaign.make, change](std::uint64_t seed) {
         auto options = make(seed);
-        options.tamper = [change](sim::OwnedMessage& sent) {
+        options.tamper = [change](sim::detail::OwnedMessage& sent) {
             change(sent.message());
-            return sim::RingNetwork::Fate::send;
+            return sim::detail::RingNetwork::Fate::send;
         };
         return options;
     };
@@ -84,7 +84,7 @@ void expect_bug_found(ring::Campaign<Ring> campaign, void (*change)(Message&)) {
 }
 
 bool reports_storage_failure(const Message& message) {
-    return message.error && cluster::is_storage_failure(*message.error);
+    return message.error && detail::ring::is_storage_failure(*message.error);
 }
 
 TEST_CASE("planted bug: a storage error goes to the client") {
@@ -97,14 +97,14 @@ TEST_CASE("planted bug: a storage error goes to the client") {
 
 TEST_CASE("planted bug: a write that the disk has rejected is acknowledged") {
     expect_bug_found<Strict>({storm<Strict>, ring::regular}, [](Message& message) {
-        const bool of_write = !message.key.empty() && message.operation % cluster::Operation::phases == 2;
+        const bool of_write = !message.key.empty() && message.operation % detail::ring::Operation::phases == 2;
         if (of_write && reports_storage_failure(message)) message.error.reset();
     });
 }
 
 TEST_CASE("planted bug: an unreadable key counts as absent") {
     expect_bug_found<Strict>({storm<Strict>, ring::regular}, [](Message& message) {
-        const bool of_read = !message.key.empty() && message.operation % cluster::Operation::phases == 0;
+        const bool of_read = !message.key.empty() && message.operation % detail::ring::Operation::phases == 0;
         if (of_read && message.error == Errc::corruption) message.error.reset();
     });
 }

@@ -13,6 +13,7 @@
 namespace become_a_ring {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 using documented::ReadmeRing, documented::TutorialRing;
 using Source = test_stores::SharedFeedTree;
@@ -54,7 +55,7 @@ TEST_CASE_TEMPLATE("a busy store becomes a ring despite an interruption", S, Rea
                               }};
     auto to = S::open(directory.path() + "/ring").value();
     CHECK_THROWS_AS((void)LiveCopy(from, to, options).catch_up(), Interrupted);
-    for (const NodeStatus& status : to.cluster().nodes()) to.cluster().crash(status.node).value();
+    for (const NodeStatus& status : to.cluster().nodes()) to.cluster().faults().crash(status.node).value();
     (void)to.close();
 
     to = S::open(directory.path() + "/ring").value();

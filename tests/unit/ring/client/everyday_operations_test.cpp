@@ -9,6 +9,7 @@
 namespace everyday_operations {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 using documented::ReadmeRing, documented::TutorialRing;
 
@@ -27,8 +28,8 @@ std::string unite(const std::vector<std::string>& siblings) {
 template <class S>
 std::size_t count_stored_rows(S& store) {
     std::size_t rows = 0;
-    collections::StoreKeys<S>::visit(store, prefix(row_marker), [&](Bytes key) {
-        rows += !is_in_catalogue(key);
+    detail::collections::StoreKeys<S>::visit(store, prefix(detail::row_marker), [&](Bytes key) {
+        rows += !detail::is_in_catalogue(key);
         return Visit::more;
     }).value();
     return rows;
@@ -85,7 +86,7 @@ TEST_CASE("clear() finds a row that has reached only one replica, and checks its
     CHECK(scores.clear({.context = "?"}).error() == Errc::invalid_argument);
     CHECK(scores.clear({.level = ConsistencyLevel::linearizable}).error() == Errc::invalid_argument);
     scores.clear({.sync = true}).value();
-    store.cluster().heal_all();
+    store.cluster().faults().heal_all();
     store.cluster().repair().value();
     CHECK(scores.count().value() == 0);
 }
@@ -211,7 +212,8 @@ TEST_CASE("a failover between two replicas loses no schema") {
     MemoryWorld world;
     auto store = open_unmaintained<presets::RedisCluster>(world, 3);
     Map<int, Release1>::open(store, "users").value();
-    const auto owners = store.cluster().owners(collections::catalogue_key(collections::entry_key_prefix, "users"));
+    const auto owners =
+        store.cluster().owners(detail::collections::catalogue_key(detail::collections::entry_key_prefix, "users"));
     const std::uint32_t leader = owners[0].number, follower = owners[1].number;
     stop_and_start(store, {follower}, {});
     Map<int, Release1>::open(store, "users").value().put(-1, {"ann"}).value();

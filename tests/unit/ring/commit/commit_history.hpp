@@ -16,6 +16,7 @@
 namespace commits {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 struct Counts {
     std::uint64_t commits = 0, conflicts = 0, unknown = 0, power_losses = 0, moves = 0, rebuilds = 0, rollbacks = 0;
@@ -32,7 +33,7 @@ public:
         options_.memtable.bytes_max = 64_KiB << random_.below(3);
         options_.replication.recent_writes_max = random_.below(2) == 0 ? 1 + random_.below(3) : 256;
         options_.replication.catch_up_page_bytes = 1 + random_.below(300);
-        links_.before = [this](cluster::OwnedMessage& request) { intercept(request); };
+        links_.before = [this](detail::ring::OwnedMessage& request) { intercept(request); };
         links_.after = [this](const Message& request) { after_delivery(request); };
     }
 
@@ -89,9 +90,9 @@ private:
     }
 
     ShardId find_shard() {
-        std::string key = collections::rows_of(collections::catalogue_of(*store_)->find("rows")->entry);
-        typed::append_key_part(key, branch);
-        append_placed_bytes(key, key.size());
+        std::string key = detail::collections::rows_of(detail::collections::catalogue_of(*store_)->find("rows")->entry);
+        detail::codec::append_key_part(key, branch);
+        detail::append_placed_bytes(key, key.size());
         return static_cast<ShardId>(ring().shard_index(key));
     }
 
@@ -158,7 +159,7 @@ private:
         if (succeeded(outcome)) {
             ++counts_.commits;
             require(model_.committed(trace, sync || always_syncs), "a commit has overlooked an earlier one");
-        } else if (outcome.error() == Errc::unknown) {
+        } else if (outcome.error() == Errc::outcome_unknown) {
             ++counts_.unknown;
             model_.may_have_committed(trace);
         } else {
@@ -232,7 +233,7 @@ private:
 
     void disturb() {
         const int choice = below(100);
-        if (choice < 12) return (void)admin().crash(any_node());
+        if (choice < 12) return (void)admin().faults().crash(any_node());
         if (choice < 22) return isolate(any_node());
         if (choice < 40) return void(cut_after_ = 1 + below(8));
         if (choice < 48) return void(links_.loss_percent = 10 * static_cast<unsigned>(below(3)));
@@ -242,7 +243,7 @@ private:
         if (choice < 67) return change_members();
         if (choice < 69) return lose_disk();
         if (choice < 73) return (void)admin().repair();
-        if (choice < 84) return admin().heal_all();
+        if (choice < 84) return admin().faults().heal_all();
         if (choice < 92) return (void)admin().start(any_node());
         reconnect();
     }
@@ -261,7 +262,7 @@ private:
     void reconnect() {
         cut_after_ = 0;
         links_.loss_percent = 0;
-        admin().heal_all();
+        admin().faults().heal_all();
         for (const NodeStatus& node : admin().nodes()) (void)admin().start(node.node);
     }
 
@@ -302,7 +303,7 @@ private:
         heal();
         ++counts_.rebuilds;
         const NodeId node = any_node();
-        admin().crash(node).value();
+        admin().faults().crash(node).value();
         put(below(ids));
         admin()
             .replace(node, {.directory = "new-" + std::to_string(++versions_) + "-node-" + std::to_string(node.number)})
@@ -311,7 +312,7 @@ private:
 
     // ---- inside a request
 
-    void intercept(cluster::OwnedMessage& request) {
+    void intercept(detail::ring::OwnedMessage& request) {
         const Message& message = request.message();
         if (message.kind == MessageKind::begin_term) note_rollback(message);
         plant(bug_, request);
@@ -320,7 +321,7 @@ private:
     void note_rollback(const Message& begin_term) {
         auto* const member = ring().node_slot(begin_term.to).member();
         auto* const group = member != nullptr ? member->serving_group(begin_term.shard) : nullptr;
-        if (group == nullptr || !group->status().value_or(cluster::GroupStatus()).incomplete) return;
+        if (group == nullptr || !group->status().value_or(detail::ring::GroupStatus()).incomplete) return;
         ++counts_.rollbacks;
         auto& store = member->replica_store();
         if (bug_ == Bug::undo_log_lost) (void)store.erase_keys(store.undo_range(shard_));
@@ -340,7 +341,7 @@ private:
 
     ShardId first_shard() { return ring().placement().first_shard(ring().placement().group_of(shard_)); }
 
-    sim::DeterministicRandom random_;
+    sim::detail::DeterministicRandom random_;
     FaultyLinks links_{random_};
     std::unique_ptr<MemoryWorld> world_;
     typename S::Options options_{};

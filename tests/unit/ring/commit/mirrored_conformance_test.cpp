@@ -6,7 +6,7 @@
 
 TEST_CASE("a mirrored store passes the conformance suite") {
     using kvilt::presets::Mirrored;
-    kvilt::MemoryWorld world;
+    kvilt::testing::MemoryWorld world;
     int number = 0;
     const auto open = [&] { return Mirrored::open(std::to_string(++number), {}, world.environment()).value(); };
     conformance::Suite<conformance::OfStore<Mirrored>> suite("`Store`: `presets::Mirrored`", open);

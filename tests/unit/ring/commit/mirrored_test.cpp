@@ -1,6 +1,6 @@
 // presets::Mirrored behind a Database: the features of a single store, and what a program can do about its disks.
 #include <kvilt/backup.hpp>
-#include <kvilt/changes.hpp>
+#include <kvilt/change_feed.hpp>
 #include <kvilt/copy.hpp>
 #include <kvilt/database/handle.hpp>
 #include <kvilt/map.hpp>
@@ -17,6 +17,7 @@
 namespace mirrored {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 using presets::Mirrored;
 
@@ -67,7 +68,7 @@ struct Inside {
     }
 
     MemoryWorld world{};
-    sim::DeterministicRandom random{1};
+    sim::detail::DeterministicRandom random{1};
     commits::FaultyLinks links{random};
     Mirrored store;
 };
@@ -130,7 +131,7 @@ TEST_CASE("closing a ring does not wait for the rest of a scan for tombstones, o
         f.store.erase("a").value();
         std::atomic<bool>& closing = f.ring().upkeep().closing;
         int later = 0;
-        f.links.before = [&](cluster::OwnedMessage& owned) {
+        f.links.before = [&](detail::ring::OwnedMessage& owned) {
             const Message& request = owned.message();
             later +=
                 closing && (request.kind == MessageKind::exchange || request.kind == MessageKind::confirm_tombstones);
@@ -154,7 +155,7 @@ TEST_CASE("a mirrored database builds indexes, migrates, renames and drops") {
         auto old = Table<Old, PrimaryKey<&Old::id>>::open(f.db, "users").value();
         for (int id = 1; id <= 2'000; ++id) old.put({id, "user " + std::to_string(id)}).value();
     }
-    f.admin().crash(NodeId{0}).value();
+    f.admin().faults().crash(NodeId{0}).value();
     {
         const auto add_city = migration<1>([](const Old& old) { return User{old.id, old.name, old.id % 10}; });
         auto users = Users::open(f.db, "users", add_city).value();
@@ -175,7 +176,7 @@ TEST_CASE("a snapshot, a scan and a transaction survive the loss of any node") {
         auto transaction = begin_transaction(f.db).value();
         CHECK(!transaction.get("other").value());
         f.db.erase_range(all()).value();
-        f.admin().crash(node).value();
+        f.admin().faults().crash(node).value();
         CHECK(snapshot.get(ring::key(7)).value() == std::string(100, 'o'));
         int entries = 0;
         for (bool more = cursor.first().value(); more; more = cursor.next().value()) ++entries;
@@ -215,7 +216,7 @@ TEST_CASE("after the conversion, a program reads the ring's health and replaces 
     auto accounts = Accounts::open(f.db, "accounts").value();
     accounts.put(1, 100).value();
     for (const NodeId node : {NodeId{0}, NodeId{1}, NodeId{2}}) {
-        f.admin().crash(node).value();
+        f.admin().faults().crash(node).value();
         ring::lose_disk(f.world, "bank/node-" + std::to_string(node.number));
         CHECK(accounts.update(1, [](int& cents) { ++cents; }).value());
         CHECK(!f.admin().health().empty());
@@ -231,7 +232,7 @@ TEST_CASE("after the conversion, a program reads the ring's health and replaces 
 TEST_CASE("a mirrored database is backed up, restored and copied, even with a node down") {
     Fixture f;
     Users::open(f.db, "users").value().insert({0, "ann", 1}, {.expires_in = 1h}).value();
-    f.admin().crash(NodeId{1}).value();
+    f.admin().faults().crash(NodeId{1}).value();
     Backups backups("backups", f.world.environment());
     CHECK(backups.add(f.db).value().lost_nodes == std::vector{NodeId{1}});
     backups.restore("restored").value();
@@ -262,11 +263,11 @@ TEST_CASE("a follower that is elected in the middle of a catch-up has no partial
         const NodeId leader = f.leader(), follower{(leader.number + 1) % 3}, other{(leader.number + 2) % 3};
         f.cut_off(other);
         f.write_all("1").value();
-        f.links.before = [&](cluster::OwnedMessage& sent) {
+        f.links.before = [&](detail::ring::OwnedMessage& sent) {
             if (sent.message().kind == MessageKind::update) f.cut_off(follower);
         };
         for (const char* unacknowledged : {"2", "3"}) {
-            CHECK(error_of(f.write_all(unacknowledged)) == Errc::unknown);
+            CHECK(error_of(f.write_all(unacknowledged)) == Errc::outcome_unknown);
             f.ring().network().heal(f.ring().front(), follower);
         }
         f.links.before = nullptr;
@@ -274,9 +275,9 @@ TEST_CASE("a follower that is elected in the middle of a catch-up has no partial
             if (sent.kind == MessageKind::apply_catch_up && ++chunks == 3) f.cut_off(leader);
         };
         CHECK(!f.write_all("4"));
-        f.store.cluster().crash(leader).value();
-        if (restarts) f.store.cluster().crash(follower).value();
-        f.store.cluster().heal_all();
+        f.store.cluster().faults().crash(leader).value();
+        if (restarts) f.store.cluster().faults().crash(follower).value();
+        f.store.cluster().faults().heal_all();
         (void)f.store.cluster().start(follower);
         CHECK(f.read_all() == "1111");
     }
@@ -289,9 +290,9 @@ TEST_CASE("a follower that needs a full copy loses the keys that were erased mea
     f.cut_off(follower);
     f.store.erase_range(range("a", "c")).value();
     f.store.put("d", "1").value();
-    f.store.cluster().heal_all();
+    f.store.cluster().faults().heal_all();
     f.store.cluster().repair().value();
-    f.store.cluster().crash(f.leader()).value();
+    f.store.cluster().faults().crash(f.leader()).value();
     CHECK(f.read_all() == "01");
     CHECK(f.store.cluster().differences().value() == 0);
 }
@@ -318,12 +319,12 @@ TEST_CASE("a follower receives a large commit in few pages, because each page ve
 TEST_CASE("the timeout of a commit grows with its size") {
     Inside f;
     const std::string records(60'000'000, '\0');
-    cluster::Commit commit{.records = records};
-    const cluster::WriteRequest large{.key = "a", .commit = &commit};
+    detail::ring::Commit commit{.records = records};
+    const detail::ring::WriteRequest large{.key = "a", .commit = &commit};
     detail::BackendIn<Mirrored>::Ring::Write write(f.ring().front_coordinator(), large);
-    cluster::RequestTimers timers(1);
-    const std::uint64_t began_us = cluster::steady_us();
-    cluster::ClientRequest request(write, cluster::ClientRequest::Kind::write, timers);
+    detail::ring::RequestTimers timers(1);
+    const std::uint64_t began_us = detail::ring::steady_us();
+    detail::ring::ClientRequest request(write, detail::ring::ClientRequest::Kind::write, timers);
     CHECK(request.deadline_us() > began_us + records.size());
 }
 
@@ -345,7 +346,7 @@ TEST_CASE("a synced write is durable on a follower that had to catch up first") 
     const NodeId leader = f.leader(), follower{(leader.number + 1) % 3}, other{(leader.number + 2) % 3};
     f.cut_off(follower);
     f.write_all("1").value();
-    f.store.cluster().heal_all();
+    f.store.cluster().faults().heal_all();
     f.cut_off(other);
     f.store.put("a", "2", {.sync = true}).value();
     const auto after = f.world.crash(CrashChoice::nothing_unsynced());
@@ -359,7 +360,9 @@ TEST_CASE("threads transfer money on real disks while nodes crash, and every sna
     auto accounts = Accounts::open(db, "accounts").value();
     for (int n = 0; n < 4; ++n) accounts.put(n, 100).value();
     std::atomic<int> transfers{0}, violations{0};
-    const auto is_tolerated = [](const Error& error) { return error == Errc::unknown || error == Errc::unavailable; };
+    const auto is_tolerated = [](const Error& error) {
+        return error == Errc::outcome_unknown || error == Errc::unavailable;
+    };
     const auto client = [&](const std::stop_token& stop, int from) {
         for (int n = 0; !stop.stop_requested(); ++n) {
             const auto total =
@@ -383,7 +386,7 @@ TEST_CASE("threads transfer money on real disks while nodes crash, and every sna
             for (const int before = transfers; transfers < before + 100 && violations == 0;)
                 std::this_thread::sleep_for(1ms);
             auto nodes = *admin;
-            (void)(crashes ? nodes.crash(NodeId{round % 3}) : nodes.start(NodeId{round % 3}));
+            (void)(crashes ? nodes.faults().crash(NodeId{round % 3}) : nodes.start(NodeId{round % 3}));
         }
     threads.clear();
     CHECK(violations == 0);

@@ -10,6 +10,7 @@
 namespace partition_commits {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace std::chrono_literals;
 using presets::DynamoDb;
 
@@ -29,11 +30,12 @@ struct Fixture {
 
     // Returns another customer whose rows are in the same slot as those of customer 0.
     int neighbor() {
-        const std::string rows = collections::rows_of(collections::catalogue_of(store)->find("orders")->entry);
+        const std::string rows =
+            detail::collections::rows_of(detail::collections::catalogue_of(store)->find("orders")->entry);
         const auto slot_of = [&](int customer) {
             std::string key = rows;
-            typed::append_key_part(key, customer);
-            append_placed_bytes(key, key.size());
+            detail::codec::append_key_part(key, customer);
+            detail::append_placed_bytes(key, key.size());
             return detail::BackendAccess::backend(store).shard_index(key);
         };
         int customer = 1;
@@ -153,7 +155,8 @@ TEST_CASE("a local index is built, queried, rebuilt by a migration, copied and d
     orders.clear().value();
     CHECK(orders.verify().value() == 0);
     CHECK(drop_table(other, "orders").value());
-    CHECK(!collections::scan_all(detail::BackendAccess::backend(other), prefix(local_index_marker)).next());
+    CHECK(!detail::collections::scan_all(detail::BackendAccess::backend(other), prefix(detail::local_index_marker))
+               .next());
 }
 
 TEST_CASE("a table that had AutoIncrement elsewhere takes new rows") {
@@ -191,12 +194,12 @@ TEST_CASE("a write that is overtaken by a schema change on its way to the leader
         std::string note{};
     };
     using NotedOrders = Table<NotedOrder, PrimaryKey<&NotedOrder::customer, &NotedOrder::number>>;
-    sim::DeterministicRandom random(1);
+    sim::detail::DeterministicRandom random(1);
     commits::FaultyLinks links(random);
     Fixture f;
     auto orders = Orders::open(f.store, "orders").value();
     links.install(detail::BackendAccess::backend(f.store));
-    links.before = [&, is_first = true](cluster::OwnedMessage& sent) mutable {
+    links.before = [&, is_first = true](detail::ring::OwnedMessage& sent) mutable {
         if (sent.message().kind == MessageKind::update && std::exchange(is_first, false))
             NotedOrders::open(f.store, "orders").value().put({1, 1, 10, "fragile"}).value();
     };

@@ -21,19 +21,19 @@ enum class Bug : std::uint8_t {
 };
 
 inline std::string without_ranges(kvilt::Bytes condition) {
-    constexpr std::size_t head_bytes = 1 + sizeof(kvilt::Deadline) + kvilt::cluster::Position::bytes;
+    constexpr std::size_t head_bytes = 1 + sizeof(kvilt::Deadline) + kvilt::detail::ring::Position::bytes;
     std::string kept(condition.substr(0, head_bytes));
-    for (kvilt::coding::Reader terms(condition.substr(head_bytes)); !terms.rest().empty();) {
+    for (kvilt::detail::coding::Reader terms(condition.substr(head_bytes)); !terms.rest().empty();) {
         const kvilt::Bytes before = terms.rest();
-        if (kvilt::cluster::CommitCondition::read_term(terms).is_one_key())
+        if (kvilt::detail::ring::CommitCondition::read_term(terms).is_one_key())
             kept += before.substr(0, before.size() - terms.rest().size());
     }
     return kept;
 }
 
-inline void plant(Bug bug, kvilt::cluster::OwnedMessage& request) {
-    using kvilt::MessageKind;
-    kvilt::Message& message = request.message();
+inline void plant(Bug bug, kvilt::detail::ring::OwnedMessage& request) {
+    using kvilt::ext::MessageKind;
+    kvilt::ext::Message& message = request.message();
     const bool has_reads = message.kind == MessageKind::update && message.is_commit && message.context.starts_with('r');
     const bool has_values =
         message.kind == MessageKind::update && message.is_commit && message.context.starts_with('v');
@@ -41,10 +41,10 @@ inline void plant(Bug bug, kvilt::cluster::OwnedMessage& request) {
         message.context = {};
     if (bug == Bug::ranges_not_validated && has_reads) request.set_context(without_ranges(message.context));
     if (bug == Bug::follower_stores_a_part && message.kind == MessageKind::append_write && message.is_commit)
-        message.payload.remove_prefix(reinterpret_cast<const kvilt::LogRecord*>(message.payload.data())->bytes());
+        message.payload.remove_prefix(reinterpret_cast<const kvilt::ext::LogRecord*>(message.payload.data())->bytes());
     if (bug == Bug::sync_not_forwarded && message.kind != MessageKind::update) message.sync = false;
     if (bug == Bug::diverged_writes_kept && message.kind == MessageKind::apply_catch_up) {
-        auto chunk = kvilt::cluster::CatchUpChunk::decode(message.context).value();
+        auto chunk = kvilt::detail::ring::CatchUpChunk::decode(message.context).value();
         chunk.replaces = false;
         request.set_context(chunk.encode());
     }

@@ -51,7 +51,7 @@ public:
         return store_.erase(key, {.level = level});
     }
     Result<void> flush() override {
-        if constexpr (Store::template has<Capability::tables>) KVILT_TRY(store_.flush());
+        if constexpr (Store::template has<Capability::sstables>) KVILT_TRY(store_.flush());
         return store_.sync();
     }
     void close() override { (void)store_.close(); } // it may report the bad disk

@@ -95,8 +95,8 @@ private:
     }
 
     bool is_allowed(const Error& error) {
-        if (kind_.has_leaders) return error == Errc::unknown || error == Errc::unavailable;
-        return error == Errc::unknown && std::exchange(may_be_unknown_, false);
+        if (kind_.has_leaders) return error == Errc::outcome_unknown || error == Errc::unavailable;
+        return error == Errc::outcome_unknown && std::exchange(may_be_unknown_, false);
     }
 
     void violate(const std::string& what) {

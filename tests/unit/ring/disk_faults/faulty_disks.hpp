@@ -7,6 +7,7 @@
 namespace disk_faults {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 enum class DiskFault { slow, hung, io_error, read_only, full, bit_flips, missing, none };
 inline constexpr const char* fault_names[] = {"slow", "hung", "EIO", "read-only", "full", "bit flips", "missing"};

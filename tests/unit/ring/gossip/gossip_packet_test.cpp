@@ -6,7 +6,7 @@
 #include "../../../from_environment.hpp"
 
 using namespace kvilt;
-using namespace kvilt::cluster;
+using namespace kvilt::detail::ring;
 
 namespace {
 
@@ -74,7 +74,7 @@ TEST_CASE("arbitrary bytes with a valid checksum do not break a node") {
         std::string bytes(5 + random.below(30), '\0');
         for (char& byte : bytes) byte = static_cast<char>(random.below(random.below(2) == 0 ? 256 : 8));
         bytes[4] = static_cast<char>(GossipWriter::format | random.below(9));
-        coding::store(bytes.data(), GossipWriter::checksum(Bytes(bytes).substr(4), ring, self));
+        detail::coding::store(bytes.data(), GossipWriter::checksum(Bytes(bytes).substr(4), ring, self));
         const std::uint64_t refused = protocol.refused();
         protocol.receive(bytes, now_us, output);
         protocol.tick(now_us, output);

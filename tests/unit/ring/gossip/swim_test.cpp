@@ -8,7 +8,7 @@
 #include <set>
 
 using namespace kvilt;
-using namespace kvilt::cluster;
+using namespace kvilt::detail::ring;
 
 namespace {
 

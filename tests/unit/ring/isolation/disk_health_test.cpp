@@ -15,7 +15,7 @@ public:
     }
 
 private:
-    kvilt::cluster::DiskHealth health_{{}};
+    kvilt::detail::ring::DiskHealth health_{{}};
     std::uint64_t now_us_ = 0;
 };
 
@@ -48,6 +48,6 @@ TEST_CASE("a slow disk recovers only after a probation, which doubles with each 
 }
 
 TEST_CASE("no disk is an outlier if most of them are slow") {
-    CHECK(kvilt::cluster::typical_latency_us({1, 900}) == 900);
-    CHECK(kvilt::cluster::typical_latency_us({900, 1, 2, 3}) == 3);
+    CHECK(kvilt::detail::ring::typical_latency_us({1, 900}) == 900);
+    CHECK(kvilt::detail::ring::typical_latency_us({900, 1, 2, 3}) == 3);
 }

@@ -1,5 +1,5 @@
-// Checks the histories of real threads while disks turn slow, hang, are fenced and recover.
-#include <kvilt/testing/checkers/linearizability.hpp>
+// Checks the histories of real threads while disks turn slow, hang, are quarantined and recover.
+#include <kvilt/testing/detail/checkers/linearizability.hpp>
 
 #include "../../../from_environment.hpp"
 #include "slow_world.hpp"
@@ -11,7 +11,7 @@ using namespace ring;
 namespace {
 
 using Linearizable = assemble<memtable::Art<threads::Many>, log::Written, table::None, partition::Slots<64>,
-                              replication::Quorum<3, 2, 2, Mode::linearizable>, conflict::LastWriteWins<>>;
+                              replication::Quorum<3, 2, 2, QuorumMode::linearizable>, conflict::LastWriteWins<>>;
 
 // Moves on to a new key every few operations, which keeps the search for a linearization short.
 template <class Store>
@@ -24,14 +24,14 @@ public:
             });
     }
 
-    const sim::Histories& finish() {
+    const sim::detail::Histories& finish() {
         threads_.clear();
         return recorder_.histories();
     }
     std::uint64_t succeeded() const { return succeeded_; }
 
 private:
-    using Operation = sim::Operation;
+    using Operation = sim::detail::Operation;
 
     void step(std::uint32_t client) {
         std::unique_lock lock(mutex_);
@@ -42,28 +42,28 @@ private:
             name, {.client = client, .kind = writes ? Operation::Kind::write : Operation::Kind::read, .value = number},
             ++time_);
         lock.unlock();
-        sim::ValueId seen = number;
+        sim::detail::ValueId seen = number;
         auto outcome = Operation::Outcome::ok;
         if (writes) {
             if (const auto written = store_.put(name, std::to_string(number)); !written)
                 outcome =
                     written.error() == Errc::unavailable ? Operation::Outcome::failed : Operation::Outcome::unknown;
         } else if (const auto read = store_.get(name); read.has_value()) {
-            seen = *read ? std::stoull(**read) : sim::no_value;
+            seen = *read ? std::stoull(**read) : sim::detail::no_value;
         } else {
             outcome = Operation::Outcome::failed;
         }
         lock.lock();
         ticket->value = seen;
         succeeded_ += outcome == Operation::Outcome::ok;
-        sim::Recorder::finish(ticket, outcome, ++time_);
+        sim::detail::Recorder::finish(ticket, outcome, ++time_);
         lock.unlock();
         std::this_thread::sleep_for(std::chrono::microseconds(mix(number, 1) % 2'000));
     }
 
     Store& store_;
     std::mutex mutex_{};
-    sim::Recorder recorder_{};
+    sim::detail::Recorder recorder_{};
     std::uint64_t operations_ = 0;
     std::uint64_t time_ = 0; // a logical clock
     std::atomic<std::uint64_t> succeeded_{0};
@@ -84,15 +84,15 @@ TEST_CASE_TEMPLATE("threads see a linearizable store while its disks stall", Sto
         if (turn % 4 == 1) world.hang_even_writes(node);
         if (turn % 4 == 2)
             world.hang([=](const Call& call) { return call.kind == CallKind::sync && !is_on(call, node); });
-        if (turn % 4 == 3) store.cluster().delay_disk(NodeId{node}, 50ms).value();
+        if (turn % 4 == 3) store.cluster().faults().delay_disk(NodeId{node}, 50ms).value();
         std::this_thread::sleep_for(std::chrono::milliseconds(turn % 4 == 2 ? 400 : 1'200));
         world.heal();
-        store.cluster().delay_disk(NodeId{node}, 0s).value();
+        store.cluster().faults().delay_disk(NodeId{node}, 0s).value();
         const std::uint64_t before = clients.succeeded();
         REQUIRE(eventually([&] { return clients.succeeded() > before + 100; }));
     }
-    sim::LinearizabilityChecker<> checker;
-    CHECK(sim::check_keys(clients.finish(), checker) == "");
+    sim::detail::LinearizabilityChecker<> checker;
+    CHECK(sim::detail::check_keys(clients.finish(), checker) == "");
     for (std::uint32_t node = 0; node < 3; ++node)
         CHECK(eventually([&] { return liveness(store, node) == Liveness::alive; }));
 }

@@ -25,8 +25,8 @@ void write_and_read(Store& store, int from, int to) {
 }
 
 template <class Store>
-bool reports(Store& store, ProblemKind kind, std::uint32_t node) {
-    return std::ranges::any_of(store.cluster().health(), [&](const Problem& problem) {
+bool reports(Store& store, HealthProblem::Kind kind, std::uint32_t node) {
+    return std::ranges::any_of(store.cluster().health(), [&](const HealthProblem& problem) {
         return problem.kind == kind && problem.node.number == node &&
                problem.text.contains("node-" + std::to_string(node));
     });
@@ -42,7 +42,7 @@ TEST_CASE_TEMPLATE("requests succeed while a disk hangs, and its node returns by
     world.hang_device(1);
     write_and_read(store, 30, 60);
     // The node is usually just suspect. It is down if a catch-up or an operator's call has run into its disk.
-    REQUIRE(eventually([&] { return reports(store, ProblemKind::node_slow, 1); }));
+    REQUIRE(eventually([&] { return reports(store, HealthProblem::Kind::node_slow, 1); }));
     REQUIRE(eventually([&] { return liveness(store, 1) != Liveness::alive; }));
     const NodeStatus status = store.cluster().nodes()[1];
     CHECK((!status.is_up || status.disk_latency >= 500ms));
@@ -125,7 +125,7 @@ TEST_CASE("a request without a quorum times out and says whether it may have had
     options.table.cache_bytes_max = 64_KiB;
     auto store = world.open<Careful>(options);
     world.hang([](const Call& call) { return call.kind == CallKind::sync && !is_on(call, 0); });
-    CHECK(store.put("key", "late").error() == Errc::unknown);
+    CHECK(store.put("key", "late").error() == Errc::outcome_unknown);
     world.heal();
     store.flush().value();
     CHECK(eventually([&] { return store.get("key", level::all).value_or(std::nullopt) == "late"; }));
@@ -148,7 +148,7 @@ TEST_CASE("an update that times out in the kernel has an unknown outcome") {
     store.sync().value();
     world.hang([](const Call& call) { return call.kind == CallKind::write; });
     const auto written = store.put("key", "value");
-    CHECK((!written && written.error() == Errc::unknown));
+    CHECK((!written && written.error() == Errc::outcome_unknown));
     world.heal();
 }
 
@@ -170,9 +170,9 @@ TEST_CASE("a read that misses memory is hedged") {
 TEST_CASE("a suspect still counts when the others are no quorum") {
     SlowWorld world;
     auto store = world.open<Careful>(synced<Careful>());
-    store.cluster().delay_disk(NodeId{1}, 100ms).value();
+    store.cluster().faults().delay_disk(NodeId{1}, 100ms).value();
     REQUIRE(eventually([&] { return store.put("key", "value") && liveness(store, 1) == Liveness::suspect; }));
-    store.cluster().crash(NodeId{0}).value();
+    store.cluster().faults().crash(NodeId{0}).value();
     write_and_read(store, 0, 2);
 }
 
@@ -205,8 +205,8 @@ TEST_CASE("concurrent writers do not abort each other's catch-up of the follower
         REQUIRE(eventually([&] { return store.via(NodeId{2}).put(key(n), value(n)).has_value(); }));
     world.hang_device(1);
     std::jthread stuck([&] { (void)store.put("key", "value"); }); // gives the disk something to hang on
-    REQUIRE(eventually([&] { return reports(store, ProblemKind::node_slow, 1); }));
-    store.cluster().heal_all();
+    REQUIRE(eventually([&] { return reports(store, HealthProblem::Kind::node_slow, 1); }));
+    store.cluster().faults().heal_all();
     std::atomic<int> failures{0};
     {
         std::vector<std::jthread> writers;
@@ -234,7 +234,7 @@ TEST_CASE("a follower catches up if it rejects the last write after that write h
     REQUIRE(eventually([&] { return has_recovered(store, 2); }));
     cut_off(store, {NodeId{2}});
     store.via(NodeId{0}).put(led_by(0), "missed").value(); // the store's own coordinator would still reach the node
-    store.cluster().heal_all();
+    store.cluster().faults().heal_all();
 
     world.hang_even_writes(2);
     store.put(led_by(1), "blocks the queue").value();
@@ -262,7 +262,7 @@ TEST_CASE("a healthy node with a full queue misses no write") {
     options.replication.slow_disks.queue_bytes_max = 0;
     options.replication.slow_disks.latency_min = never;
     auto store = world.open<Careful>(options);
-    store.cluster().delay_disk(NodeId{0}, 1ms).value();
+    store.cluster().faults().delay_disk(NodeId{0}, 1ms).value();
     for (int n = 0; n < 50; ++n) CHECK(store.put(key(n), value(n)).value().hints == 0);
     CHECK(store.cluster().differences().value() == 0);
 }
@@ -286,10 +286,10 @@ TEST_CASE("a call that exceeds the disk timeout crashes its node, which restarts
     world.hang_even_writes(1);
     write_and_read(store, 0, 20);
     REQUIRE(eventually([&] { return !store.cluster().nodes()[1].is_up; }));
-    CHECK(reports(store, ProblemKind::node_slow, 1));
+    CHECK(reports(store, HealthProblem::Kind::node_slow, 1));
     CHECK(store.cluster().start(NodeId{1}).error().os_code == ETIMEDOUT);
     CHECK(store.cluster().rebuild(NodeId{1}).error().os_code == ETIMEDOUT);
-    CHECK(reports(store, ProblemKind::node_slow, 1));
+    CHECK(reports(store, HealthProblem::Kind::node_slow, 1));
     write_and_read(store, 20, 40);
     world.heal();
     CHECK(eventually([&] { return has_recovered(store, 1); }));
@@ -320,13 +320,13 @@ TEST_CASE("a node that was stopped with writes in its queue is repaired after th
     auto store = world.open<Careful>(options);
     store.put("first", "value").value();
     store.sync().value();
-    store.cluster().delay_disk(NodeId{1}, 300ms).value();
+    store.cluster().faults().delay_disk(NodeId{1}, 300ms).value();
     REQUIRE(eventually([&] { return store.put("key", "value") && liveness(store, 1) == Liveness::suspect; }));
     for (int n = 0; n < 400; ++n) store.put(key(n), value(n)).value();
     (void)store.cluster().stop(NodeId{1});
     store.close().value();
     store = world.open<Careful>(options);
-    while (store.cluster().maintain({.compare_every = never}).more) {
+    while (store.cluster().maintain({.anti_entropy_interval = never}).more) {
     }
     CHECK(store.cluster().differences().value() == 0);
 }
@@ -354,7 +354,7 @@ TEST_CASE("no node is suspected or crashed when all disks stall together") {
     world.hang([](const Call& call) { return call.kind == CallKind::sync; });
     std::jthread writer([&] { CHECK(store.put("key", "value").has_value()); });
     CHECK(eventually([&] { return store.cluster().nodes()[0].disk_latency > 1s; }));
-    CHECK(reports(store, ProblemKind::node_slow, 0));
+    CHECK(reports(store, HealthProblem::Kind::node_slow, 0));
     for (std::uint32_t node = 0; node < 3; ++node) CHECK(liveness(store, node) == Liveness::alive);
     world.heal();
 }
@@ -365,7 +365,8 @@ TEST_CASE_TEMPLATE("a hung node blocks no call of the operator", Store, Careful,
     write_and_read(store, 0, 40);
     world.hang_even_writes(1);
     SUBCASE("maintain() is the first to notice") {
-        while (store.cluster().maintain({.compare_every = 0s, .check_every = 0s}).more && world.stuck_calls() == 0) {
+        while (store.cluster().maintain({.anti_entropy_interval = 0s, .scrub_interval = 0s}).more &&
+               world.stuck_calls() == 0) {
         }
         CHECK(world.stuck_calls() > 0);
     }
@@ -379,7 +380,7 @@ TEST_CASE_TEMPLATE("a hung node blocks no call of the operator", Store, Careful,
     }
     SUBCASE("remove() after the node has become suspect") {
         write_and_read(store, 40, 60);
-        REQUIRE(eventually([&] { return reports(store, ProblemKind::node_slow, 1); }));
+        REQUIRE(eventually([&] { return reports(store, HealthProblem::Kind::node_slow, 1); }));
         store.cluster().maintain();
         const auto joined = store.cluster().join();
         CHECK((!joined && joined.error() == Errc::unavailable));
@@ -397,7 +398,7 @@ TEST_CASE("close() abandons a stuck call, which keeps the node's directory locke
     auto store = world.open<Careful>(synced<Careful>());
     world.hang_even_writes(1);
     write_and_read(store, 0, 20);
-    REQUIRE(eventually([&] { return reports(store, ProblemKind::node_slow, 1); }));
+    REQUIRE(eventually([&] { return reports(store, HealthProblem::Kind::node_slow, 1); }));
     const auto closed = store.close();
     CHECK((!closed && closed.error() == Errc::io && closed.error().subject.contains("node-1")));
     world.hang([](const Call& call) { return is_on(call, 1) && call.kind == CallKind::write; });
@@ -427,7 +428,7 @@ TEST_CASE("each side of a partition has its own view") {
     CHECK(eventually([&] { return believes(1, 0) == Liveness::dead && believes(0, 1) == Liveness::dead; }));
     CHECK(believes(0, 0) == Liveness::alive);
     CHECK(believes(1, 2) == Liveness::alive);
-    store.cluster().heal_all();
+    store.cluster().faults().heal_all();
     CHECK(eventually([&] { return believes(1, 0) == Liveness::alive && believes(0, 1) == Liveness::alive; }));
     CHECK(store.cluster().view(NodeId{7}).error() == Errc::invalid_argument);
 }
@@ -436,7 +437,7 @@ TEST_CASE("a ring without real threads refuses a drill, and a timeout of zero is
     MemoryWorld world;
     auto options = small<Careful>();
     auto store = Careful::open("ring", options, world.environment()).value();
-    CHECK(store.cluster().delay_disk(NodeId{0}, 1s).error() == Errc::invalid_argument);
+    CHECK(store.cluster().faults().delay_disk(NodeId{0}, 1s).error() == Errc::invalid_argument);
     options.replication.slow_disks.request_timeout = 0s;
     CHECK(Careful::open("other", options, world.environment()).error() == Errc::invalid_option);
 }

@@ -103,7 +103,7 @@ typename Store::Options synced(std::size_t nodes = 3) {
     options.log.sync = Sync::every_write;
     options.replication.slow_disks.request_timeout = 60s;
     options.replication.slow_disks.disk_timeout = never;
-    options.replication.maintenance.every = never; // it would fence a hung disk at an unpredictable moment
+    options.replication.maintenance.every = never; // it would quarantine a hung disk at an unpredictable moment
     return options;
 }
 

@@ -60,9 +60,9 @@ TEST_CASE("a backup leaves out a disk that hangs while it is copied") {
 }
 
 TEST_CASE("a suspension of the process does not count as a stall") {
-    cluster::PolledStopwatch stall(0);
+    detail::ring::PolledStopwatch stall(0);
     CHECK(stall.elapsed_us(25'000) == 25'000);
-    CHECK(stall.elapsed_us(60'000'000) < cluster::NodeDisk::client_patience_us / 2);
+    CHECK(stall.elapsed_us(60'000'000) < detail::ring::NodeDisk::client_patience_us / 2);
 }
 
 TEST_CASE("only an option makes a client's thread write to a file") {
@@ -92,21 +92,21 @@ TEST_CASE("sync() needs a write quorum, and a node that has each write") {
         CHECK(store.flush().has_value());
     }
     SUBCASE("nodes go down one by one") {
-        store.cluster().crash(NodeId{0}).value();
+        store.cluster().faults().crash(NodeId{0}).value();
         CHECK(store.sync().has_value());
         CHECK(!store.verify().has_value());
         store.put("key", "unsynced").value();
-        store.cluster().crash(NodeId{1}).value();
+        store.cluster().faults().crash(NodeId{1}).value();
         CHECK(!store.sync().has_value());
         CHECK(!store.flush().has_value());
         CHECK(!store.compact().has_value());
-        store.cluster().crash(NodeId{2}).value();
+        store.cluster().faults().crash(NodeId{2}).value();
         CHECK(!store.close().has_value());
     }
     SUBCASE("the only node that has a write is down") {
         for (const std::uint32_t node : {1U, 2U}) store.cluster().stop(NodeId{node}).value();
         store.put("key", "lonely", {.level = ConsistencyLevel::one}).value();
-        store.cluster().crash(NodeId{0}).value();
+        store.cluster().faults().crash(NodeId{0}).value();
         for (const std::uint32_t node : {1U, 2U}) store.cluster().start(NodeId{node}).value();
         CHECK(!store.sync().has_value());
         store.cluster().repair().value(); // the other two agree, but still lack the write
@@ -114,12 +114,12 @@ TEST_CASE("sync() needs a write quorum, and a node that has each write") {
         store.cluster().start(NodeId{0}).value();
         CHECK(store.sync().has_value());
         store.cluster().repair().value();
-        store.cluster().crash(NodeId{0}).value();
+        store.cluster().faults().crash(NodeId{0}).value();
         CHECK(store.sync().has_value());
     }
     SUBCASE("a crashed node no longer matters once the others have synced its writes") {
         store.put("key", "weak", {.level = ConsistencyLevel::one}).value();
-        store.cluster().crash(NodeId{0}).value();
+        store.cluster().faults().crash(NodeId{0}).value();
         store.sync().value();
         for (const std::uint32_t node : {1U, 2U}) {
             store.cluster().stop(NodeId{node}).value();

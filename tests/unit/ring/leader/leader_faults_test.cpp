@@ -1,6 +1,6 @@
 // Randomized tests of an in-process leader-based ring, with operator and network faults between requests.
-#include <kvilt/testing/checkers/linearizability.hpp>
-#include <kvilt/testing/sim/random.hpp>
+#include <kvilt/testing/detail/checkers/linearizability.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 
 #include "../../../from_environment.hpp"
 #include "../ring.hpp"
@@ -8,6 +8,7 @@
 #include <utility>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -25,12 +26,13 @@ public:
             inject_fault();
             request(step + 1);
         }
-        store_.cluster().heal_all();
+        store_.cluster().faults().heal_all();
         if (down_ != no_node) store_.cluster().start(down_).value();
         store_.cluster().repair().value();
         if (store_.cluster().differences().value() != 0) return "copies differ after a repair";
         for (int k = 0; k < keys; ++k) read(k, NodeId{0});
-        return sim::check_keys(recorder_.histories(), [this](const sim::Operations& all) { return checker_(all); });
+        return sim::detail::check_keys(recorder_.histories(),
+                                       [this](const sim::detail::Operations& all) { return checker_(all); });
     }
     std::uint64_t answered() const noexcept { return answered_; }
 
@@ -46,17 +48,17 @@ private:
         case 1:
             if (down_ != no_node) break;
             down_ = any_node();
-            (random_.below(2) == 0 ? handle.stop(down_) : handle.crash(down_)).value();
+            (random_.below(2) == 0 ? handle.stop(down_) : handle.faults().crash(down_)).value();
             break;
         case 2:
         case 3:
             if (down_ != no_node) handle.start(std::exchange(down_, no_node)).value();
             break;
         case 4:
-            handle.cut(any_node(), any_node());
+            handle.faults().cut(any_node(), any_node());
             break;
         case 5:
-            handle.heal_all();
+            handle.faults().heal_all();
             break;
         case 6:
             (void)handle.repair();
@@ -72,7 +74,7 @@ private:
         if (via == down_) via.number = (via.number + 1) % 4;
         const std::uint64_t what = random_.below(10);
         if (what < 5) return read(k, via);
-        using enum sim::Operation::Kind;
+        using enum sim::detail::Operation::Kind;
         const auto ticket = recorder_.begin(key(k), {.kind = what < 9 ? write : erase, .value = value}, ++now_);
         auto client = store_.via(via);
         const auto written = what < 9 ? client.put(key(k), std::to_string(value)) : client.erase(key(k));
@@ -82,24 +84,28 @@ private:
     void read(int k, NodeId via) {
         const auto ticket = recorder_.begin(key(k), {}, ++now_);
         const auto found = store_.via(via).get(key(k));
-        if (found.has_value()) ticket->value = *found ? std::stoull(**found) : sim::no_value;
+        if (found.has_value()) ticket->value = *found ? std::stoull(**found) : sim::detail::no_value;
         finish_operation(ticket, found.has_value() ? Errc{} : Errc::unavailable);
     }
 
-    void finish_operation(const sim::Recorder::Ticket& ticket, Errc code) {
-        using enum sim::Operation::Outcome;
+    void finish_operation(const sim::detail::Recorder::Ticket& ticket, Errc code) {
+        using enum sim::detail::Operation::Outcome;
         answered_ += code == Errc{};
-        sim::Recorder::finish(ticket, code == Errc{} ? ok : code == Errc::unavailable ? failed : unknown, ++now_);
+        sim::detail::Recorder::finish(ticket,
+                                      code == Errc{}              ? ok
+                                      : code == Errc::unavailable ? failed
+                                                                  : unknown,
+                                      ++now_);
     }
 
-    sim::DeterministicRandom random_;
+    sim::detail::DeterministicRandom random_;
     MemoryWorld world_{};
     Leaders store_;
     NodeId down_ = no_node;
     std::uint64_t now_ = 0;
     std::uint64_t answered_ = 0;
-    sim::Recorder recorder_{};
-    sim::LinearizabilityChecker<> checker_{};
+    sim::detail::Recorder recorder_{};
+    sim::detail::LinearizabilityChecker<> checker_{};
 };
 
 } // namespace

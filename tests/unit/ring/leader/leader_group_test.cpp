@@ -14,13 +14,14 @@
 #include <vector>
 
 using namespace kvilt;
-using namespace kvilt::cluster;
+using namespace kvilt::testing;
+using namespace kvilt::detail::ring;
 
 namespace {
 
 using Order = LeaderOrder<conflict::Overwrite>;
-using P = engine::EnginePolicies<memtable::Art<threads::Many>, log::Written, table::None, Order>;
-using Engine = engine::EngineOf<P>;
+using P = detail::engine::EnginePolicies<memtable::Art<threads::Many>, log::Written, table::None, Order>;
+using Engine = detail::engine::EngineOf<P>;
 
 // One replica of a group with one shard.
 class TestReplica {
@@ -61,7 +62,7 @@ public:
         Position at{};
         std::string stamp{};
         std::string value{};
-        Cell cell() const { return {Kind::put, stamp, value}; }
+        Cell cell() const { return {RecordKind::put, stamp, value}; }
     };
     LeaderWrite put(Bytes key, Bytes value) {
         std::string scratch;
@@ -77,7 +78,7 @@ public:
 
 private:
     void open(bool fresh) {
-        engine::OptionsOf<P> options;
+        detail::engine::OptionsOf<P> options;
         options.create = fresh;
         options.log.segment_bytes_min = 4096;
         engine_ = Engine::open(std::move(options), "node", world_->environment()).value();
@@ -373,20 +374,21 @@ TEST_CASE("a replica with gaps rolls them back before it leads, or adopts them i
 
 TEST_CASE("the stamps of leaders are as documented in docs/formats/stamps.md") {
     std::string scratch;
-    const Cell put = Order::make({0x0102, 0x0304}, Kind::put, "v", scratch);
+    const Cell put = Order::make({0x0102, 0x0304}, RecordKind::put, "v", scratch);
     CHECK(put.stamp == Bytes("\2\1\0\0\0\0\0\0\4\3\0\0\0\0\0\0\0", 17));
     CHECK(Order::well_formed(put));
     std::string other;
     std::string with_deadline;
-    const Cell expiring = Order::make({0x0102, 0x0304}, Kind::put, "v", with_deadline, 0x0506);
+    const Cell expiring = Order::make({0x0102, 0x0304}, RecordKind::put, "v", with_deadline, 0x0506);
     CHECK(expiring.stamp == std::string("\2\1\0\0\0\0\0\0\4\3\0\0\0\0\0\0\6\5\0\0\0\0\0\0\0", 25));
     CHECK(Order::well_formed(expiring));
-    CHECK_FALSE(Order::well_formed({Kind::put, with_deadline.substr(0, 24) + '\1', ""})); // a tombstone has no deadline
-    const Cell erased = Order::make({0x0102, 0x0305}, Kind::tombstone, "", other);
+    CHECK_FALSE(
+        Order::well_formed({RecordKind::put, with_deadline.substr(0, 24) + '\1', ""})); // a tombstone has no deadline
+    const Cell erased = Order::make({0x0102, 0x0305}, RecordKind::tombstone, "", other);
     CHECK(erased.stamp.back() == '\1');
     CHECK(Order::values(erased) == 0);
     CHECK(Order::covers(erased, put));
     CHECK(Order::drops_incoming(erased, put));
-    CHECK(!Order::well_formed({Kind::put, Bytes("\0\0\0\0\0\0\0\0\1\0\0\0\0\0\0\0\0", 17), "v"}));
+    CHECK(!Order::well_formed({RecordKind::put, Bytes("\0\0\0\0\0\0\0\0\1\0\0\0\0\0\0\0\0", 17), "v"}));
     CHECK(Order::check(&put, "context").error() == Errc::invalid_argument);
 }

@@ -7,6 +7,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -83,7 +84,7 @@ TEST_CASE("when a leader stops or crashes another replica takes over with all ac
         put_all(store, 0, 200);
         for (const NodeId node : {NodeId{0}, NodeId{1}, NodeId{2}, NodeId{3}, NodeId{4}}) {
             const int shift = static_cast<int>(node.number + 1) * 1000;
-            (orderly ? store.cluster().stop(node) : store.cluster().crash(node)).value();
+            (orderly ? store.cluster().stop(node) : store.cluster().faults().crash(node)).value();
             check_all(store, 0, 200, shift - 1000);
             put_all(store, 0, 200, shift);
             check_all(store, 0, 200, shift);
@@ -121,7 +122,7 @@ TEST_CASE("an isolated leader acknowledges nothing and becomes a follower after 
     CHECK(store.via(other).get("k").value() == "new");
     CHECK(store.via(old_leader).get("k").error() == Errc::unavailable);
     CHECK(store.via(old_leader).get("k", {.level = ConsistencyLevel::one}).value() == "old");
-    store.cluster().heal_all();
+    store.cluster().faults().heal_all();
     CHECK(store.via(old_leader).get("k").value() == "new");
     store.cluster().repair().value();
     CHECK(store.cluster().differences().value() == 0);
@@ -143,7 +144,7 @@ TEST_CASE("writes that only an isolated old leader accepted are lost when a majo
     store.via(old_leader).put(k, "alone", {.level = ConsistencyLevel::one}).value();
     CHECK(store.via(old_leader).get(k, {.level = ConsistencyLevel::one}).value() == "alone");
     store.via(other).put(k, "together").value();
-    store.cluster().heal_all();
+    store.cluster().faults().heal_all();
     store.cluster().repair().value();
     CHECK(store.cluster().differences().value() == 0);
     for (const NodeId replica : store.cluster().owners(k))
@@ -159,10 +160,10 @@ TEST_CASE("a dead leader can lose acknowledged writes with Ack::async but not wi
         const NodeId leader = first_leader(store, "k");
         CHECK(store.via(leader).get("k").value() == "old"); // it still believes that it leads
         for (const NodeStatus& other : store.cluster().nodes())
-            if (other.node != leader) store.cluster().cut(leader, other.node);
+            if (other.node != leader) store.cluster().faults().cut(leader, other.node);
         const auto written = store.via(leader).put("k", "new");
-        store.cluster().crash(leader).value();
-        store.cluster().heal_all();
+        store.cluster().faults().crash(leader).value();
+        store.cluster().faults().heal_all();
         const auto found = store.get("k").value();
         REQUIRE(found);
         CHECK((*found == "old" || *found == "new"));
@@ -214,11 +215,11 @@ TEST_CASE("a voter that has lost its disk does not vote twice in one term") {
     const NodeId voter{3 - leader.number - follower.number};
     cut_off(store, {follower}); // it does not learn about the term of the other two nodes' election
     store.via(leader).put("k", "new").value();
-    store.cluster().heal_all();
+    store.cluster().faults().heal_all();
     store.cluster().rebuild(voter).value();
     cut_off(store, {leader});
     store.via(follower).put("k", "newest").value();
-    store.cluster().heal_all();
+    store.cluster().faults().heal_all();
     store.cluster().repair().value();
     CHECK(store.cluster().differences().value() == 0);
     for (const NodeId replica : {leader, follower})
@@ -244,7 +245,7 @@ TEST_CASE("one of several writes with the same expected version succeeds and the
         CHECK(won == 1);
         wins += won;
         const NodeId leader = store.cluster().owners("counter")[static_cast<std::size_t>(round % 3)];
-        store.cluster().crash(leader).value();
+        store.cluster().faults().crash(leader).value();
         const Error refusal = store.put("counter", "without a version").error();
         CHECK(refusal == Errc::conflict);
         CHECK(refusal.subject.find("conflict") == std::string::npos); // the code is named once
@@ -275,7 +276,7 @@ TEST_CASE("a node that lost its disk gets all data from the leaders and can lead
     MemoryWorld world;
     auto store = open<Leaders>(world);
     put_all(store, 0, 200);
-    store.cluster().crash(NodeId{0}).value();
+    store.cluster().faults().crash(NodeId{0}).value();
     put_all(store, 0, 100, 1000);
     lose_disk(world, "ring/node-0");
     CHECK(store.cluster().start(NodeId{0}).error() == Errc::not_found);

@@ -13,6 +13,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 TEST_CASE("no acknowledged write is lost when threads read and write during leader changes") {
     MemoryWorld world;
@@ -42,7 +43,7 @@ TEST_CASE("no acknowledged write is lost when threads read and write during lead
             running.fetch_sub(1);
         });
     for (std::uint32_t round = 0; running.load() != 0; ++round) {
-        store.cluster().crash(NodeId{round % 4}).value();
+        store.cluster().faults().crash(NodeId{round % 4}).value();
         std::this_thread::yield();
         store.cluster().start(NodeId{round % 4}).value();
     }

@@ -35,7 +35,8 @@ struct MovingRing {
         bool may_fail = has_leaders && store->cluster().health().empty(); // a leader may yet have to notice its fault
         for (int n = 0; n < keys; ++n) {
             auto written = put(n);
-            if (!written && written.error() == Errc::unknown && std::exchange(may_fail, false)) written = put(n);
+            if (!written && written.error() == Errc::outcome_unknown && std::exchange(may_fail, false))
+                written = put(n);
             written.value();
         }
     }
@@ -73,9 +74,9 @@ struct MovingRing {
         for (int round = 0; round < 6 && !store->cluster().health().empty(); ++round) {
             world.clock().advance(2min);
             store->cluster().maintain(
-                {.time_max = never, .bytes_max = 1_GiB, .compare_every = never, .check_every = never});
+                {.time_max = never, .bytes_max = 1_GiB, .anti_entropy_interval = never, .scrub_interval = never});
         }
-        for (const Problem& problem : store->cluster().health()) FAIL(problem.text);
+        for (const HealthProblem& problem : store->cluster().health()) FAIL(problem.text);
         CHECK(store->cluster().differences().value() == 0);
         check_values(level::one);
     }

@@ -9,8 +9,8 @@
 #include <kvilt/partition/slots.hpp>
 #include <kvilt/replication/quorum.hpp>
 #include <kvilt/table/none.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 #include <kvilt/testing/memory_world.hpp>
-#include <kvilt/testing/sim/random.hpp>
 
 #include <doctest/doctest.h>
 
@@ -26,14 +26,16 @@
 #include <vector>
 
 using namespace kvilt;
-using cluster::MemberChange;
-using cluster::MemberState;
-using cluster::MemberTable;
+using namespace kvilt::testing;
+using detail::ring::MemberChange;
+using detail::ring::MemberState;
+using detail::ring::MemberTable;
 
 namespace {
 
 // As in ring::SlottedOf, so that other tests have compiled the nodes already.
-using EnginePolicies = engine::EnginePolicies<memtable::Art<>, log::Written, table::None, conflict::LastWriteWins<>>;
+using EnginePolicies =
+    detail::engine::EnginePolicies<memtable::Art<>, log::Written, table::None, conflict::LastWriteWins<>>;
 using Partition = partition::ScatterGather<partition::Slots<64>>;
 
 constexpr std::uint32_t first_nodes = 4;
@@ -49,8 +51,8 @@ struct Settings {
 template <class Replication>
 class ChangingRing final : public Network, public ReplySink {
 public:
-    using Ring = cluster::RingParts<EnginePolicies, Partition, Replication>;
-    using Member = cluster::Member<Ring>;
+    using Ring = detail::ring::RingParts<EnginePolicies, Partition, Replication>;
+    using Member = detail::ring::Member<Ring>;
     using Placement = typename Ring::Placement;
 
     explicit ChangingRing(Settings settings) : settings_(std::move(settings)), random_(settings_.seed), keys_(40) {
@@ -86,8 +88,8 @@ public:
 
 private:
     struct Call {
-        std::unique_ptr<cluster::Operation> operation{};
-        std::function<void(cluster::Operation*)> done{}; // with null if the node has stopped
+        std::unique_ptr<detail::ring::Operation> operation{};
+        std::function<void(detail::ring::Operation*)> done{}; // with null if the node has stopped
         std::uint64_t age = 0;
     };
     struct Node {
@@ -120,12 +122,12 @@ private:
     // A process that starts knows only what is on its disk.
     void open(Node& node, bool fresh) {
         node.placement = first_placement();
-        engine::OptionsOf<EnginePolicies> options;
+        detail::engine::OptionsOf<EnginePolicies> options;
         options.create = fresh;
         options.log.sync = Sync::every_write;
         const Environment environment = node.world->environment();
-        auto engine = engine::EngineOf<EnginePolicies>::open(options, "node", environment).value();
-        const cluster::RingContext<Ring> context{*node.placement, *this, environment, {}, {}, nullptr, &clock_};
+        auto engine = detail::engine::EngineOf<EnginePolicies>::open(options, "node", environment).value();
+        const detail::ring::RingContext<Ring> context{*node.placement, *this, environment, {}, {}, nullptr, &clock_};
         node.member = Member::open(id_of(node), std::move(engine), context).value();
     }
     void crash(Node& node) {
@@ -161,11 +163,11 @@ private:
     }
 
     void post(const Message& message) {
-        auto held = std::make_unique<cluster::OwnedMessage>(message);
+        auto held = std::make_unique<detail::ring::OwnedMessage>(message);
         if (settings_.tamper && !settings_.tamper(held->message())) return;
         if (random_.below(100) < settings_.lost_percent) return;
         if (message.kind != MessageKind::update && random_.below(100) < settings_.repeated_percent)
-            in_flight_.push_back(std::make_unique<cluster::OwnedMessage>(held->message()));
+            in_flight_.push_back(std::make_unique<detail::ring::OwnedMessage>(held->message()));
         in_flight_.push_back(std::move(held));
     }
     // Mostly in order: otherwise operations with many steps would hardly ever end.
@@ -177,7 +179,7 @@ private:
         Node& to = nodes_[message.to.number];
         if (to.member == nullptr) return;
         if (message.kind != MessageKind::reply) return to.member->receive(message, *this);
-        act_on(to, cluster::Operation::number_of(message), [&](Call& of) { of.operation->reply(message); });
+        act_on(to, detail::ring::Operation::number_of(message), [&](Call& of) { of.operation->reply(message); });
     }
 
     template <class Act>
@@ -204,8 +206,9 @@ private:
     void launch(Node& node, std::unique_ptr<Op> operation, Done done) {
         const std::uint64_t number = operation->number();
         Op* const raw = operation.get();
-        node.calls[number] = {.operation = std::move(operation),
-                              .done = [raw, done](cluster::Operation* of) { done(of == nullptr ? nullptr : raw); }};
+        node.calls[number] = {.operation = std::move(operation), .done = [raw, done](detail::ring::Operation* of) {
+                                  done(of == nullptr ? nullptr : raw);
+                              }};
         act_on(node, number, [](Call& call) { call.operation->start(); });
     }
 
@@ -218,8 +221,8 @@ private:
         if (random_.below(2) == 0) {
             const std::uint64_t write = ++key.begun;
             const auto value = std::make_shared<std::string>(std::to_string(write));
-            cluster::WriteRequest request{.key = *name, .kind = Kind::tombstone};
-            if (write % 4 != 0) request = {.key = *name, .kind = Kind::put, .value = *value};
+            detail::ring::WriteRequest request{.key = *name, .kind = RecordKind::tombstone};
+            if (write % 4 != 0) request = {.key = *name, .kind = RecordKind::put, .value = *value};
             launch(node, std::make_unique<typename Ring::Write>(coordinator, request),
                    [this, &key, write, name, value](typename Ring::Write* operation) {
                        key.busy = false;
@@ -321,10 +324,10 @@ private:
     }
 
     Settings settings_;
-    sim::DeterministicRandom random_;
+    sim::detail::DeterministicRandom random_;
     typename Ring::StampClock clock_{{}, 0};
     std::deque<Node> nodes_{};
-    std::deque<std::unique_ptr<cluster::OwnedMessage>> in_flight_{};
+    std::deque<std::unique_ptr<detail::ring::OwnedMessage>> in_flight_{};
     std::vector<Key> keys_;
     MemberChange change_{};
     bool changing_ = false;

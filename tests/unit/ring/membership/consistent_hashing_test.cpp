@@ -7,25 +7,26 @@ namespace consistent_hashing {
 
 using namespace ring;
 using documented::ReadmeRing;
-using Change = cluster::MemberChange;
+using Change = detail::ring::MemberChange;
 
 // Plans membership changes without a store. Loads are fractions of all keys.
 struct Model {
     template <class Partition>
     static Model of(std::size_t nodes, std::size_t copies) {
-        const cluster::ShardPlacement<Partition> placement(typename Partition::Map({NodeList(nodes)}, copies), copies);
+        const detail::ring::ShardPlacement<Partition> placement(typename Partition::Map({NodeList(nodes)}, copies),
+                                                                copies);
         return {placement.members(), placement.shard_sizes()};
     }
 
     // Returns the load that moved. Encodes the table between batches, as a restart would.
     double run(const Change& change) {
         table.version = 1;
-        cluster::apply(change, table, true).value();
-        for (double moved = 0;; cluster::end_moves(table)) {
-            table = cluster::MemberTable::decode(table.encode()).value();
-            cluster::begin_moves(table, sizes.size() / 8, sizes);
+        detail::ring::apply(change, table, true).value();
+        for (double moved = 0;; detail::ring::end_moves(table)) {
+            table = detail::ring::MemberTable::decode(table.encode()).value();
+            detail::ring::begin_moves(table, sizes.size() / 8, sizes);
             if (table.moves.empty()) return moved;
-            for (const cluster::ShardMove& move : table.moves) {
+            for (const detail::ring::ShardMove& move : table.moves) {
                 REQUIRE((move.from == change.node || move.to == change.node));
                 moved += sizes[move.shard];
             }
@@ -42,7 +43,7 @@ struct Model {
         return most;
     }
 
-    cluster::MemberTable table;
+    detail::ring::MemberTable table;
     std::vector<double> sizes;
 };
 
@@ -152,9 +153,9 @@ TEST_CASE_TEMPLATE("a hash ring replaces and removes nodes, and reopens with its
         auto admin = store.cluster();
         CHECK(admin.join({.directory = "/d"}).value().cells <= 360); // 1.2 times its share
         admin.set_capacity(NodeId{2}, 0.5).value();
-        admin.crash(NodeId{1}).value();
+        admin.faults().crash(NodeId{1}).value();
         admin.replace(NodeId{1}, {.directory = "/e"}).value();
-        admin.crash(NodeId{0}).value();
+        admin.faults().crash(NodeId{0}).value();
         admin.remove(NodeId{0}).value();
     }
     auto store = S::open("ring", options, world.environment()).value();

@@ -1,6 +1,6 @@
 // Tests reopening a ring with a different replication factor.
-#include <kvilt/testing/sim/crash_tester.hpp>
-#include <kvilt/testing/sim/random.hpp>
+#include <kvilt/testing/detail/sim/crash_tester.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 
 #include "../../../from_environment.hpp"
 #include "../../seed.hpp"
@@ -10,6 +10,7 @@
 #include <set>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -34,7 +35,7 @@ void use(MemoryWorld& world, Model& model, const typename Copies<N>::Options& op
     CHECK(store.cluster().differences().value() == 0);
     const auto nodes = store.cluster().nodes();
     for (std::size_t down = 0; down < N - N / 2 - 1; ++down) { // a majority is enough
-        store.cluster().crash(nodes[(N + down) % nodes.size()].node).value();
+        store.cluster().faults().crash(nodes[(N + down) % nodes.size()].node).value();
         REQUIRE(wrong(store, model, keys) == "");
     }
     for (const NodeStatus& node : nodes) store.cluster().start(node.node).value();
@@ -155,7 +156,7 @@ private:
             case 2: // its keys have other replicas, of which each write needs a majority
                 if (copies == 1) break;
                 cluster.continue_moves().value();
-                cluster.crash(chosen).value();
+                cluster.faults().crash(chosen).value();
                 write(store);
                 if (random_.below(2) == 0 && spare) {
                     cluster.remove(chosen).value();
@@ -191,10 +192,10 @@ private:
         const std::string text = wrong(store, model_, keys);
         if (text.empty() || !violation_.empty()) return;
         violation_ = when + " with " + std::to_string(*copies_.begin()) + ": " + text;
-        for (const Problem& problem : store.cluster().health()) violation_ += "\n" + problem.text;
+        for (const HealthProblem& problem : store.cluster().health()) violation_ += "\n" + problem.text;
     }
 
-    sim::DeterministicRandom random_;
+    sim::detail::DeterministicRandom random_;
     std::unique_ptr<MemoryWorld> world_;
     Model model_{};
     std::set<std::uint64_t> copies_{}; // how many the ring may have
@@ -221,7 +222,7 @@ TEST_CASE("a write held only by a majority survives a change of replication fact
     auto options = small<Copies<5>>(5);
     options.replication.hint_bytes_max = 0;
     auto store = Copies<5>::open("ring", options, world.environment()).value();
-    for (const std::uint32_t node : {0u, 2u}) store.cluster().crash(NodeId{node}).value();
+    for (const std::uint32_t node : {0u, 2u}) store.cluster().faults().crash(NodeId{node}).value();
     for (int round = 0; round < 3; ++round) write_some(store, model, keys, round, 3);
     store.close().value();
     use<3>(world, model);
@@ -235,7 +236,7 @@ TEST_CASE("a ring is usable right after its replication factor grows and mainten
     CHECK(wrong(store, model, keys) == "");
     const auto health = store.cluster().health();
     REQUIRE(health.size() == 1);
-    CHECK(health.front().kind == ProblemKind::under_replicated);
+    CHECK(health.front().kind == HealthProblem::Kind::under_replicated);
     CHECK(health.front().text.find("64 shards have too few replicas") == 0);
     std::uint64_t moved = 0;
     for (int calls = 0; !store.cluster().health().empty(); ++calls) {
@@ -296,7 +297,7 @@ TEST_CASE("after a crash at any point of the change the ring opens with either r
         if (auto text = wrong(*store, model, keys); !text.empty()) return text + " after the change";
         const auto nodes = store->cluster().nodes();
         for (std::size_t down = 0; down < N / 2; ++down) // a majority is enough
-            store->cluster().crash(nodes[(draw + down) % nodes.size()].node).value();
+            store->cluster().faults().crash(nodes[(draw + down) % nodes.size()].node).value();
         return wrong(*store, model, keys);
     };
     const auto crash_during = [&]<std::size_t from, std::size_t to>(std::integral_constant<std::size_t, from> former,
@@ -310,14 +311,14 @@ TEST_CASE("after a crash at any point of the change the ring opens with either r
         model.clear();
         for (int round = 0; round < 3; ++round) write_some(store, model, keys, round, 3);
         store.close().value();
-        const auto check = [&](const sim::CrashState& crash) {
+        const auto check = [&](const sim::detail::CrashState& crash) {
             const auto after = crash.world();
             return crash.draw % 2 == 0 ? check_with(former, *after, crash.draw / 2)
                                        : check_with(next, *after, crash.draw / 2);
         };
         const std::uint64_t every = 128 * crash_every(), every_max = 300;
         const std::uint64_t only = from_environment("KVILT_CRASH_POINT", 0);
-        sim::CrashTester crashes({.every = std::min(every, every_max), .only = only}, check);
+        sim::detail::CrashTester crashes({.every = std::min(every, every_max), .only = only}, check);
         typename Copies<to>::Options options;
         options.log.sync = Sync::every_write;
         crashes.watch(world);

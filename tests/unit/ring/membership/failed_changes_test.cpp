@@ -5,6 +5,7 @@
 #include <optional>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -41,7 +42,7 @@ bool join_with_fault(std::uint64_t sync, Act act, CallKind kind = CallKind::sync
 TEST_CASE("a node whose disk fails at any point of a change can be rebuilt and the change resumes") {
     std::uint64_t sync = 1;
     const auto rebuild = [](Slotted& store, MemoryWorld& world) {
-        store.cluster().crash(NodeId{2}).value();
+        store.cluster().faults().crash(NodeId{2}).value();
         world.clear_faults();
         lose_disk(world, "ring/node-2");
         store.cluster().rebuild(NodeId{2}).value();
@@ -59,16 +60,16 @@ TEST_CASE("a change resumes after a disk was temporarily full at any point") {
     std::uint64_t sync = 1;
     bool outdated = false, interrupted = false; // whether health() has said so
     const auto resume = [&](Slotted& store, MemoryWorld& world) {
-        for (const Problem& problem : store.cluster().health()) {
-            outdated = outdated || problem.kind == ProblemKind::node_outdated;
-            interrupted = interrupted || problem.kind == ProblemKind::moves_waiting;
+        for (const HealthProblem& problem : store.cluster().health()) {
+            outdated = outdated || problem.kind == HealthProblem::Kind::node_outdated;
+            interrupted = interrupted || problem.kind == HealthProblem::Kind::moves_waiting;
         }
         world.clear_faults();
         if (sync % 3 != 0) store.resume().value();
         if (sync % 3 == 1) store.cluster().continue_moves().value();
         while (store.cluster().maintain().more) {
         }
-        for (const Problem& problem : store.cluster().health()) FAIL_CHECK(problem.text);
+        for (const HealthProblem& problem : store.cluster().health()) FAIL_CHECK(problem.text);
         CHECK(wrong(store) == "");
         CHECK(store.cluster().repair().value().skipped.empty());
         CHECK(store.cluster().differences().value() == 0);
@@ -93,7 +94,7 @@ TEST_CASE("a failed join leaves nothing behind so the node can retry in the same
         world.clear_faults();
         for (const NodeStatus& node : store.cluster().nodes())
             if (node.node == NodeId{5}) { // it is a member already, but cannot take its share
-                store.cluster().crash(NodeId{5}).value();
+                store.cluster().faults().crash(NodeId{5}).value();
                 store.cluster().remove(NodeId{5}).value();
             }
         CHECK(wrong(store) == "");
@@ -176,7 +177,7 @@ TEST_CASE("a progress callback may use the store and change the ring again") {
             break;
         case 2:
             cluster.repair().value();
-            cluster.crash(NodeId{1}).value();
+            cluster.faults().crash(NodeId{1}).value();
             cluster.remove(NodeId{1}).value();
             break;
         default:
@@ -283,7 +284,7 @@ TEST_CASE("in a ring with leaders a node whose disk fails during a join can be r
         for (int n = 0; n < keys; ++n) store.put(key(n), value(n)).value();
         world.inject({.kind = CallKind::sync, .call = sync, .for_ever = true, .path = "node-2"});
         if (store.cluster().join()) break;
-        store.cluster().crash(NodeId{2}).value();
+        store.cluster().faults().crash(NodeId{2}).value();
         world.clear_faults();
         lose_disk(world, "ring/node-2");
         store.cluster().rebuild(NodeId{2}).value();

@@ -1,6 +1,6 @@
 // Tests nodes joining and leaving a ring that is in use.
 #include <kvilt/backup.hpp>
-#include <kvilt/testing/sim/crash_tester.hpp>
+#include <kvilt/testing/detail/sim/crash_tester.hpp>
 
 #include "../../../from_environment.hpp"
 #include "../model.hpp"
@@ -11,6 +11,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -79,7 +80,7 @@ TEST_CASE_TEMPLATE("hints for a removed dead node reach the nodes that replace i
     Model model;
     for (int round = 0; round < 7; ++round) write_some(store, model, keys, round);
     CHECK(cluster.remove(NodeId{1}).error() == Errc::invalid_argument); // it is running
-    cluster.crash(NodeId{1}).value();
+    cluster.faults().crash(NodeId{1}).value();
     write_some(store, model, keys, 7);
     const auto hints = [&] {
         std::uint64_t sum = 0;
@@ -99,7 +100,7 @@ TEST_CASE_TEMPLATE("hints for a removed dead node reach the nodes that replace i
     CHECK(hints() == 0);
     CHECK(cluster.differences().value() == 0);
     for (const std::uint32_t node : {0u, 2u, 3u}) { // the others have two replicas of each key
-        cluster.crash(NodeId{node}).value();
+        cluster.faults().crash(NodeId{node}).value();
         CHECK(wrong(store, model, keys) == "");
         cluster.start(NodeId{node}).value();
     }
@@ -117,7 +118,7 @@ TEST_CASE_TEMPLATE("a node can move to a new disk whether or not the old disk is
     for (int round = 0; round < 7; ++round) write_some(*store, model, keys, round);
     CHECK(store->cluster().replace(NodeId{1}, {}).error() == Errc::invalid_argument); // the same directory
     store->cluster().replace(NodeId{1}, {.directory = "disk"}).value();
-    store->cluster().crash(NodeId{2}).value();
+    store->cluster().faults().crash(NodeId{2}).value();
     write_some(*store, model, keys, 7);
     lose_disk(world, "ring/node-2");
     CHECK(store->cluster().replace(NodeId{2}, {.directory = "disk"}).error() == Errc::exists);
@@ -154,7 +155,7 @@ TEST_CASE_TEMPLATE("two lost nodes can be removed or replaced in any combination
         Model model;
         for (int round = 0; round < 3; ++round) write_some(*store, model, keys, round);
         cluster.repair().value();
-        for (const std::uint32_t node : {0U, 1U}) cluster.crash(NodeId{node}).value();
+        for (const std::uint32_t node : {0U, 1U}) cluster.faults().crash(NodeId{node}).value();
         CHECK(cluster.remove(NodeId{0}).error().message().contains("start it first")); // node 1 is not lost yet
         for (const char* directory : {"ring/node-0", "ring/node-1"}) lose_disk(world, directory);
         for (const std::uint32_t node : {0U, 1U}) {
@@ -168,7 +169,7 @@ TEST_CASE_TEMPLATE("two lost nodes can be removed or replaced in any combination
         CHECK(cluster.differences().value() == 0);
         store->close().value();
         store.emplace(Store::open("ring", options, world.environment()).value());
-        for (const Problem& problem : store->cluster().health()) FAIL_CHECK(problem.text);
+        for (const HealthProblem& problem : store->cluster().health()) FAIL_CHECK(problem.text);
         CHECK(wrong(*store, model, keys) == "");
     }
 }
@@ -180,7 +181,7 @@ TEST_CASE_TEMPLATE("a crash at any point of a change loses nothing and the chang
     options.log.sync = Sync::every_write;
     Model model;
     bool rebuilds = false; // the program may end before a node has its data in its new directory
-    const auto check = [&](const sim::CrashState& crash) -> std::string {
+    const auto check = [&](const sim::detail::CrashState& crash) -> std::string {
         const auto world = crash.world();
         auto store = Store::open("ring", options, world->environment());
         if (!store) return "the ring does not open: " + store.error().message();
@@ -195,7 +196,7 @@ TEST_CASE_TEMPLATE("a crash at any point of a change loses nothing and the chang
         for (const NodeStatus& node : store->cluster().nodes())
             if (!node.is_up) return "node " + std::to_string(node.node.number) + " is down";
         const auto nodes = store->cluster().nodes(); // without any of them, the others have everything
-        store->cluster().crash(nodes[crash.draw % nodes.size()].node).value();
+        store->cluster().faults().crash(nodes[crash.draw % nodes.size()].node).value();
         return wrong(*store, model, keys);
     };
     const auto crash_during = [&](auto prepare, auto change) {
@@ -207,7 +208,7 @@ TEST_CASE_TEMPLATE("a crash at any point of a change loses nothing and the chang
         const bool has_leader = std::is_same_v<Store, SlottedLeaders>; // then there are more writes to crash in
         const std::uint64_t every = (has_leader ? 100 : 8) * crash_every(), every_max = has_leader ? 300 : 50;
         const std::uint64_t only = from_environment("KVILT_CRASH_POINT", 0);
-        sim::CrashTester crashes({.every = std::min(every, every_max), .only = only}, check);
+        sim::detail::CrashTester crashes({.every = std::min(every, every_max), .only = only}, check);
         crashes.watch(world);
         change(store.cluster()).value();
         crashes.unwatch(world);
@@ -217,7 +218,7 @@ TEST_CASE_TEMPLATE("a crash at any point of a change loses nothing and the chang
     const auto nothing = [](auto) {};
     CHECK(crash_during(nothing, [](auto cluster) { return cluster.join({.directory = "disk"}); }) == "");
     CHECK(crash_during(nothing, [](auto cluster) { return cluster.leave(NodeId{2}); }) == "");
-    const auto crash_one = [](auto cluster) { cluster.crash(NodeId{0}).value(); };
+    const auto crash_one = [](auto cluster) { cluster.faults().crash(NodeId{0}).value(); };
     CHECK(crash_during(crash_one, [](auto cluster) { return cluster.remove(NodeId{0}); }) == "");
     rebuilds = true;
     const auto replace = [](auto cluster) { return cluster.replace(NodeId{1}, {.directory = "disk"}); };
@@ -283,12 +284,12 @@ TEST_CASE("threads that need the same lagging follower do not interrupt one anot
     {
         SlottedLeaders store = SlottedLeaders::open("ring", small<SlottedLeaders>(3), before.environment()).value();
         store.put(key(0), value(0)).value();
-        store.cluster().crash(NodeId{2}).value();
+        store.cluster().faults().crash(NodeId{2}).value();
         for (int n = 0; n < 1'000; ++n) store.put(key(n), std::string(1'000, 'x')).value();
         world = before.kill(); // so the leader does not remember its last writes
     }
     SlottedLeaders store = SlottedLeaders::open("ring", small<SlottedLeaders>(3), world->environment()).value();
-    store.cluster().crash(NodeId{1}).value();
+    store.cluster().faults().crash(NodeId{1}).value();
     world->on_call([](const Call& call) { // threads take turns then, also on one core
         if (!call.done && call.kind == CallKind::sync) std::this_thread::sleep_for(std::chrono::microseconds(200));
     });
@@ -344,7 +345,7 @@ TEST_CASE_TEMPLATE("a change known to only one node spreads when that node start
         world.clear_faults();
         if (joined) break;
         ++refused;
-        store.cluster().crash(NodeId{0}).value();
+        store.cluster().faults().crash(NodeId{0}).value();
         store.cluster().start(NodeId{0}).value();
         CHECK(store.get(key(0)).value() == value(0));
         store.put(key(0), value(1)).value();
@@ -406,7 +407,7 @@ TEST_CASE("a membership change transfers little more than the node's share") {
     const MoveReport joined = store.cluster().join().value();
     CHECK(is_ideal(joined, 5));
     CHECK(is_ideal(store.cluster().leave(NodeId{1}).value(), 5));
-    store.cluster().crash(NodeId{2}).value();
+    store.cluster().faults().crash(NodeId{2}).value();
     CHECK(is_ideal(store.cluster().remove(NodeId{2}).value(), 4));
 }
 

@@ -9,7 +9,8 @@
 #include <vector>
 
 using namespace kvilt;
-using namespace kvilt::cluster;
+using namespace kvilt::detail::ring;
+using namespace kvilt::detail::shards;
 
 namespace {
 

@@ -1,5 +1,5 @@
 // Checks that siblings survive when their shard moves, even to a node that held it before.
-#include <kvilt/testing/sim/random.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 
 #include "../../seed.hpp"
 #include "../ring.hpp"
@@ -7,6 +7,7 @@
 #include <set>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -16,7 +17,7 @@ using Values = std::set<std::string>;
 // Writes without a context, which replace nothing, while links are cut and nodes join and leave. Returns how many
 // acknowledged values are gone.
 std::size_t lost_values(std::uint64_t seed) {
-    sim::DeterministicRandom random(seed);
+    sim::detail::DeterministicRandom random(seed);
     MemoryWorld world({.seed = seed});
     Siblings store = Siblings::open("ring", small<Siblings>(4), world.environment()).value();
     auto cluster = store.cluster();
@@ -30,20 +31,20 @@ std::size_t lost_values(std::uint64_t seed) {
         const std::vector<NodeId> present = nodes();
         const auto any = [&] { return present[random.below(present.size())]; };
         if (random.below(15) == 0) {
-            cluster.heal_all();
+            cluster.faults().heal_all();
             if (present.size() < 5)
                 cluster.join().value();
             else
                 cluster.leave(any()).value();
             continue;
         }
-        if (random.below(3) == 0) cluster.cut(any(), any());
-        if (random.below(6) == 0) cluster.heal_all();
+        if (random.below(3) == 0) cluster.faults().cut(any(), any());
+        if (random.below(6) == 0) cluster.faults().heal_all();
         const std::string name = key(static_cast<int>(random.below(6)));
         const std::string text = value(step);
         if (store.via(any()).put(name, text)) written[name].insert(text);
     }
-    cluster.heal_all();
+    cluster.faults().heal_all();
     cluster.repair().value();
     std::size_t lost = 0;
     for (const auto& [name, values] : written) {

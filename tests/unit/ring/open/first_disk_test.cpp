@@ -7,6 +7,7 @@
 namespace first_disk {
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using Tutorial = documented::TutorialRing;
 
 struct Disks {
@@ -90,9 +91,9 @@ TEST_CASE_FIXTURE(Disks, "a ring's directory may return after it was created aga
 }
 
 TEST_CASE_FIXTURE(Disks, "a ring rewrites its own damaged manifest") {
-    REQUIRE(world.flip("/a/ring/" + engine::manifest_name(1), 9, 1));
+    REQUIRE(world.flip("/a/ring/" + detail::engine::manifest_name(1), 9, 1));
     check_whole("old");
-    CHECK(engine::Manifest::read(environment, "/a/ring").has_value());
+    CHECK(detail::engine::Manifest::read(environment, "/a/ring").has_value());
 }
 
 TEST_CASE_FIXTURE(Disks, "a ring heals if its own manifest and two of its nodes are damaged") {
@@ -105,7 +106,7 @@ TEST_CASE_FIXTURE(Disks, "health() reports the ring's own directory until it is 
     world.inject({.for_ever = true, .path = "/a/ring"});
     auto store = open().value();
     store.cluster().maintain();
-    CHECK(store.cluster().health().at(0).kind == ProblemKind::directory_failed);
+    CHECK(store.cluster().health().at(0).kind == HealthProblem::Kind::directory_failed);
     world.clear_faults();
     world.clock().advance(1min);
     store.cluster().maintain();

@@ -4,6 +4,7 @@
 #include <optional>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -61,7 +62,7 @@ TEST_CASE_TEMPLATE("a node stored in the ring's lost directory is down until it 
     {
         auto store = Store::open("ring", options, world.environment()).value();
         put_all(store, 50);
-        if (!std::is_same_v<Store, ReadOne>) store.cluster().crash(NodeId{1}).value();
+        if (!std::is_same_v<Store, ReadOne>) store.cluster().faults().crash(NodeId{1}).value();
         put_all(store, 100);
     }
     lose_disk(world, "ring/node-0");
@@ -116,7 +117,7 @@ TEST_CASE("a different replication factor is rejected but different quorum sizes
 TEST_CASE("after a change of R and W no acknowledged write is missed") {
     const auto written_by_two = [](MemoryWorld& world) {
         auto store = Slotted::open("ring", on_disks<Slotted>(), world.environment()).value();
-        store.cluster().crash(NodeId{1}).value();
+        store.cluster().faults().crash(NodeId{1}).value();
         put_all(store, 100);
     };
     MemoryWorld world;
@@ -189,7 +190,7 @@ TEST_CASE_TEMPLATE("a node restored from an old backup is rebuilt and old values
             for (int n = 0; n < 50; ++n) store->erase(key(n)).value();
             CHECK(store->cluster().repair().value().purged_keys == 50);
             if (end == End::of_the_node) {
-                store->cluster().crash(NodeId{1}).value();
+                store->cluster().faults().crash(NodeId{1}).value();
                 restore(world, "disk-1", before);
                 CHECK(store->cluster().start(NodeId{1}).error() == Errc::not_found);
             } else {
@@ -217,12 +218,12 @@ TEST_CASE("a ring written by version 0.1.0 opens and its nodes are recorded") {
         store.close().value();
     }
     using EnginePolicies =
-        engine::EnginePolicies<memtable::Art<>, log::Mapped, table::Lsm<>, conflict::LastWriteWins<>>;
+        detail::engine::EnginePolicies<memtable::Art<>, log::Mapped, table::Lsm<>, conflict::LastWriteWins<>>;
     for (const char* directory : {"ring/node-0", "disk-1", "disk-2", "disk-3"}) { // version 0.1.0 recorded nothing
-        engine::OptionsOf<EnginePolicies> chosen;
-        chosen.formats = engine::Manifest::read(world.environment(), directory).value().state().formats;
-        auto engine = engine::EngineOf<EnginePolicies>::open(chosen, directory, world.environment()).value();
-        engine->write(cluster::StoredKey::own("ring"), std::nullopt, Always(), {}).value();
+        detail::engine::OptionsOf<EnginePolicies> chosen;
+        chosen.formats = detail::engine::Manifest::read(world.environment(), directory).value().state().formats;
+        auto engine = detail::engine::EngineOf<EnginePolicies>::open(chosen, directory, world.environment()).value();
+        engine->write(detail::ring::StoredKey::own("ring"), std::nullopt, Always(), {}).value();
         engine->close().value();
     }
     const Files old = copy(world, "disk-1");

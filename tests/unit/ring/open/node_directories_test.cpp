@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -17,7 +18,7 @@ void fill(Slotted& store) {
     for (int i = 0; i < 100; ++i) store.put(key(i), value(i)).value();
 }
 void check_complete(Slotted& store) {
-    for (const Problem& problem : store.cluster().health()) FAIL_CHECK(problem.text);
+    for (const HealthProblem& problem : store.cluster().health()) FAIL_CHECK(problem.text);
     CHECK(store.cluster().differences().value() == 0);
     for (int i = 0; i < 100; ++i) REQUIRE(store.get(key(i)).value() == value(i));
 }
@@ -64,9 +65,9 @@ TEST_CASE("relative directories of nodes are resolved once and a renamed ring ke
         REQUIRE(::chdir((root / "elsewhere").c_str()) == 0);
         files.rename("../ring", "../renamed").value();
         for (const std::uint32_t node : {0u, 3u}) {
-            store.cluster().crash(NodeId{node}).value();
+            store.cluster().faults().crash(NodeId{node}).value();
             store.cluster().start(NodeId{node}).value();
-            store.cluster().crash(NodeId{node}).value();
+            store.cluster().faults().crash(NodeId{node}).value();
             store.cluster().rebuild(NodeId{node}).value();
         }
         for (int i = 0; i < 100; ++i) REQUIRE(store.get(key(i)).value() == value(i));
@@ -268,9 +269,9 @@ TEST_CASE("destroy leaves no node behind that would bring a ring's data back") {
     CHECK(refused.error().message().contains("only 2 of the 3"));
     check_opens_complete(root / "ring", options);
 
-    auto formats = engine::Manifest::read(Environment::system(), root / "ring").value().state().formats;
+    auto formats = detail::engine::Manifest::read(Environment::system(), root / "ring").value().state().formats;
     std::erase_if(formats, [](const auto& format) { return format.first == "partition layout"; });
-    CHECK(destroying::initial_node_count(formats) == 3); // as with partition::Single, whose layout is empty
+    CHECK(detail::removal::initial_node_count(formats) == 3); // as with partition::Single, whose layout is empty
 
     kvilt::destroy(root / "ring", {.node_directories = {root / "1", root / "2"}}).value();
     CHECK(!Slotted::open(root / "ring", options).value().contains(key(1)).value());

@@ -15,24 +15,26 @@
 #include <string>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
-using EnginePolicies = engine::EnginePolicies<memtable::Art<>, log::Written, table::None, conflict::LastWriteWins<>>;
-using Ring = cluster::RingParts<EnginePolicies, partition::Ring<1>, replication::Quorum<3, 2, 2>>;
-using Member = cluster::Member<Ring>;
+using EnginePolicies =
+    detail::engine::EnginePolicies<memtable::Art<>, log::Written, table::None, conflict::LastWriteWins<>>;
+using Ring = detail::ring::RingParts<EnginePolicies, partition::Ring<1>, replication::Quorum<3, 2, 2>>;
+using Member = detail::ring::Member<Ring>;
 
 // One node of a ring of three, without the others.
 class SingleNode {
 public:
     SingleNode() { begin(true); }
     void begin(bool fresh) {
-        engine::OptionsOf<EnginePolicies> options;
+        detail::engine::OptionsOf<EnginePolicies> options;
         options.create = fresh;
         options.memory_bytes_max = 1_MiB;
         const Environment environment = world_.environment();
-        auto engine = engine::EngineOf<EnginePolicies>::open(options, "node", environment).value();
-        const cluster::RingContext<Ring> context{placement_, network_, environment};
+        auto engine = detail::engine::EngineOf<EnginePolicies>::open(options, "node", environment).value();
+        const detail::ring::RingContext<Ring> context{placement_, network_, environment};
         member = Member::open(NodeId{0}, std::move(engine), context).value();
     }
     void restart() {
@@ -41,8 +43,8 @@ public:
         begin(false);
     }
 
-    Result<bool> write(Bytes key, Bytes value) { return write(key, Kind::put, value); }
-    Result<bool> erase(Bytes key) { return write(key, Kind::tombstone, {}); }
+    Result<bool> write(Bytes key, Bytes value) { return write(key, RecordKind::put, value); }
+    Result<bool> erase(Bytes key) { return write(key, RecordKind::tombstone, {}); }
     std::size_t dirty_shards() const {
         std::size_t dirty = 0;
         for (ShardId shard = 0; shard < placement_.shards(); ++shard)
@@ -56,7 +58,7 @@ public:
     std::unique_ptr<Member> member{};
 
 private:
-    Result<bool> write(Bytes key, Kind kind, Bytes value) {
+    Result<bool> write(Bytes key, RecordKind kind, Bytes value) {
         std::string scratch;
         const Cell cell =
             Ring::Conflict::write(nullptr, {}, member->coordinator().stamp(), kind, value, scratch).value();

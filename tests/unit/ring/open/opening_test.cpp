@@ -7,6 +7,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -53,7 +54,7 @@ TEST_CASE("an unmounted disk receives no data and its node resumes once it is mo
         CHECK(missing(store) == 0);
         const auto health = store.cluster().health();
         REQUIRE(!health.empty());
-        CHECK(health.front().kind == ProblemKind::node_lost);
+        CHECK(health.front().kind == HealthProblem::Kind::node_lost);
         CHECK(has(health.front().text, "b contains no data for node 1: mount its disk there"));
         store.put(key(0), "later").value();
         store.put(key(0), value(0)).value();

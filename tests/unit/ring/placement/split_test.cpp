@@ -1,8 +1,8 @@
 // Tests shard splits while the ring is in use and its membership changes.
 #include <kvilt/ring/rebalancer.hpp>
 #include <kvilt/table.hpp>
-#include <kvilt/testing/sim/crash_tester.hpp>
-#include <kvilt/testing/sim/random.hpp>
+#include <kvilt/testing/detail/sim/crash_tester.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 
 #include "../../../from_environment.hpp"
 #include "../../seed.hpp"
@@ -12,13 +12,14 @@
 #include <optional>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
 
 template <class Store>
 Result<MoveReport> split_at_row(Store& store, Bytes placed) {
-    return cluster::MemberChanges(detail::BackendAccess::backend(store)).split({std::string(placed)}, {});
+    return detail::ring::MemberChanges(detail::BackendAccess::backend(store)).split({std::string(placed)}, {});
 }
 
 // A ring, and a std::map with what should be in it.
@@ -90,8 +91,8 @@ private:
         }
         auto& node = detail::BackendAccess::backend(*store_);
         std::vector<std::string> placed;
-        for (auto row = node.cursor(prefix(table_marker), {}, KeySpace::all); row.next();)
-            placed.emplace_back(placed_part(row.key()));
+        for (auto row = node.cursor(prefix(detail::table_marker), {}, KeySpace::all); row.next();)
+            placed.emplace_back(detail::placed_part(row.key()));
         if (!placed.empty()) split_at_row(*store_, placed[random_.below(placed.size())]).value();
     }
     void interrupt() {
@@ -157,7 +158,7 @@ private:
             store_->cluster().leave(any_node()).value();
     }
 
-    sim::DeterministicRandom random_;
+    sim::detail::DeterministicRandom random_;
     MemoryWorld world_{};
     typename Store::Options options_{};
     std::optional<Store> store_{};
@@ -198,7 +199,7 @@ TEST_CASE_TEMPLATE("a crash at any point of a split loses nothing and the next s
     MemoryWorld world({.file_bytes_max = 1_MiB});
     Store store = Store::open("ring", options, world.environment()).value();
     for (int n = 0; n < keys; ++n) store.put(key(1'000 + n), value(n)).value();
-    const auto check = [&](const sim::CrashState& crash) -> std::string {
+    const auto check = [&](const sim::detail::CrashState& crash) -> std::string {
         const auto left = crash.world();
         auto reopened = Store::open("ring", options, left->environment());
         if (!reopened) return "the ring does not open: " + reopened.error().message();
@@ -206,12 +207,12 @@ TEST_CASE_TEMPLATE("a crash at any point of a split loses nothing and the next s
         if (const auto again = reopened->cluster().split(key(1'040)); !again) return again.error().message();
         if (const auto next = reopened->cluster().split(key(1'060)); !next) return next.error().message();
         if (reopened->cluster().repair().value().cells != 0) return "replicas differ";
-        reopened->cluster().crash(NodeId{static_cast<std::uint32_t>(crash.draw % 4)}).value();
+        reopened->cluster().faults().crash(NodeId{static_cast<std::uint32_t>(crash.draw % 4)}).value();
         return wrong(*reopened);
     };
     const std::uint64_t every = 16 * crash_every(), every_max = 50;
     const std::uint64_t only = from_environment("KVILT_CRASH_POINT", 0);
-    sim::CrashTester crashes({.every = std::min(every, every_max), .only = only}, check);
+    sim::detail::CrashTester crashes({.every = std::min(every, every_max), .only = only}, check);
     crashes.watch(world);
     store.cluster().split(key(1'040)).value();
     store.cluster().split(key(1'020)).value();
@@ -227,7 +228,7 @@ TEST_CASE_TEMPLATE("a hot prefix is split until the load is balanced and then sp
     Store store = Store::open("ring", small<Store>(5), world.environment()).value();
     for (int n = 0; n < keys; ++n) store.put(key(1'000 + n), value(n)).value();
     Rebalancer<Store> rebalancer(store);
-    sim::DeterministicRandom random(seed());
+    sim::detail::DeterministicRandom random(seed());
     const auto run = [&](int requests) {
         for (int n = 0; n < requests; ++n) {
             const int chosen = static_cast<int>(random.below(4) == 0 ? random.below(keys) : 700 + random.below(50));
@@ -271,7 +272,7 @@ TEST_CASE_TEMPLATE("a node without shards can leave or be removed", Store, Range
     store.put("key", "value").value(); // one shard, on three nodes
     store.cluster().leave(NodeId{4}).value();
     CHECK(store.cluster().nodes().size() == 4);
-    store.cluster().crash(NodeId{3}).value();
+    store.cluster().faults().crash(NodeId{3}).value();
     store.cluster().remove(NodeId{3}).value();
     CHECK(store.cluster().nodes().size() == 3);
     CHECK(store.cluster().health().empty());

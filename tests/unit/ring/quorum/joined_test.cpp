@@ -8,13 +8,13 @@
 
 using namespace kvilt;
 using Clock = conflict::LastWriteWins<>;
-using JoinedCell = cluster::JoinedCell<Clock>;
+using JoinedCell = detail::ring::JoinedCell<Clock>;
 
 namespace {
 
 struct Stamped {
     Stamped(std::uint64_t time, Bytes value)
-        : cell(Clock::write(nullptr, {}, {.node = {1}, .incarnation = 1, .time = time}, Kind::put, value, stamp)
+        : cell(Clock::write(nullptr, {}, {.node = {1}, .incarnation = 1, .time = time}, RecordKind::put, value, stamp)
                    .value()) {}
     Stamped(const Stamped&) = delete;
     std::string stamp{};

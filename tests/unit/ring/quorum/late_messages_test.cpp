@@ -5,6 +5,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using manual_delivery::HeldMessage;
 using manual_delivery::ManualDeliveryRing;
 using manual_delivery::Ring;
@@ -25,7 +26,7 @@ TEST_CASE("the outcome is unknown if a write succeeds and its duplicate is rejec
     while (HeldMessage held = ring.take(MessageKind::reply, 0)) write.reply(held->message());
     if (!write.done()) write.expire();
     CHECK(ring.at(1, "key") == "value");
-    CHECK(write.result().error() == Errc::unknown);
+    CHECK(write.result().error() == Errc::outcome_unknown);
 }
 
 TEST_CASE("a node ignores replies to requests from before its restart") {
@@ -43,7 +44,7 @@ TEST_CASE("a node ignores replies to requests from before its restart") {
         while (ring.take([](const Message&) { return true; })) {
         }
     }
-    const std::uint64_t former = cluster::Operation::number_of(late->message());
+    const std::uint64_t former = detail::ring::Operation::number_of(late->message());
     ring.crash(0);
     for (int n = 0; n < 100; ++n) CHECK(ring[0].coordinator().next_operation() != former);
 }
@@ -150,7 +151,7 @@ TEST_CASE("a node with a new disk and clock writes stamps above the purged ones 
             ring.finish(early);
             CHECK(ring[2].coordinator().fence_epoch() == ring[0].coordinator().fence_epoch());
         } else {
-            cluster::FenceOperation<Ring::Coordinator> fence(ring[2].coordinator());
+            detail::ring::FenceOperation<Ring::Coordinator> fence(ring[2].coordinator());
             ring.finish(fence);
             REQUIRE(fence.result());
             REQUIRE(ring[2].enter_fence_epoch(fence.new_fence_epoch()));
@@ -201,7 +202,7 @@ TEST_CASE("a write acknowledged by a lost disk is completed by another replica e
         const HeldMessage acknowledged = ring.take(MessageKind::reply, 0);
         ring.lose_disk(2);
         if (fenced) {
-            cluster::FenceOperation<Ring::Coordinator> fence(ring[2].coordinator());
+            detail::ring::FenceOperation<Ring::Coordinator> fence(ring[2].coordinator());
             ring.finish(fence);
             REQUIRE(fence.result());
             REQUIRE(ring[2].enter_fence_epoch(fence.new_fence_epoch()));

@@ -1,11 +1,12 @@
 // Tests vector clocks across many restarts without close(). A key that is always written with its context must stay
 // writable.
-#include <kvilt/testing/sim/crash_tester.hpp>
+#include <kvilt/testing/detail/sim/crash_tester.hpp>
 
 #include "../../../from_environment.hpp"
 #include "../ring.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -19,8 +20,8 @@ std::string context_of_many_restarts() {
     std::string vector;
     for (std::uint64_t restart = 1; restart <= 265; ++restart)
         for (const std::uint64_t number : {std::uint64_t{0}, restart, std::uint64_t{1} << 32})
-            coding::append_varint(vector, number);
-    return cluster::bind_context("cart", vector);
+            detail::coding::append_varint(vector, number);
+    return detail::ring::bind_context("cart", vector);
 }
 
 struct Scenario {
@@ -49,7 +50,8 @@ TEST_CASE("a key can be written with its context after each of many restarts") {
             REQUIRE(read.values.size() == there);
             if (restart != 1) context = read.context;
             if (scenario.replicas_down)
-                for (const NodeId replica : store.cluster().owners("cart")) store.cluster().crash(replica).value();
+                for (const NodeId replica : store.cluster().owners("cart"))
+                    store.cluster().faults().crash(replica).value();
             auto via = store.via(NodeId{static_cast<std::uint32_t>(restart % 6)});
             if (scenario.erases && restart % 2 == 0)
                 store.erase("cart", {.context = context}).value();
@@ -85,7 +87,7 @@ TEST_CASE("fallback nodes accept a thousand writes of a key and writes without c
 TEST_CASE("a ring reopens with all nodes and writes after a crash during startup or shutdown") {
     Sloppy::Options options{.log = {.sync = Sync::every_write, .segment_bytes_min = 4096}, .partition = {.nodes = 4}};
     bool written = false;
-    const auto check = [&](const sim::CrashState& crash) -> std::string {
+    const auto check = [&](const sim::detail::CrashState& crash) -> std::string {
         const auto world = crash.world();
         auto store = Sloppy::open("ring", options, world->environment());
         if (!store) return "the ring does not open: " + store.error().message();
@@ -97,7 +99,7 @@ TEST_CASE("a ring reopens with all nodes and writes after a crash during startup
         return {};
     };
     MemoryWorld world({.file_bytes_max = 1_MiB});
-    sim::CrashTester crashes({.every = crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)}, check);
+    sim::detail::CrashTester crashes({.every = crash_every(), .only = from_environment("KVILT_CRASH_POINT", 0)}, check);
     const auto watch = [&] { // between two syncs a power loss finds the same
         world.on_call([&](const Call& call) {
             if (call.kind == CallKind::sync && !call.done) crashes.point(world, "before a sync of " + call.path);

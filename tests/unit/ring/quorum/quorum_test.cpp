@@ -4,6 +4,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -100,7 +101,7 @@ TEST_CASE("in a network partition the majority continues and the minority reject
     CHECK(minority.get("k").error() == Errc::unavailable);
     majority.put("k", "after").value();
     CHECK(majority.get("k").value() == "after");
-    store.cluster().heal_all();
+    store.cluster().faults().heal_all();
     CHECK(minority.get("k").value() == "after");
     store.cluster().repair().value();
     CHECK(store.cluster().differences().value() == 0);
@@ -113,8 +114,8 @@ TEST_CASE("a write is rejected without sending requests to replicas that cannot 
     const auto other = non_replicas(store, "k").front();
     auto client = store.via(other);
     client.put("k", "old").value();
-    for (const NodeId replica : replicas) store.cluster().cut(replica, other); // cuts the replies
-    CHECK(client.put("k", "new").error() == Errc::unavailable);                // the coordinator knows about the cuts
+    for (const NodeId replica : replicas) store.cluster().faults().cut(replica, other); // cuts the replies
+    CHECK(client.put("k", "new").error() == Errc::unavailable); // the coordinator knows about the cuts
     CHECK(store.get("k").value() == "old");
 }
 
@@ -143,7 +144,7 @@ TEST_CASE("read repair updates stale replicas") {
     store.put("k", "old").value();
     cut_off(store, {replicas[0]});
     store.via(replicas[1]).put("k", "new").value();
-    store.cluster().heal_all();
+    store.cluster().faults().heal_all();
     const auto fetched = store.via(replicas[0]).fetch("k").value();
     CHECK(fetched.values == std::vector<std::string>{"new"});
     CHECK(fetched.replies == 2);
@@ -177,7 +178,7 @@ TEST_CASE("a node that lost its disk does not answer until it is rebuilt and the
     MemoryWorld world;
     auto store = open(world);
     put_all(store, 0, 200);
-    store.cluster().crash(NodeId{3}).value();
+    store.cluster().faults().crash(NodeId{3}).value();
     lose_disk(world, "ring/node-3");
     const auto started = store.cluster().start(NodeId{3});
     REQUIRE(!started);
@@ -298,7 +299,7 @@ TEST_CASE("fetch() fails if a value cannot be decoded as the requested type") {
 }
 
 TEST_CASE("a linearizable scan does not return a write whose sync has failed") {
-    using Linearizable = Of<replication::Quorum<3, 2, 2, Mode::linearizable>>;
+    using Linearizable = Of<replication::Quorum<3, 2, 2, QuorumMode::linearizable>>;
     MemoryWorld world;
     auto store = Linearizable::open("ring", small<Linearizable>(3), world.environment()).value();
     std::string seen;

@@ -8,6 +8,7 @@
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -41,7 +42,7 @@ template <class Partition>
 void check_placement(double tolerated) {
     typename Partition::Options options;
     options.nodes = at_two_sites(12);
-    const cluster::SitePlacement<Partition, 2> placement(typename Partition::Map(options, 6), 6);
+    const detail::ring::SitePlacement<Partition, 2> placement(typename Partition::Map(options, 6), 6);
     std::vector<std::size_t> load(12);
     for (ShardId shard = 0; shard < placement.shards(); ++shard) {
         const auto replicas = placement.replicas(shard);
@@ -89,7 +90,7 @@ TEST_CASE("both sites serve reads and writes while partitioned and converge afte
     REQUIRE(!refused);
     CHECK(refused.error() == Errc::unavailable);
     CHECK(refused.error().message().find("0 of 3 replicas of the key at one of the sites") != std::string::npos);
-    store.cluster().heal_all();
+    store.cluster().faults().heal_all();
     store.cluster().repair().value();
     CHECK(store.cluster().differences().value() == 0);
     for (int i = 0; i < 100; ++i) {
@@ -126,12 +127,12 @@ TEST_CASE("a read at quorum sees what any site has acknowledged and every site s
     // Only these two have the write.
     cut_off(store, {there[0], there[1]});
     store.via(there[0]).put("k", "new").value();
-    store.cluster().heal_all();
+    store.cluster().faults().heal_all();
     CHECK(store.via(here[0]).get("k").value() == std::nullopt);
     CHECK(store.via(here[0]).get("k", level::quorum).value() == "new");
     cut_off(store, {here[0], there[0]}); // these two miss the next one
     store.via(here[1]).put("k", "for all", level::quorum).value();
-    store.cluster().heal_all();
+    store.cluster().faults().heal_all();
     CHECK(store.via(here[0]).get("k").value() == "for all");
     CHECK(store.via(there[0]).get("k").value() == "for all");
 }
@@ -141,7 +142,7 @@ TEST_CASE("a site that has lost all its disks is rebuilt from the other site") {
     auto store = open(world);
     for (int i = 0; i < 100; ++i) store.via(oslo[0]).put(key(i), value(i)).value();
     for (const NodeId node : oslo) {
-        store.cluster().crash(node).value();
+        store.cluster().faults().crash(node).value();
         lose_disk(world, "ring/node-" + std::to_string(node.number));
     }
     store.put("k", "meanwhile").value();

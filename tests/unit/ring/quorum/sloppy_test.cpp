@@ -4,6 +4,7 @@
 #include <set>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -64,7 +65,7 @@ TEST_CASE("both sides of a partition accept writes and healing loses only values
         left.put(key(i), "left").value();
         right.put(key(i + 25), "right").value();
     }
-    store.cluster().heal_all();
+    store.cluster().faults().heal_all();
     const RepairReport report = store.cluster().repair().value();
     CHECK(report.hints_delivered > 0);
     CHECK(store.cluster().differences().value() == 0);
@@ -120,7 +121,7 @@ TEST_CASE("hint storage is bounded: dropped hints are counted and repair makes u
 }
 
 TEST_CASE_TEMPLATE("a hint is kept until it is delivered however long that takes", Store, Sloppy,
-                   Of<replication::Quorum<2, 1, 2, Mode::sloppy>>) {
+                   Of<replication::Quorum<2, 1, 2, QuorumMode::sloppy>>) {
     MemoryWorld world;
     auto store = Store::open("ring", small<Store>(6), world.environment()).value();
     const auto replicas = store.cluster().owners("k");

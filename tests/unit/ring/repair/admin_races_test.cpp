@@ -6,6 +6,7 @@
 #include <future>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -22,7 +23,7 @@ struct Race {
     Race() : store(Store::open("ring", small<Store>(3), world.environment()).value()) {
         for (int n = 0; n < 20; ++n) store.put(key(n), value(n)).value();
         store.flush().value();
-        store.cluster().maintain_every(100ms, {.compare_every = never, .check_every = 1h}).value();
+        store.cluster().maintain_every(100ms, {.anti_entropy_interval = never, .scrub_interval = 1h}).value();
         maintain(1h);
     }
     ~Race() { world.on_call({}); }
@@ -53,7 +54,7 @@ void cause(Trouble trouble, Race<Store>& race) {
         race.world.inject({.kind = CallKind::sync, .path = "node-1"});
         race.store.put("synced", "", {.sync = true}).value();
     } else if (trouble == Trouble::crashed) {
-        race.store.cluster().crash(victim).value();
+        race.store.cluster().faults().crash(victim).value();
     } else {
         const auto names = race.world.files().list("ring/node-1").value();
         for (const std::string& name : names)
@@ -75,7 +76,7 @@ bool interrupt_maintenance(Trouble trouble, bool crashes, int point) {
         if (call.done || !is_on(call, victim.number)) return;
         if (++calls == point) {
             admin = std::async(std::launch::async, [&] {
-                (void)(crashes ? race.store.cluster().crash(victim) : race.store.cluster().stop(victim));
+                (void)(crashes ? race.store.cluster().faults().crash(victim) : race.store.cluster().stop(victim));
                 has_returned = true;
             });
             admin.wait_for(head_start);
@@ -106,7 +107,7 @@ void crash_during(auto prepare, auto request, auto check) {
             prepare(world, store);
             world.on_call([&](const Call& call) {
                 if (call.done || ++calls != point) return;
-                crashed = std::async(std::launch::async, [&] { return store.cluster().crash(node); });
+                crashed = std::async(std::launch::async, [&] { return store.cluster().faults().crash(node); });
                 eventually([&] { return !detail::BackendAccess::backend(store).node_slot(node).is_running(); });
             });
             const auto result = request(store);
@@ -142,7 +143,7 @@ TEST_CASE_TEMPLATE("a put moves on if the replica that it has chosen goes down",
 TEST_CASE("a put fails only if its leader goes down after executing it") {
     crash_during<Leaders>([](MemoryWorld&, Leaders&) {}, [](Leaders& store) { return store.put("key", "value"); },
                           [](Leaders& store, const auto& put) {
-                              CHECK((put.has_value() || put.error() == Errc::unknown));
+                              CHECK((put.has_value() || put.error() == Errc::outcome_unknown));
                               CHECK(store.get("key").value() == "value"); // the leader is back, and has the write
                           });
 }
@@ -154,7 +155,7 @@ TEST_CASE("a read moves on if its leader goes down while a follower is catching 
         cut_off(store, {leader});
         for (int n = 0; n < 300; ++n) // too many for a catch-up in one step
             store.via(leader).put("key", "value", {.level = ConsistencyLevel::one}).value();
-        store.cluster().heal_all();
+        store.cluster().faults().heal_all();
     };
     crash_during<Leaders>(
         leave_followers_behind, [](Leaders& store) { return store.get("key"); },
@@ -170,15 +171,15 @@ TEST_CASE("a queue refuses the updates that it drops, but not the one that it is
         }
         std::promise<void> entered, released;
     } node;
-    cluster::NodeQueue queue(node, 1_MiB);
-    const auto running = std::make_shared<cluster::Mailbox>(), waiting = std::make_shared<cluster::Mailbox>();
+    detail::ring::NodeQueue queue(node, 1_MiB);
+    const auto running = std::make_shared<detail::ring::Mailbox>(), waiting = std::make_shared<detail::ring::Mailbox>();
     for (const auto& mailbox : {running, waiting})
         CHECK(queue.push({.kind = MessageKind::update}, mailbox, [] { return true; }));
     node.entered.get_future().wait();
     const std::jthread admin([&] { queue.discard(); });
-    const auto refusal = waiting->take(cluster::steady_us() + to_us(120s));
+    const auto refusal = waiting->take(detail::ring::steady_us() + detail::to_us(120s));
     node.released.set_value();
-    const auto reply = running->take(cluster::steady_us() + to_us(120s));
+    const auto reply = running->take(detail::ring::steady_us() + detail::to_us(120s));
     CHECK((refusal != nullptr && refusal->message().error == Errc::closed));
     CHECK((reply != nullptr && !reply->message().error));
 }
@@ -196,7 +197,8 @@ TEST_CASE_TEMPLATE("maintenance does not restart a node that it sees in the midd
     {
         const std::jthread writer([&] { CHECK(race.store.put("in flight", "").has_value()); });
         entered.get_future().wait();
-        const std::jthread admin([&] { CHECK(race.store.cluster().crash(victim).has_value()); }); // waits for the put
+        const std::jthread admin(
+            [&] { CHECK(race.store.cluster().faults().crash(victim).has_value()); }); // waits for the put
         const auto& slot = detail::BackendAccess::backend(race.store).node_slot(victim);
         CHECK(eventually([&] { return !slot.is_running(); }));
         CHECK(slot.down_us() == 0);

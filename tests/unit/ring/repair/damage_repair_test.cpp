@@ -33,7 +33,7 @@ struct DamagedRing {
         store->put(key(n), text, {.context = context}).value();
     }
     void flush() {
-        if constexpr (Store::template has<Capability::tables>) store->flush().value();
+        if constexpr (Store::template has<Capability::sstables>) store->flush().value();
     }
     void open() { store.emplace(Store::open("ring", {}, world->environment()).value()); }
     void close() {
@@ -82,7 +82,7 @@ struct DamagedRing {
     }
     std::string problems() {
         std::string text;
-        for (const Problem& problem : store->cluster().health()) text += problem.text + "\n";
+        for (const HealthProblem& problem : store->cluster().health()) text += problem.text + "\n";
         return text;
     }
     void check_healed() {
@@ -98,7 +98,7 @@ struct DamagedRing {
 TEST_CASE_TEMPLATE("a ring heals bad bits on all of its disks", Store, Careful, presets::DynamoDb, presets::Riak,
                    presets::RedisCluster) {
     for (const bool flushes : {false, true}) {
-        if (flushes && !Store::template has<Capability::tables>) continue;
+        if (flushes && !Store::template has<Capability::sstables>) continue;
         CAPTURE(flushes);
         DamagedRing<Store> ring(flushes);
         for (int node = 0; node < 3; ++node)
@@ -115,7 +115,8 @@ TEST_CASE("a repair copies the intact keys in batches") {
     ring.damage_value(0, 100);
     ring.open();
     ring.world->on_call([&](const Call& call) {
-        writes += call.done && call.kind == CallKind::write && call.path.contains(cluster::StagedFiles::subdirectory);
+        writes +=
+            call.done && call.kind == CallKind::write && call.path.contains(detail::ring::StagedFiles::subdirectory);
     });
     ring.maintain();
     CHECK(writes > 0);
@@ -133,7 +134,7 @@ TEST_CASE("a request that needs a node waits for the end of its repair") {
         if (const std::string path = "ring/node-0/" + name; name.starts_with("table-"))
             world.memory().flip(path, world.memory().contents(path).value().find("<value>"), 1).value();
     world.hang([](const Call& call) {
-        return call.kind == CallKind::write && call.path.contains(cluster::StagedFiles::subdirectory);
+        return call.kind == CallKind::write && call.path.contains(detail::ring::StagedFiles::subdirectory);
     });
     CHECK(!store.verify().has_value());
     REQUIRE(eventually([&] { return world.stuck_calls() > 0; }));
@@ -182,12 +183,12 @@ TEST_CASE("a replica that has missed a write does not replace its damaged copies
             ring.store.emplace(
                 Careful::open("ring", {.replication = {.hint_bytes_max = 0}}, ring.world->environment()).value());
             auto cluster = ring.store->cluster();
-            (end == "all killed" ? cluster.crash(NodeId{2}) : cluster.stop(NodeId{2})).value();
+            (end == "all killed" ? cluster.faults().crash(NodeId{2}) : cluster.stop(NodeId{2})).value();
             for (int n = 0; n < keys; ++n) ring.put(n, ring.current(keys + n));
             flushes ? ring.flush() : ring.store->sync().value();
             ring.store->put("last", "", {.sync = true}).value();
             if (end != "closed")
-                for (const std::uint32_t node : {0U, 1U}) cluster.crash(NodeId{node}).value();
+                for (const std::uint32_t node : {0U, 1U}) cluster.faults().crash(NodeId{node}).value();
             ring.store.reset();
             for (const int node : {0, 1}) ring.damage_value(node, keys + 100);
             ring.open();
@@ -306,7 +307,7 @@ TEST_CASE("presets::RedisCluster rebuilds a disk, even if only one other node ca
         auto store =
             presets::RedisCluster::open("ring", small<presets::RedisCluster>(nodes), world.environment()).value();
         for (int n = 0; n < 50; ++n) store.put(key(n), value(n)).value();
-        store.cluster().crash(NodeId{0}).value();
+        store.cluster().faults().crash(NodeId{0}).value();
         lose_disk(world, "ring/node-0");
         for (const std::uint32_t node : {0U, 1U}) store.cluster().rebuild(NodeId{node}).value();
         for (int n = 0; n < 50; ++n) CHECK(store.get(key(n)).value() == value(n));

@@ -7,6 +7,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -24,7 +25,7 @@ void put_all(Careful& store) {
 
 std::string problems(Careful& store) {
     std::string text;
-    for (const Problem& problem : store.cluster().health()) text += problem.text + "\n";
+    for (const HealthProblem& problem : store.cluster().health()) text += problem.text + "\n";
     return text;
 }
 
@@ -176,7 +177,7 @@ TEST_CASE("a node whose disk is never replaced leaves the ring and its replicas 
     const MaintainOptions options{.remove_after = 1h};
     maintain(store, world, 90, options);
     CHECK(store.cluster().nodes().size() == 4); // as long as it runs, it can read its files
-    store.cluster().crash(NodeId{1}).value();
+    store.cluster().faults().crash(NodeId{1}).value();
     maintain(store, world, 50, options);
     CHECK(store.cluster().nodes().size() == 4);
     CHECK(problems(store) != "");
@@ -222,7 +223,7 @@ TEST_CASE("close() does not wait for a rebuild and the rebuild resumes on reopen
     {
         Careful store = Careful::open("ring", small<Careful>(4), environment).value();
         put_all(store);
-        store.cluster().crash(NodeId{1}).value();
+        store.cluster().faults().crash(NodeId{1}).value();
         lose_disk(world, "ring/node-1");
         std::atomic<bool> begun{false};
         auto& closing = kvilt::detail::BackendAccess::backend(store).upkeep().closing;
@@ -326,7 +327,7 @@ TEST_CASE("a ring opens and rebuilds a node whose overdue compaction hits corrup
     Careful store = open(world, 3);
     REQUIRE(problems(store).contains("damaged files prevent it from reclaiming space"));
     for (int n = 0; n < keys; ++n) REQUIRE(store.get(key(n)).value() == value(n));
-    store.cluster().crash(NodeId{1}).value();
+    store.cluster().faults().crash(NodeId{1}).value();
     store.cluster().start(NodeId{1}).value();
     maintain(store, world, 10);
     check_all(store);
@@ -357,7 +358,7 @@ TEST_CASE("replace() carries over the hints that full nodes have no room for") {
     FullRing full;
     auto cluster = full.store->cluster();
     cluster.replace(NodeId{0}, {.directory = "3"}).value();
-    for (const std::uint32_t node : {1U, 2U}) cluster.crash(NodeId{node}).value();
+    for (const std::uint32_t node : {1U, 2U}) cluster.faults().crash(NodeId{node}).value();
     for (int n = 0; n < 100; ++n)
         full.store->via(NodeId{0}).put(key(-1 - n), FullRing::large(n), {.level = ConsistencyLevel::one}).value();
     for (const std::uint32_t node : {1U, 2U}) (void)cluster.start(NodeId{node}); // it runs, but rejects the hints
@@ -374,14 +375,14 @@ TEST_CASE("repair() rebuilds a node whose files are damaged but not while anothe
     auto cluster = store.cluster();
     put_all(store);
     store.flush().value();
-    cluster.crash(NodeId{1}).value(); // so that it must read its files to compute the digests
+    cluster.faults().crash(NodeId{1}).value(); // so that it must read its files to compute the digests
     const auto names = world.files().list("ring/node-1").value();
     for (const std::string& name : names)
         if (name.starts_with("table-")) world.flip("ring/node-1/" + name, 20'000, 1).value();
     cluster.start(NodeId{1}).value();
     SUBCASE("no other disk is lost") { CHECK(cluster.repair().value().rebuilt == 1); }
     SUBCASE("another disk is lost") {
-        cluster.crash(NodeId{3}).value();
+        cluster.faults().crash(NodeId{3}).value();
         lose_disk(world, "ring/node-3");
         const auto refused = cluster.repair();
         REQUIRE(!refused);

@@ -2,6 +2,7 @@
 #include "../ring.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -16,16 +17,16 @@ void put_all(Strict& store, int begin, int end) {
     for (int n = begin; n < end; ++n) store.put(key(n), value(n)).value();
 }
 
-using Kinds = std::vector<std::pair<ProblemKind, std::uint32_t>>;
+using Kinds = std::vector<std::pair<HealthProblem::Kind, std::uint32_t>>;
 
 Kinds kinds(Strict& store) {
     Kinds kinds;
-    for (const Problem& problem : store.cluster().health()) kinds.emplace_back(problem.kind, problem.node.number);
+    for (const HealthProblem& problem : store.cluster().health()) kinds.emplace_back(problem.kind, problem.node.number);
     return kinds;
 }
 
-std::string text(Strict& store, ProblemKind kind) {
-    for (const Problem& problem : store.cluster().health())
+std::string text(Strict& store, HealthProblem::Kind kind) {
+    for (const HealthProblem& problem : store.cluster().health())
         if (problem.kind == kind) return problem.text;
     return "";
 }
@@ -61,19 +62,19 @@ TEST_CASE("health() reports a down node with its downtime and the data held for 
     MemoryWorld world;
     auto store = open(world);
     put_all(store, 0, 100);
-    store.cluster().crash(NodeId{1}).value();
+    store.cluster().faults().crash(NodeId{1}).value();
     world.clock().advance(3min);
-    CHECK(kinds(store) == Kinds{{ProblemKind::node_down, 1}});
-    has(text(store, ProblemKind::node_down), "node 1 has been down for 3 minutes");
+    CHECK(kinds(store) == Kinds{{HealthProblem::Kind::node_down, 1}});
+    has(text(store, HealthProblem::Kind::node_down), "node 1 has been down for 3 minutes");
     store.cluster().stop(NodeId{3}).value();
-    CHECK(kinds(store) == Kinds{{ProblemKind::node_down, 1}, {ProblemKind::node_stopped, 3}});
+    CHECK(kinds(store) == Kinds{{HealthProblem::Kind::node_down, 1}, {HealthProblem::Kind::node_stopped, 3}});
     store.cluster().start(NodeId{3}).value();
 
     for (int n = 0; n < 50; ++n) store.erase(key(n)).value();
-    has(text(store, ProblemKind::tombstones_kept), "because node 1 is down");
-    has(text(store, ProblemKind::hints_waiting), "to nodes that were down");
+    has(text(store, HealthProblem::Kind::tombstones_kept), "because node 1 is down");
+    has(text(store, HealthProblem::Kind::hints_waiting), "to nodes that were down");
     store.cluster().start(NodeId{1}).value();
-    CHECK(kinds(store) == Kinds{{ProblemKind::replicas_differ, 1}, {ProblemKind::replicas_differ, 3}});
+    CHECK(kinds(store) == Kinds{{HealthProblem::Kind::replicas_differ, 1}, {HealthProblem::Kind::replicas_differ, 3}});
     store.cluster().repair().value();
     CHECK(kinds(store).empty());
 }
@@ -82,12 +83,12 @@ TEST_CASE("health() reports how many shards a lost disk affects") {
     MemoryWorld world;
     auto store = open(world);
     put_all(store, 0, 100);
-    store.cluster().crash(NodeId{1}).value();
+    store.cluster().faults().crash(NodeId{1}).value();
     lose_disk(world, "ring/node-1");
     CHECK_FALSE(store.cluster().start(NodeId{1}));
-    CHECK(kinds(store) == Kinds{{ProblemKind::node_lost, 1}});
-    has(text(store, ProblemKind::node_lost), "ring/node-1 contains no data for node 1");
-    has(text(store, ProblemKind::node_lost), " shards have lost a replica; start() the node");
+    CHECK(kinds(store) == Kinds{{HealthProblem::Kind::node_lost, 1}});
+    has(text(store, HealthProblem::Kind::node_lost), "ring/node-1 contains no data for node 1");
+    has(text(store, HealthProblem::Kind::node_lost), " shards have lost a replica; start() the node");
     CHECK(store.cluster().nodes()[1].directory == "ring/node-1");
     store.cluster().rebuild(NodeId{1}).value();
     CHECK(kinds(store).empty());
@@ -99,9 +100,9 @@ TEST_CASE("health() names a node that rejects writes and gives the reason") {
     put_all(store, 0, 100);
     world.inject({.kind = CallKind::sync, .os_code = ENOSPC, .for_ever = true, .path = "node-2"});
     (void)store.sync();
-    CHECK(kinds(store) == Kinds{{ProblemKind::node_read_only, 2}});
-    has(text(store, ProblemKind::node_read_only), "node 2 is read-only: ");
-    has(text(store, ProblemKind::node_read_only), "maintain() tries to resume");
+    CHECK(kinds(store) == Kinds{{HealthProblem::Kind::node_read_only, 2}});
+    has(text(store, HealthProblem::Kind::node_read_only), "node 2 is read-only: ");
+    has(text(store, HealthProblem::Kind::node_read_only), "maintain() tries to resume");
     world.clear_faults();
     store.resume().value();
     CHECK(kinds(store).empty());
@@ -118,7 +119,7 @@ TEST_CASE("health() names a node that hit corruption until its files are scrubbe
         if (name.starts_with("table-")) world.flip("ring/node-0/" + name, 20'000, 0x10).value();
     store.cluster().start(NodeId{0}).value();
     for (int n = 0; n < 2000; ++n) CHECK(store.get(key(n)).value() == value(n)); // the other replicas answer
-    has(text(store, ProblemKind::node_damaged), "node 0 has encountered corrupt data");
+    has(text(store, HealthProblem::Kind::node_damaged), "node 0 has encountered corrupt data");
     CHECK(store.cluster().scrub().value() == 1);
     CHECK(kinds(store).empty());
 }
@@ -135,7 +136,7 @@ TEST_CASE("a ring opens when a node cannot read its own metadata and health() na
     for (const std::string& name : names)
         if (name.starts_with("table-")) world.flip("ring/node-0/" + name, 100, 0x10).value();
     auto store = open(world);
-    CHECK(kinds(store) == Kinds{{ProblemKind::node_lost, 0}});
+    CHECK(kinds(store) == Kinds{{HealthProblem::Kind::node_lost, 0}});
     for (int n = 0; n < 2000; ++n) REQUIRE(store.get(key(n)).value() == value(n));
     store.cluster().rebuild(NodeId{0}).value();
     CHECK(kinds(store).empty());
@@ -144,16 +145,17 @@ TEST_CASE("a ring opens when a node cannot read its own metadata and health() na
 TEST_CASE("health() names two partitioned nodes and then the replicas that may have diverged") {
     MemoryWorld world;
     auto store = open(world);
-    store.cluster().cut(NodeId{1}, NodeId{4});
+    store.cluster().faults().cut(NodeId{1}, NodeId{4});
     const auto problems = store.cluster().health();
-    const auto cut = std::find_if(problems.begin(), problems.end(),
-                                  [](const Problem& problem) { return problem.kind == ProblemKind::nodes_cut_off; });
+    const auto cut = std::find_if(problems.begin(), problems.end(), [](const HealthProblem& problem) {
+        return problem.kind == HealthProblem::Kind::nodes_cut_off;
+    });
     REQUIRE(cut != problems.end());
     CHECK(cut->node == NodeId{1});
     CHECK(cut->other == NodeId{4});
     store.cluster().repair().value();
-    store.cluster().heal(NodeId{1}, NodeId{4});
-    CHECK(kinds(store) == Kinds{{ProblemKind::replicas_differ, 1}, {ProblemKind::replicas_differ, 4}});
+    store.cluster().faults().heal(NodeId{1}, NodeId{4});
+    CHECK(kinds(store) == Kinds{{HealthProblem::Kind::replicas_differ, 1}, {HealthProblem::Kind::replicas_differ, 4}});
     store.cluster().repair().value();
     CHECK(kinds(store).empty());
 }
@@ -164,9 +166,9 @@ TEST_CASE("health() counts writes that a full node missed until anti-entropy has
     put_all(store, 0, 100);
     store.cluster().stop(NodeId{2}).value();
     put_all(store, 100, 200);
-    has(text(store, ProblemKind::hints_refused), "had no room to store hints for ");
+    has(text(store, HealthProblem::Kind::hints_refused), "had no room to store hints for ");
     store.cluster().repair().value();
-    has(text(store, ProblemKind::hints_refused), "had no room to store hints for "); // node 2 lacks them
+    has(text(store, HealthProblem::Kind::hints_refused), "had no room to store hints for "); // node 2 lacks them
     store.cluster().start(NodeId{2}).value();
     store.cluster().repair().value();
     CHECK(kinds(store).empty());

@@ -1,5 +1,5 @@
 // Checks that maintain() alone keeps a ring healthy. These tests never call start(), rebuild(), repair() or scrub().
-#include <kvilt/env/seeded_random.hpp>
+#include <kvilt/testing/memory_world/seeded_random.hpp>
 
 #include "../ring.hpp"
 #include <cstdlib>
@@ -9,6 +9,7 @@
 #include <set>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -33,7 +34,7 @@ int maintain_all(Store& store, const MaintainOptions& options = {}) {
 template <class Store>
 std::string problems(Store& store) {
     std::string text;
-    for (const Problem& problem : store.cluster().health()) text += problem.text + "\n";
+    for (const HealthProblem& problem : store.cluster().health()) text += problem.text + "\n";
     return text;
 }
 
@@ -59,7 +60,7 @@ public:
             else
                 do_harm(chance);
         }
-        store_->cluster().heal_all();
+        store_->cluster().faults().heal_all();
         for (int round = 0; round < 10 && problems(*store_) != ""; ++round) maintain(1h);
         CHECK(problems(*store_) == "");
         maintain(48h);
@@ -82,7 +83,7 @@ private:
                                          : store_->put(key(static_cast<int>(number)), next, {.sync = true});
         if (result)
             possible = {next};
-        else if (result.error() == Errc::unknown)
+        else if (result.error() == Errc::outcome_unknown)
             possible.insert(next);
         if (possible.empty()) possible.insert("");
     }
@@ -103,8 +104,8 @@ private:
         maintain_all(*store_, {.time_max = random_.next() % 2 * 1s, // 0: one piece for each call
                                .bytes_max = std::uint64_t{16} << random_.next() % 12,
                                .rebuild_after = 1min,
-                               .compare_every = 24h,
-                               .check_every = 24h});
+                               .anti_entropy_interval = 24h,
+                               .scrub_interval = 24h});
     }
 
     // All nodes lose power at once, at any moment of a call of maintain().
@@ -126,14 +127,14 @@ private:
     void do_harm(std::uint64_t chance) {
         const auto node = static_cast<std::uint32_t>(random_.next() % nodes);
         if (chance < 92) {
-            store_->cluster().crash(NodeId{node}).value();
+            store_->cluster().faults().crash(NodeId{node}).value();
         } else if (chance < 95) {
-            store_->cluster().cut(NodeId{node}, NodeId{(node + 1) % nodes});
+            store_->cluster().faults().cut(NodeId{node}, NodeId{(node + 1) % nodes});
         } else if (chance < 96) {
-            store_->cluster().heal_all();
+            store_->cluster().faults().heal_all();
         } else if (problems(*store_) == "" && store_->verify().has_value()) {
             if (chance % 2 == 0 && flip_bits(node)) return;
-            store_->cluster().crash(NodeId{node}).value();
+            store_->cluster().faults().crash(NodeId{node}).value();
             ring::lose_disk(*world_, "ring/node-" + std::to_string(node));
         }
     }
@@ -141,7 +142,7 @@ private:
     bool flip_bits(std::uint32_t node) {
         if constexpr (has_tables) {
             store_->flush().value();
-            store_->cluster().crash(NodeId{node}).value(); // a running node does not check a block twice
+            store_->cluster().faults().crash(NodeId{node}).value(); // a running node does not check a block twice
             for (const std::string& path : files_of(*world_, node))
                 if (path.find("/table-") != path.npos)
                     world_->flip(path, random_.next() % world_->contents(path).value().size(), 0x10).value();
@@ -172,9 +173,9 @@ TEST_CASE("a crashed node restarts automatically but a stopped node only on requ
     MemoryWorld world;
     auto store = Strict::open("ring", small<Strict>(), world.environment()).value();
     for (int n = 0; n < 100; ++n) store.put(key(n), value(n)).value();
-    store.cluster().crash(NodeId{1}).value();
+    store.cluster().faults().crash(NodeId{1}).value();
     store.cluster().stop(NodeId{2}).value();
-    store.cluster().crash(NodeId{3}).value();
+    store.cluster().faults().crash(NodeId{3}).value();
     store.cluster().stop(NodeId{3}).value(); // is down already
     maintain_all(store);
     CHECK(store.cluster().nodes()[1].is_up);
@@ -186,7 +187,7 @@ TEST_CASE("a lost disk is rebuilt only if the caller has configured a delay") {
     MemoryWorld world;
     auto store = Strict::open("ring", small<Strict>(), world.environment()).value();
     for (int n = 0; n < 100; ++n) store.put(key(n), value(n)).value();
-    store.cluster().crash(NodeId{1}).value();
+    store.cluster().faults().crash(NodeId{1}).value();
     lose_disk(world, "ring/node-1");
     world.clock().advance(1000h);
     maintain_all(store);
@@ -207,7 +208,7 @@ TEST_CASE("maintain() splits long work into resumable steps and does nothing whe
     options.replication.hint_bytes_max = 0;
     auto store = Strict::open("ring", options, world.environment()).value();
     maintain_all(store);
-    store.cluster().crash(NodeId{1}).value();
+    store.cluster().faults().crash(NodeId{1}).value();
     for (int n = 0; n < 2000; ++n) store.put(key(n), std::string(500, 'v')).value();
     constexpr std::uint64_t bytes = 20'000;
     std::uint64_t cells = 0;
@@ -232,10 +233,10 @@ TEST_CASE("maintain() splits long work into resumable steps and does nothing whe
 TEST_CASE("a crashed node of an in-memory ring recovers its data from its peers") {
     auto store = InMemory::open({.partition = {.nodes = 5}}).value();
     for (int n = 0; n < 100; ++n) store.put(key(n), value(n)).value();
-    store.cluster().crash(NodeId{1}).value();
+    store.cluster().faults().crash(NodeId{1}).value();
     CHECK(store.cluster().maintain().started == 0);
-    CHECK(store.cluster().health().front().kind == ProblemKind::node_lost);
-    store.cluster().crash(NodeId{3}).value();
+    CHECK(store.cluster().health().front().kind == HealthProblem::Kind::node_lost);
+    store.cluster().faults().crash(NodeId{3}).value();
     CHECK(maintain_all(store, {.rebuild_after = 0s}) > 0);
     CHECK(store.cluster().nodes()[3].is_up);
     for (int n = 0; n < 100; ++n) CHECK(store.get(key(n)).value() == value(n));

@@ -4,11 +4,12 @@
 #include <algorithm>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
 
-using LinearizableStore = Of<replication::Quorum<3, 2, 2, Mode::linearizable>>;
+using LinearizableStore = Of<replication::Quorum<3, 2, 2, QuorumMode::linearizable>>;
 
 void lose(MemoryWorld& world, std::uint32_t node) {
     const std::string directory = "ring/node-" + std::to_string(node);
@@ -144,9 +145,9 @@ TEST_CASE("a node that can still start is not abandoned") {
 TEST_CASE("a repair names the nodes that it could not reach and fails if none is running") {
     MemoryWorld world;
     auto store = Slotted::open("ring", small<Slotted>(4), world.environment()).value();
-    store.cluster().crash(NodeId{1}).value();
+    store.cluster().faults().crash(NodeId{1}).value();
     CHECK(store.cluster().repair().value().skipped == std::vector{NodeId{1}});
-    store.cluster().cut(NodeId{0}, NodeId{2});
+    store.cluster().faults().cut(NodeId{0}, NodeId{2});
     CHECK(store.cluster().repair().value().skipped == std::vector{NodeId{1}, NodeId{0}, NodeId{2}});
     for (const std::uint32_t node : {0u, 2u, 3u}) store.cluster().stop(NodeId{node}).value();
     CHECK(store.cluster().repair().error() == Errc::unavailable);
@@ -202,7 +203,7 @@ TEST_CASE("a running node of a ring with leaders is not rebuilt while another di
     MemoryWorld world;
     auto store = Leaders::open("ring", small<Leaders>(4), world.environment()).value();
     for (int n = 0; n < keys; ++n) store.put(key(n), value(n)).value();
-    store.cluster().crash(NodeId{1}).value();
+    store.cluster().faults().crash(NodeId{1}).value();
     lose(world, 1);
     const auto refused = store.cluster().rebuild(NodeId{0});
     REQUIRE(!refused);
@@ -229,7 +230,7 @@ TEST_CASE("a rebuild deletes no file until the other replicas have the values th
     const auto refused = cluster.rebuild(NodeId{0});
     REQUIRE(!refused);
     CHECK(refused.error().message().contains("did not accept the rescued data"));
-    cluster.heal_all();
+    cluster.faults().heal_all();
     CHECK(cluster.rebuild(NodeId{0}).value().cells_saved != 0);
     CHECK(cluster.differences().value() == 0);
     CHECK((store.get("large").value() == large));
@@ -249,7 +250,7 @@ TEST_CASE("a node is not rebuilt while it cannot deliver its hints to a running 
         CHECK(cluster.rebuild(node).error() == Errc::unavailable);
         CHECK(cluster.nodes()[node.number].hints != 0);
     }
-    cluster.heal_all();
+    cluster.faults().heal_all();
     for (const NodeId node : fallbacks) cluster.rebuild(node).value();
     CHECK(store.get("k", {.level = ConsistencyLevel::all}).value() == "only in hints");
 }

@@ -1,12 +1,13 @@
 // Anti-entropy must send data in proportion to the differences, not to the size of the store.
-#include <kvilt/testing/sim/ring/ring_of.hpp>
-#include <kvilt/testing/sim/ring/ring_simulation.hpp>
+#include <kvilt/testing/sim/ring_of.hpp>
+#include <kvilt/testing/sim/ring_simulation.hpp>
 
 #include "../ring.hpp"
 #include <algorithm>
 #include <vector>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace ring;
 
 namespace {
@@ -79,9 +80,9 @@ TEST_CASE("digests survive a clean shutdown but not a crash") {
     const auto write = [&](Bytes key) {
         std::string scratch;
         auto& member = node.member();
-        const Cell cell =
-            EnginePolicies::Conflict::write(nullptr, {}, member.coordinator().stamp(), Kind::put, "value", scratch)
-                .value();
+        const Cell cell = EnginePolicies::Conflict::write(nullptr, {}, member.coordinator().stamp(), RecordKind::put,
+                                                          "value", scratch)
+                              .value();
         CHECK(member.replica_store().write(0, key, cell, false, member.metadata().fence_epoch()).value());
     };
     write("late");
@@ -107,8 +108,9 @@ TEST_CASE("digests survive a clean shutdown but not a crash") {
     // Another node that is comparing its replicas may not notice that this one restarts, and asks for the next level.
     const auto next_level = [&] {
         const std::vector<ShardId> all = world.placement().common(NodeId{0}, NodeId{0});
-        cluster::ReplicaComparer<EnginePolicies::P> comparer(node.member().replica_store());
-        return comparer.digests(all, 1, cluster::payload::encode_numbers(std::vector<std::uint32_t>{0, 1, 2})).value();
+        detail::ring::ReplicaComparer<EnginePolicies::P> comparer(node.member().replica_store());
+        return comparer.digests(all, 1, detail::ring::payload::encode_numbers(std::vector<std::uint32_t>{0, 1, 2}))
+            .value();
     };
     const std::string before = next_level();
     node.crash(CrashChoice::everything());
@@ -131,7 +133,7 @@ TEST_CASE("repairs are retried after a fence that has reached only one node") {
     SUBCASE("hint delivery") {
         cut_off(store, {NodeId{2}});
         store.via(NodeId{0}).put("key", "value").value();
-        cluster.heal_all();
+        cluster.faults().heal_all();
         fence_last_node();
         CHECK(cluster.repair().value().hints_delivered == 1);
     }

@@ -1,4 +1,4 @@
-#include <kvilt/testing/checkers/commit_history.hpp>
+#include <kvilt/testing/detail/checkers/commit_history.hpp>
 
 #include <doctest/doctest.h>
 
@@ -6,12 +6,13 @@
 #include <string>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 
 // Adds one commit per element. An empty value erases its key.
-void add_commits(sim::CommitHistory& history, std::initializer_list<sim::Content> commits) {
-    for (const sim::Content& writes : commits) {
+void add_commits(sim::detail::CommitHistory& history, std::initializer_list<sim::detail::Content> commits) {
+    for (const sim::detail::Content& writes : commits) {
         Batch batch;
         for (const auto& [key, value] : writes) {
             if (value.empty())
@@ -26,14 +27,14 @@ void add_commits(sim::CommitHistory& history, std::initializer_list<sim::Content
 } // namespace
 
 TEST_CASE("a commit history accepts only the state after a commit within the bounds") {
-    sim::CommitHistory history;
+    sim::detail::CommitHistory history;
     add_commits(history, {{{"a", "1"}}, {{"b", "2"}, {"c", "3"}, {"d", "4"}}, {{"a", ""}, {"b", "5"}, {"e", "6"}}});
-    const sim::Content second{{"a", "1"}, {"b", "2"}, {"c", "3"}, {"d", "4"}};
-    sim::CommitCounts commits;
+    const sim::detail::Content second{{"a", "1"}, {"b", "2"}, {"c", "3"}, {"d", "4"}};
+    sim::detail::CommitCounts commits;
     CHECK(history.check(second, {1}, {3}, commits) == "");
-    CHECK(commits == sim::CommitCounts{2});
+    CHECK(commits == sim::detail::CommitCounts{2});
 
-    const auto violation = [&](const sim::Content& found) { return history.check(found, {2}, {2}, commits); };
+    const auto violation = [&](const sim::detail::Content& found) { return history.check(found, {2}, {2}, commits); };
     const std::string mismatch = "the recovered data does not match the state after any commit from 2 to 2; ";
     CHECK(violation({}) == mismatch + "it matches commit 0");
     CHECK(violation({{"a", "1"}}) == mismatch + "it matches commit 1");      // a durable commit is lost
@@ -48,11 +49,11 @@ TEST_CASE("a commit history accepts only the state after a commit within the bou
 }
 
 TEST_CASE("a commit history lets shards lose commits independently but rejects a partial batch") {
-    sim::CommitHistory history(2, [](Bytes key) { return std::size_t{key >= "n"}; });
+    sim::detail::CommitHistory history(2, [](Bytes key) { return std::size_t{key >= "n"}; });
     add_commits(history, {{{"a", "1"}}, {{"x", "2"}}, {{"b", "3"}, {"y", "4"}}});
-    sim::CommitCounts commits;
+    sim::detail::CommitCounts commits;
     CHECK(history.check({{"x", "2"}}, {0, 0}, {2, 2}, commits) == "");
-    CHECK(commits == sim::CommitCounts{0, 1});
+    CHECK(commits == sim::detail::CommitCounts{0, 1});
     CHECK(history.check({{"a", "1"}, {"b", "3"}, {"x", "2"}}, {0, 0}, {2, 2}, commits) ==
           "a batch spanning 2 shards was recovered in only 1 of them");
     CHECK(history.check({{"a", "1"}, {"x", "2"}}, {1, 2}, {2, 2}, commits) ==

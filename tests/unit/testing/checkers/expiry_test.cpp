@@ -1,13 +1,14 @@
-#include <kvilt/testing/checkers/expiry.hpp>
-#include <kvilt/testing/checkers/linearizability.hpp>
-#include <kvilt/testing/checkers/regular_register.hpp>
-#include <kvilt/testing/checkers/resurrection.hpp>
+#include <kvilt/testing/detail/checkers/expiry.hpp>
+#include <kvilt/testing/detail/checkers/linearizability.hpp>
+#include <kvilt/testing/detail/checkers/regular_register.hpp>
+#include <kvilt/testing/detail/checkers/resurrection.hpp>
 
 #include <doctest/doctest.h>
 
 #include "history_builders.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace history_builders;
 
 namespace {
@@ -19,9 +20,9 @@ Operation expiring(Operation operation) {
 
 // All checkers must agree.
 bool valid(const Operations& operations) {
-    const Operations all = sim::with_expiries(operations);
-    const bool linearizable = sim::LinearizabilityChecker<>().check(all).text.empty();
-    CHECK(linearizable == (sim::check_regular(all).empty() && sim::check_resurrection(all).empty()));
+    const Operations all = sim::detail::with_expiries(operations);
+    const bool linearizable = sim::detail::LinearizabilityChecker<>().check(all).text.empty();
+    CHECK(linearizable == (sim::detail::check_regular(all).empty() && sim::detail::check_resurrection(all).empty()));
     return linearizable;
 }
 

@@ -1,18 +1,18 @@
 // Short functions to write histories by hand. The arguments are client, value, start and end.
 #pragma once
 
-#include <kvilt/testing/checkers/sibling_operations.hpp>
+#include <kvilt/testing/detail/checkers/sibling_operations.hpp>
 
 #include <initializer_list>
 
 namespace history_builders {
 
-using kvilt::sim::no_value;
-using kvilt::sim::Operation;
-using kvilt::sim::Operations;
-using kvilt::sim::SiblingOperation;
-using kvilt::sim::ValueId;
-using kvilt::sim::ValueIds;
+using kvilt::testing::sim::detail::no_value;
+using kvilt::testing::sim::detail::Operation;
+using kvilt::testing::sim::detail::Operations;
+using kvilt::testing::sim::detail::SiblingOperation;
+using kvilt::testing::sim::detail::ValueId;
+using kvilt::testing::sim::detail::ValueIds;
 
 inline Operation timed(Operation::Kind kind, std::uint32_t client, ValueId value, std::uint64_t start_us,
                        std::uint64_t end_us) {

@@ -1,7 +1,7 @@
-#include <kvilt/testing/checkers/linearizability.hpp>
-#include <kvilt/testing/checkers/regular_register.hpp>
-#include <kvilt/testing/checkers/resurrection.hpp>
-#include <kvilt/testing/checkers/sessions.hpp>
+#include <kvilt/testing/detail/checkers/linearizability.hpp>
+#include <kvilt/testing/detail/checkers/regular_register.hpp>
+#include <kvilt/testing/detail/checkers/resurrection.hpp>
+#include <kvilt/testing/detail/checkers/sessions.hpp>
 
 #include <doctest/doctest.h>
 
@@ -12,9 +12,10 @@
 #include <vector>
 
 using namespace kvilt;
-using sim::Operation;
-using sim::Operations;
-using Verdict = sim::Linearizability::Verdict;
+using namespace kvilt::testing;
+using sim::detail::Operation;
+using sim::detail::Operations;
+using Verdict = sim::detail::Linearizability::Verdict;
 
 namespace {
 
@@ -23,7 +24,7 @@ class BruteForce {
 public:
     explicit BruteForce(const Operations& operations) : operations_(operations), placed_(operations.size(), false) {}
 
-    bool linearizable(sim::ValueId there = sim::no_value) {
+    bool linearizable(sim::detail::ValueId there = sim::detail::no_value) {
         bool complete = true;
         for (std::size_t n = 0; n < operations_.size(); ++n)
             complete = complete && (placed_[n] || operations_[n].outcome != Operation::Outcome::ok);
@@ -31,9 +32,9 @@ public:
         for (std::size_t n = 0; n < operations_.size(); ++n) {
             if (placed_[n] || !may_be_next(n)) continue;
             const Operation& next = operations_[n];
-            sim::ValueId behind = there;
+            sim::detail::ValueId behind = there;
             if (next.kind == Operation::Kind::write) behind = next.value;
-            if (next.kind == Operation::Kind::erase) behind = sim::no_value;
+            if (next.kind == Operation::Kind::erase) behind = sim::detail::no_value;
             if (next.kind == Operation::Kind::compare_and_set && there == next.expected) behind = next.value;
             if (next.outcome == Operation::Outcome::ok) {
                 if (next.kind == Operation::Kind::read && next.value != there) continue;
@@ -62,7 +63,7 @@ private:
 
 // A random history with few operations, values and times, so that many are wrong and many are nearly correct.
 Operations tiny_history(std::uint64_t seed) {
-    sim::DeterministicRandom random(seed);
+    sim::detail::DeterministicRandom random(seed);
     Operations operations;
     const std::size_t count = 2 + random.below(6);
     const std::uint64_t kinds = 2 + random.below(3); // some histories have no compare-and-set, and some have no erases
@@ -95,12 +96,12 @@ Campaign judge(Bug bug, bool swaps, std::size_t histories) {
     std::vector<Operations> made;
     for (std::size_t n = 0; n < histories; ++n)
         made.push_back(SimulatedRegister({.seed = mix(seed(), n), .bug = bug, .swaps = swaps}).run());
-    sim::LinearizabilityChecker<> checker;
+    sim::detail::LinearizabilityChecker<> checker;
     Campaign campaign;
     std::size_t states = 0;
     const auto start = std::chrono::steady_clock::now();
     for (const Operations& history : made) {
-        const sim::Linearizability judged = checker.check(history);
+        const sim::detail::Linearizability judged = checker.check(history);
         states += judged.states;
         campaign.bad += judged.verdict == Verdict::violated;
         campaign.undecided += judged.verdict == Verdict::undecided;
@@ -117,13 +118,13 @@ Campaign judge(Bug bug, bool swaps, std::size_t histories) {
 
 TEST_CASE("the linearizability checker agrees with brute-force search") {
     MESSAGE("KVILT_SEED=", seed());
-    sim::LinearizabilityChecker<> checker;
+    sim::detail::LinearizabilityChecker<> checker;
     std::size_t bad = 0;
     const std::size_t histories = 100'000;
     for (std::size_t n = 0; n < histories; ++n) {
         const Operations history = tiny_history(mix(seed(), n));
         const bool wanted = BruteForce(history).linearizable();
-        const sim::Linearizability judged = checker.check(history);
+        const sim::detail::Linearizability judged = checker.check(history);
         bad += !wanted;
         std::string shown = judged.text;
         for (const Operation& operation : history) shown += "\n" + text_of(operation);
@@ -143,9 +144,9 @@ TEST_CASE("an atomic register passes all checkers") {
     }
     for (std::size_t n = 0; n < 2'000; ++n) {
         const Operations history = SimulatedRegister({.seed = mix(seed(), n)}).run();
-        REQUIRE(sim::check_regular(history) == "");
-        REQUIRE(sim::check_sessions(history) == "");
-        REQUIRE(sim::check_resurrection(history) == "");
+        REQUIRE(sim::detail::check_regular(history) == "");
+        REQUIRE(sim::detail::check_sessions(history) == "");
+        REQUIRE(sim::detail::check_resurrection(history) == "");
     }
 }
 
@@ -159,10 +160,11 @@ TEST_CASE("a register with rare stale reads is detected") {
     std::size_t resurrected = 0;
     for (std::size_t n = 0; n < 2'000; ++n) {
         const Operations history = SimulatedRegister({.seed = mix(seed(), n), .bug = Bug::stale_read}).run();
-        irregular += !sim::check_regular(history).empty();
-        back += !sim::check_sessions(history).empty();
-        resurrected += !sim::check_resurrection(history).empty();
-        if (!sim::check_regular(history).empty()) REQUIRE(sim::LinearizabilityChecker<>()(history) != "");
+        irregular += !sim::detail::check_regular(history).empty();
+        back += !sim::detail::check_sessions(history).empty();
+        resurrected += !sim::detail::check_resurrection(history).empty();
+        if (!sim::detail::check_regular(history).empty())
+            REQUIRE(sim::detail::LinearizabilityChecker<>()(history) != "");
     }
     MESSAGE(irregular, " are not regular, ", back, " go back in a session, ", resurrected, " resurrect");
     CHECK(irregular > 100);
@@ -183,10 +185,10 @@ TEST_CASE("a register with dirty reads is detected") {
 
 TEST_CASE("larger histories are checked within the default budget") {
     MESSAGE("KVILT_SEED=", seed());
-    sim::LinearizabilityChecker<> checker;
+    sim::detail::LinearizabilityChecker<> checker;
     std::size_t states_most = 0;
     for (std::size_t n = 0; n < 200; ++n) {
-        const sim::Linearizability judged = checker.check(
+        const sim::detail::Linearizability judged = checker.check(
             SimulatedRegister({.seed = mix(seed(), n), .swaps = n % 2 == 0, .clients = 8, .operations = 25}).run());
         REQUIRE(judged.text == "");
         states_most = std::max(states_most, judged.states);

@@ -1,18 +1,19 @@
-#include <kvilt/testing/checkers/linearizability.hpp>
+#include <kvilt/testing/detail/checkers/linearizability.hpp>
 
 #include <doctest/doctest.h>
 
 #include "history_builders.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace history_builders;
-using Verdict = sim::Linearizability::Verdict;
+using Verdict = sim::detail::Linearizability::Verdict;
 
 namespace {
 
 Verdict verdict(const Operations& operations) {
-    sim::LinearizabilityChecker<> checker;
-    const sim::Linearizability judged = checker.check(operations);
+    sim::detail::LinearizabilityChecker<> checker;
+    const sim::detail::Linearizability judged = checker.check(operations);
     CHECK(judged.text.empty() == (judged.verdict == Verdict::linearizable));
     return judged.verdict;
 }
@@ -98,8 +99,8 @@ TEST_CASE("an exhausted budget is its own verdict and does not count as success"
     for (std::uint32_t client = 0; client < 20; ++client) operations.push_back(write(client, client + 1, 0, 100));
     operations.push_back(read(99, 1, 200, 210));
     operations.push_back(read(99, 2, 220, 230)); // no order allows both reads
-    sim::LinearizabilityChecker<> hasty({.states_max = 1000});
-    const sim::Linearizability judged = hasty.check(operations);
+    sim::detail::LinearizabilityChecker<> hasty({.states_max = 1000});
+    const sim::detail::Linearizability judged = hasty.check(operations);
     CHECK(judged.verdict == Verdict::undecided);
     CHECK(judged.text == "undecided after 1000 states");
     operations.resize(12); // 12 writes
@@ -109,7 +110,7 @@ TEST_CASE("an exhausted budget is its own verdict and does not count as success"
 }
 
 TEST_CASE("a violation names the offending response and a valid order of the preceding operations") {
-    sim::LinearizabilityChecker<> checker;
+    sim::detail::LinearizabilityChecker<> checker;
     CHECK(checker({write(0, 1, 0, 10), write(0, 2, 20, 90), read(1, 2, 30, 40), read(2, 1, 50, 60), read(2, 1, 70, 80),
                    write(3, 7, 100, 110)}) ==
           "not linearizable: client 2 reads 1, from 50 us to 60 us: no ordering of the operations that started before "
@@ -133,7 +134,7 @@ TEST_CASE("a history of several hundred operations can be checked") {
 }
 
 TEST_CASE("a user-defined object is checked with its own model") {
-    sim::LinearizabilityChecker<CounterModel> checker;
+    sim::detail::LinearizabilityChecker<CounterModel> checker;
     const Operation lost = unknown(write(3, 100, 0, 10));
     CHECK(checker({write(0, 1, 0, 50), write(1, 2, 0, 50), read(2, 2, 10, 20), read(2, 3, 60, 70)}) == "");
     CHECK(checker({write(0, 1, 0, 50), write(1, 2, 0, 50), read(2, 4, 10, 20)}) != "");
@@ -142,24 +143,25 @@ TEST_CASE("a user-defined object is checked with its own model") {
 }
 
 TEST_CASE("an invalid history is rejected with the reason") {
-    sim::LinearizabilityChecker<> checker;
+    sim::detail::LinearizabilityChecker<> checker;
     CHECK(checker({write(0, no_value, 0, 10)}).ends_with("value 0 is reserved for an absent key"));
     CHECK(checker({write(0, 1, 10, 0)}).ends_with("it ends before it starts"));
 }
 
 TEST_CASE("each key is checked separately and the message names the key") {
-    sim::Recorder recorder;
+    sim::detail::Recorder recorder;
     const auto put = [&](const char* key, std::uint32_t client, ValueId value, std::uint64_t now_us) {
         return recorder.begin(key, {.client = client, .kind = Operation::Kind::write, .value = value}, now_us);
     };
-    sim::Recorder::finish(put("a", 0, 1, 0), Operation::Outcome::ok, 10);
+    sim::detail::Recorder::finish(put("a", 0, 1, 0), Operation::Outcome::ok, 10);
     put("b", 0, 2, 20);
     const auto ticket = recorder.begin("b", {.client = 1}, 30);
-    sim::LinearizabilityChecker<> checker;
-    CHECK(sim::check_keys(recorder.histories(), checker) == "");
+    sim::detail::LinearizabilityChecker<> checker;
+    CHECK(sim::detail::check_keys(recorder.histories(), checker) == "");
     ticket->value = 2;
-    sim::Recorder::finish(ticket, Operation::Outcome::ok, 40);
-    CHECK(sim::check_keys(recorder.histories(), checker) == "");
+    sim::detail::Recorder::finish(ticket, Operation::Outcome::ok, 40);
+    CHECK(sim::detail::check_keys(recorder.histories(), checker) == "");
     ticket->value = 1;
-    CHECK(sim::check_keys(recorder.histories(), checker).starts_with("key \"b\": not linearizable: client 1 reads 1"));
+    CHECK(sim::detail::check_keys(recorder.histories(), checker)
+              .starts_with("key \"b\": not linearizable: client 1 reads 1"));
 }

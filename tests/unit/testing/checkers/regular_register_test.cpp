@@ -1,18 +1,19 @@
-#include <kvilt/testing/checkers/regular_register.hpp>
-#include <kvilt/testing/checkers/sessions.hpp>
+#include <kvilt/testing/detail/checkers/regular_register.hpp>
+#include <kvilt/testing/detail/checkers/sessions.hpp>
 
 #include <doctest/doctest.h>
 
 #include "history_builders.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace history_builders;
 
 namespace {
 
-bool regular(const Operations& operations) { return sim::check_regular(operations).empty(); }
-bool keeps_session(const Operations& operations, const sim::SessionGuarantees& guarantees = {}) {
-    return sim::check_sessions(operations, guarantees).empty();
+bool regular(const Operations& operations) { return sim::detail::check_regular(operations).empty(); }
+bool keeps_session(const Operations& operations, const sim::detail::SessionGuarantees& guarantees = {}) {
+    return sim::detail::check_sessions(operations, guarantees).empty();
 }
 
 } // namespace
@@ -24,7 +25,7 @@ TEST_CASE("a regular read returns the last completed write or one that overlaps 
     CHECK(regular({write(0, 1, 0, 10), write(0, 2, 20, 40), read(1, 1, 25, 35)}));
     CHECK(regular({write(0, 1, 0, 10), write(0, 2, 20, 40), read(1, 2, 25, 35)}));
     CHECK(regular({write(0, 1, 0, 10), read(1, no_value, 10, 20)})); // equal times overlap
-    CHECK(sim::check_regular({write(0, 1, 0, 10), write(0, 2, 20, 30), read(1, 1, 40, 50)}) ==
+    CHECK(sim::detail::check_regular({write(0, 1, 0, 10), write(0, 2, 20, 30), read(1, 1, 40, 50)}) ==
           "not regular: client 1 reads 1, from 40 us to 50 us, but earlier client 0 writes 2, from 20 us to 30 us");
     CHECK(!regular({write(0, 1, 0, 10), read(1, no_value, 20, 30)}));
     CHECK(regular({write(0, 1, 0, 10), erase(0, 20, 30), read(1, no_value, 40, 50)}));
@@ -35,7 +36,7 @@ TEST_CASE("a regular read returns the last completed write or one that overlaps 
 }
 
 TEST_CASE("a value cannot be read before its write begins") {
-    CHECK(sim::check_regular({read(1, 7, 20, 30)}).ends_with(", but no write of that value had started"));
+    CHECK(sim::detail::check_regular({read(1, 7, 20, 30)}).ends_with(", but no write of that value had started"));
     CHECK(!regular({read(1, 7, 20, 30), write(0, 7, 40, 50)}));
     CHECK(!regular({failed(write(0, 7, 0, 10)), read(1, 7, 20, 30)}));
 }
@@ -76,26 +77,27 @@ TEST_CASE("recorded versions decide which write is newer") {
 
 TEST_CASE("versions that contradict real-time order or are reused are detected") {
     const Operation one = versioned(10, write(0, 1, 0, 10));
-    CHECK(sim::check_versions({one, versioned(11, write(1, 2, 20, 30))}) == "");
-    CHECK(sim::check_versions({one, versioned(9, write(1, 2, 5, 30))}) == ""); // overlapping
-    CHECK(sim::check_versions({one, versioned(9, write(1, 2, 20, 30))}).starts_with("versions go back"));
+    CHECK(sim::detail::check_versions({one, versioned(11, write(1, 2, 20, 30))}) == "");
+    CHECK(sim::detail::check_versions({one, versioned(9, write(1, 2, 5, 30))}) == ""); // overlapping
+    CHECK(sim::detail::check_versions({one, versioned(9, write(1, 2, 20, 30))}).starts_with("versions go back"));
     const Operation overlapping = versioned(8, write(1, 2, 5, 15)); // ends last, but has not the highest version
-    CHECK(sim::check_versions({one, overlapping, versioned(9, write(2, 3, 20, 30))}).starts_with("versions go back"));
-    CHECK(sim::check_versions({versioned(9, erase(1, 20, 30)), one}).starts_with("versions go back"));
-    CHECK(sim::check_versions({one, unknown(versioned(9, write(1, 2, 20, 30)))}) == "");
-    CHECK(sim::check_versions({one, unknown(versioned(10, write(0, 2, 20, 30)))})
+    CHECK(sim::detail::check_versions({one, overlapping, versioned(9, write(2, 3, 20, 30))})
+              .starts_with("versions go back"));
+    CHECK(sim::detail::check_versions({versioned(9, erase(1, 20, 30)), one}).starts_with("versions go back"));
+    CHECK(sim::detail::check_versions({one, unknown(versioned(9, write(1, 2, 20, 30)))}) == "");
+    CHECK(sim::detail::check_versions({one, unknown(versioned(10, write(0, 2, 20, 30)))})
               .starts_with("two writes have the same version: "));
-    CHECK(
-        sim::check_versions({one, unknown(write(0, 2, 20, 30)), versioned(10, read(1, 2, 40, 50))}).starts_with("two"));
-    CHECK(sim::check_versions({one, versioned(10, read(1, 1, 20, 30))}) == "");
-    CHECK(sim::check_versions({write(0, 1, 0, 10), erase(0, 20, 30)}) == ""); // no versions recorded
+    CHECK(sim::detail::check_versions({one, unknown(write(0, 2, 20, 30)), versioned(10, read(1, 2, 40, 50))})
+              .starts_with("two"));
+    CHECK(sim::detail::check_versions({one, versioned(10, read(1, 1, 20, 30))}) == "");
+    CHECK(sim::detail::check_versions({write(0, 1, 0, 10), erase(0, 20, 30)}) == ""); // no versions recorded
 }
 
 TEST_CASE("histories that cannot be checked are rejected with the reason") {
     const Operations twice{write(0, 1, 0, 10), write(0, 1, 20, 30)};
     const std::string refusal = "value 1 is written twice, but this checker requires unique values";
-    CHECK(sim::check_regular(twice) == refusal);
-    CHECK(sim::check_sessions(twice) == refusal);
+    CHECK(sim::detail::check_regular(twice) == refusal);
+    CHECK(sim::detail::check_sessions(twice) == refusal);
     CHECK(regular({failed(write(0, 1, 0, 10)), write(0, 1, 20, 30), read(0, 1, 40, 50)})); // a retry
 }
 
@@ -103,7 +105,7 @@ TEST_CASE("a new-old inversion violates a session only within one client") {
     const Operation old = versioned(1, write(0, 1, 0, 10));
     const Operation fresh = versioned(2, write(0, 2, 20, 90));
     CHECK(keeps_session({old, fresh, read(1, 2, 30, 40), read(2, 1, 50, 60)}));
-    CHECK(sim::check_sessions({old, fresh, read(1, 2, 30, 40), read(1, 1, 50, 60)}) ==
+    CHECK(sim::detail::check_sessions({old, fresh, read(1, 2, 30, 40), read(1, 1, 50, 60)}) ==
           "a session reads stale data: client 1 reads 1, from 50 us to 60 us, but earlier client 0 "
           "writes 2 at version 2, from 20 us to 90 us");
     CHECK(keeps_session({old, fresh, read(1, 2, 30, 40), read(1, 1, 50, 60)}, {.monotonic_reads = false}));

@@ -1,10 +1,10 @@
 // Tests the serializability checker on histories that contain each kind of anomaly.
-#include <kvilt/testing/checkers/serializability.hpp>
+#include <kvilt/testing/detail/checkers/serializability.hpp>
 
 #include <doctest/doctest.h>
 
-using kvilt::sim::check_serializability;
-using kvilt::sim::CommittedTransaction;
+using kvilt::testing::sim::detail::check_serializability;
+using kvilt::testing::sim::detail::CommittedTransaction;
 
 namespace {
 

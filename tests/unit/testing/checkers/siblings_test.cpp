@@ -1,6 +1,6 @@
-#include <kvilt/testing/checkers/lost_updates.hpp>
-#include <kvilt/testing/checkers/resurrection.hpp>
-#include <kvilt/testing/sim/random.hpp>
+#include <kvilt/testing/detail/checkers/lost_updates.hpp>
+#include <kvilt/testing/detail/checkers/resurrection.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 
 #include <doctest/doctest.h>
 
@@ -9,10 +9,11 @@
 #include <chrono>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using namespace history_builders;
-using sim::check_lost_updates;
-using sim::check_resurrection;
-using sim::SiblingOperations;
+using sim::detail::check_lost_updates;
+using sim::detail::check_resurrection;
+using sim::detail::SiblingOperations;
 
 namespace {
 
@@ -25,7 +26,7 @@ struct SiblingRun {
     ValueIds kept{};
 
     SiblingRun(std::uint64_t run_seed, Bug bug) {
-        sim::DeterministicRandom random(run_seed);
+        sim::detail::DeterministicRandom random(run_seed);
         std::vector<ValueIds> contexts(4);
         for (std::uint64_t n = 1; n <= 60; ++n) {
             const auto client = static_cast<std::uint32_t>(random.below(4));

@@ -1,9 +1,9 @@
 // Simulates a register, either correct or with a rare bug, and records its clients' history.
 #pragma once
 
-#include <kvilt/testing/checkers/operations.hpp>
-#include <kvilt/testing/sim/event_queue.hpp>
-#include <kvilt/testing/sim/random.hpp>
+#include <kvilt/testing/detail/checkers/operations.hpp>
+#include <kvilt/testing/detail/sim/event_queue.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 
 enum class Bug { none, stale_read, lost_write, dirty_read };
 
@@ -21,15 +21,15 @@ public:
 
     explicit SimulatedRegister(const Options& options) : options_(options), random_(options.seed) {}
 
-    const kvilt::sim::Operations& run() {
+    const kvilt::testing::sim::detail::Operations& run() {
         for (std::uint32_t client = 0; client < options_.clients; ++client) begin(client, options_.operations);
         queue_.run();
         return recorder_.histories().at("key");
     }
 
 private:
-    using Operation = kvilt::sim::Operation;
-    using Ticket = kvilt::sim::Recorder::Ticket;
+    using Operation = kvilt::testing::sim::detail::Operation;
+    using Ticket = kvilt::testing::sim::detail::Recorder::Ticket;
 
     // True once in `odds` calls, if the register has this bug.
     bool bug_shows(Bug bug, std::uint64_t odds) { return options_.bug == bug && random_.below(odds) == 0; }
@@ -90,17 +90,17 @@ private:
         }
     }
 
-    void set(kvilt::sim::ValueId value) {
+    void set(kvilt::testing::sim::detail::ValueId value) {
         previous_ = value_;
         value_ = value;
     }
 
     Options options_;
-    kvilt::sim::DeterministicRandom random_;
-    kvilt::sim::EventQueue queue_{};
-    kvilt::sim::Recorder recorder_{};
-    kvilt::sim::ValueId values_ = 0;
-    kvilt::sim::ValueId value_ = 0;
-    kvilt::sim::ValueId previous_ = 0;
-    kvilt::sim::ValueId pending_ = 0;
+    kvilt::testing::sim::detail::DeterministicRandom random_;
+    kvilt::testing::sim::detail::EventQueue queue_{};
+    kvilt::testing::sim::detail::Recorder recorder_{};
+    kvilt::testing::sim::detail::ValueId values_ = 0;
+    kvilt::testing::sim::detail::ValueId value_ = 0;
+    kvilt::testing::sim::detail::ValueId previous_ = 0;
+    kvilt::testing::sim::detail::ValueId pending_ = 0;
 };

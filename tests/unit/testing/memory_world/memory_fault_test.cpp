@@ -7,6 +7,7 @@
 #include <thread>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 namespace {
 
 std::unique_ptr<File> create(MemoryWorld& world, const std::string& path) {

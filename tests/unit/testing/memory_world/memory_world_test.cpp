@@ -8,6 +8,7 @@
 #include <set>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 namespace {
 
 // A world with a directory "db", and short functions to use it.
@@ -396,7 +397,7 @@ TEST_CASE("different seeds give different crashes and the same seed gives the sa
 }
 
 TEST_CASE("unwritten parts of a file are zero even after mappings of destroyed worlds") {
-    constexpr std::size_t bytes = 3 * memory::page_bytes + 100;
+    constexpr std::size_t bytes = 3 * detail::memory::page_bytes + 100;
     const auto file_of = [](MemoryWorld& world) {
         auto file = world.files().open("file", OpenMode::create).value();
         file->resize(bytes).value();
@@ -406,9 +407,10 @@ TEST_CASE("unwritten parts of a file are zero even after mappings of destroyed w
         MemoryWorld world;
         const auto file = file_of(world);
         const auto mapping = file->map(MapMode::write).value();
-        CHECK(Bytes(mapping->data(), 4 * memory::page_bytes) == std::string(4 * memory::page_bytes, '\0'));
-        file->resize(10).value();                                  // the mapping keeps its size,
-        std::memset(mapping->data(), 'x', 4 * memory::page_bytes); // and ends with the last page
+        CHECK(Bytes(mapping->data(), 4 * detail::memory::page_bytes) ==
+              std::string(4 * detail::memory::page_bytes, '\0'));
+        file->resize(10).value();                                          // the mapping keeps its size,
+        std::memset(mapping->data(), 'x', 4 * detail::memory::page_bytes); // and ends with the last page
     }
     MemoryWorld world;
     const auto file = file_of(world);

@@ -6,6 +6,7 @@
 #include "../../../from_environment.hpp"
 
 using namespace kvilt;
+using namespace kvilt::testing;
 
 namespace {
 

@@ -1,7 +1,7 @@
-#include <kvilt/testing/sim/event_hash.hpp>
-#include <kvilt/testing/sim/event_queue.hpp>
-#include <kvilt/testing/sim/node_clock.hpp>
-#include <kvilt/testing/sim/random.hpp>
+#include <kvilt/testing/detail/sim/event_hash.hpp>
+#include <kvilt/testing/detail/sim/event_queue.hpp>
+#include <kvilt/testing/detail/sim/node_clock.hpp>
+#include <kvilt/testing/detail/sim/random.hpp>
 
 #include <doctest/doctest.h>
 
@@ -9,7 +9,8 @@
 #include <vector>
 
 using namespace kvilt;
-using sim::EventQueue;
+using namespace kvilt::testing;
+using sim::detail::EventQueue;
 
 TEST_CASE("events run in time order and ties run in insertion order") {
     EventQueue queue;
@@ -73,7 +74,7 @@ TEST_CASE("a run ends at its time limit or event limit") {
 
 TEST_CASE("setting a node's clock changes only its wall clock") {
     EventQueue queue;
-    sim::NodeClock clock(queue, WallTime(1s));
+    sim::detail::NodeClock clock(queue, WallTime(1s));
     queue.run_until(50);
     CHECK(clock.monotonic_time() == 50us);
     CHECK(clock.wall_time() == WallTime(1'000'050us));
@@ -88,14 +89,14 @@ TEST_CASE("setting a node's clock changes only its wall clock") {
 }
 
 TEST_CASE("the hash of events is the same on all platforms and differs for different events") {
-    sim::EventHash hash;
+    sim::detail::EventHash hash;
     CHECK(hash.value() == 0);
     hash.add(10, 1, {2, 3}, "bytes");
     hash.add(20, 2);
     CHECK(hash.events() == 2);
     CHECK(hash.value() == 12'598'248'264'670'914'671U);
     const auto of = [](auto... arguments) {
-        sim::EventHash made;
+        sim::detail::EventHash made;
         made.add(arguments...);
         return made.value();
     };
@@ -111,14 +112,14 @@ TEST_CASE("the hash of events is the same on all platforms and differs for diffe
     };
     for (std::size_t a = 0; a < values.size(); ++a)
         for (std::size_t b = 0; b < a; ++b) CHECK(values[a] != values[b]);
-    sim::EventHash other;
+    sim::detail::EventHash other;
     other.add(20, 2);
     other.add(10, 1, {2, 3}, "bytes");
     CHECK(other.value() != hash.value()); // the order matters
 }
 
 TEST_CASE("random numbers stay in bounds and one in k heavy-tailed samples exceeds k times the scale") {
-    sim::DeterministicRandom random(7);
+    sim::detail::DeterministicRandom random(7);
     std::size_t over_ten = 0;
     std::size_t over_thousand = 0;
     for (int n = 0; n < 100'000; ++n) {

@@ -1,7 +1,7 @@
-#include <kvilt/testing/sim/event_hash.hpp>
+#include <kvilt/testing/detail/ring/churn.hpp>
+#include <kvilt/testing/detail/sim/event_hash.hpp>
+#include <kvilt/testing/detail/sim/shrink.hpp>
 #include <kvilt/testing/sim/nemesis.hpp>
-#include <kvilt/testing/sim/ring/churn.hpp>
-#include <kvilt/testing/sim/shrink.hpp>
 
 #include <doctest/doctest.h>
 
@@ -11,13 +11,14 @@
 #include <string>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using sim::Fault;
 using sim::Faults;
 
 namespace {
 
 std::uint64_t hash_of(const Faults& faults) {
-    sim::EventHash hash;
+    sim::detail::EventHash hash;
     for (const Fault& fault : faults)
         hash.add(fault.start_us, static_cast<std::uint64_t>(fault.kind), {fault.end_us}, text_of(fault));
     return hash.value();
@@ -49,7 +50,7 @@ TEST_CASE("schedules stay in their bounds and contain every kind of fault") {
             ++seen[static_cast<std::size_t>(fault.kind)];
             lost_disks += fault.kind == Fault::Kind::lose_disk;
             CHECK(fault.start_us <= fault.end_us);
-            CHECK(fault.end_us <= to_us(options.duration));
+            CHECK(fault.end_us <= detail::to_us(options.duration));
             CHECK((at == 0 || faults[at - 1].start_us <= fault.start_us));
             CHECK((fault.node == no_node || fault.node.number < options.nodes));
             CHECK((fault.other == no_node || (fault.other.number < options.nodes && fault.other != fault.node)));
@@ -83,7 +84,7 @@ TEST_CASE("membership changes are drawn within bounds and can be printed") {
     MESSAGE("KVILT_SEED=", seed());
     std::set<Fault::Kind> seen;
     for (std::uint64_t n = 0; n < 100; ++n) {
-        const Faults changes = sim::churn({.seed = mix(seed(), n), .nodes = 4, .changes = 5, .joins_max = 2});
+        const Faults changes = sim::detail::churn({.seed = mix(seed(), n), .nodes = 4, .changes = 5, .joins_max = 2});
         CHECK(changes.size() == 5);
         std::size_t joins = 0;
         for (const Fault& change : changes) {
@@ -111,9 +112,9 @@ TEST_CASE("after all steps of a schedule the network is healthy again") {
     MESSAGE("KVILT_SEED=", seed());
     for (std::uint64_t n = 0; n < 100; ++n) {
         const Faults faults = sim::Nemesis({.seed = mix(seed(), n), .nodes = 4, .faults = 20}).schedule();
-        sim::EventQueue queue;
-        sim::NetworkModel model({.nodes = 4, .link = {.delay_min = 7us, .delay_spread = 0s, .tail_ppm = 0}});
-        sim::Network network(queue, model);
+        sim::detail::EventQueue queue;
+        sim::detail::NetworkModel model({.nodes = 4, .link = {.delay_min = 7us, .delay_spread = 0s, .tail_ppm = 0}});
+        sim::detail::Network network(queue, model);
         bool disturbed = false;
         std::uint64_t time_us = 0;
         const auto whole = [&] {
@@ -130,7 +131,7 @@ TEST_CASE("after all steps of a schedule the network is healthy again") {
         for (const sim::FaultStep& step : sim::steps_of(faults)) {
             CHECK(time_us <= step.time_us);
             time_us = step.time_us;
-            sim::apply(step, network);
+            sim::detail::apply(step, network);
             disturbed = disturbed || !whole();
         }
         CHECK(disturbed);
@@ -139,10 +140,10 @@ TEST_CASE("after all steps of a schedule the network is healthy again") {
 }
 
 TEST_CASE("a split cuts exactly the links between its group and the rest in both directions") {
-    sim::EventQueue queue;
-    sim::NetworkModel model({.nodes = 4});
-    sim::Network network(queue, model);
-    sim::apply({.fault = {.kind = Fault::Kind::split, .node = no_node, .group = 0b0011}}, network);
+    sim::detail::EventQueue queue;
+    sim::detail::NetworkModel model({.nodes = 4});
+    sim::detail::Network network(queue, model);
+    sim::detail::apply({.fault = {.kind = Fault::Kind::split, .node = no_node, .group = 0b0011}}, network);
     CHECK(model.connected(NodeId{0}, NodeId{1}));
     CHECK(model.connected(NodeId{2}, NodeId{3}));
     CHECK(!model.connected(NodeId{0}, NodeId{2}));
@@ -155,13 +156,13 @@ TEST_CASE("shrinking finds the smallest failing set of steps") {
     const auto has = [](const std::vector<int>& of, int step) {
         return std::find(of.begin(), of.end(), step) != of.end();
     };
-    const auto shrunk = sim::shrink(steps, [&](const std::vector<int>& left) {
+    const auto shrunk = sim::detail::shrink(steps, [&](const std::vector<int>& left) {
         return has(left, 17) && has(left, 500) && has(left, 998); // fails
     });
     CHECK(shrunk.steps == std::vector<int>{17, 500, 998});
     CHECK(shrunk.minimal);
     CHECK(shrunk.tried < 200);
-    CHECK(sim::shrink(steps, [](const std::vector<int>&) { return true; }).steps.empty());
+    CHECK(sim::detail::shrink(steps, [](const std::vector<int>&) { return true; }).steps.empty());
 }
 
 TEST_CASE("shrinking preserves order and keeps only necessary steps even if steps depend on each other") {
@@ -176,7 +177,7 @@ TEST_CASE("shrinking preserves order and keeps only necessary steps even if step
         std::vector<std::uint64_t> steps;
         for (std::uint64_t n = 0; steps.size() < 3 || !fails(steps); ++n)
             steps.push_back(n * 1'000 + mix(mix(seed(), round), n) % 1'000);
-        const auto shrunk = sim::shrink(steps, fails);
+        const auto shrunk = sim::detail::shrink(steps, fails);
         REQUIRE(fails(shrunk.steps));
         CHECK(std::is_sorted(shrunk.steps.begin(), shrunk.steps.end()));
         for (std::size_t without = 0; without < shrunk.steps.size(); ++without) {
@@ -192,13 +193,13 @@ TEST_CASE("a step that can only be removed after a later one is also removed") {
         return std::find(of.begin(), of.end(), step) != of.end();
     };
     const auto fails = [&](const std::vector<int>& left) { return has(left, 9) && (has(left, 1) || !has(left, 5)); };
-    CHECK(sim::shrink(std::vector<int>{1, 5, 9}, fails).steps == std::vector<int>{9});
+    CHECK(sim::detail::shrink(std::vector<int>{1, 5, 9}, fails).steps == std::vector<int>{9});
 }
 
 TEST_CASE("shrinking reports when it runs out of attempts and its result still fails") {
     std::vector<int> steps(100, 1);
     const auto fails = [](const std::vector<int>& left) { return left.size() >= 60; };
-    const auto shrunk = sim::shrink(steps, fails, 5);
+    const auto shrunk = sim::detail::shrink(steps, fails, 5);
     CHECK(!shrunk.minimal);
     CHECK(shrunk.tried == 5);
     CHECK(fails(shrunk.steps));

@@ -1,5 +1,5 @@
-#include <kvilt/testing/sim/event_hash.hpp>
-#include <kvilt/testing/sim/network.hpp>
+#include <kvilt/testing/detail/sim/event_hash.hpp>
+#include <kvilt/testing/detail/sim/network.hpp>
 
 #include <doctest/doctest.h>
 
@@ -9,7 +9,8 @@
 #include <vector>
 
 using namespace kvilt;
-using sim::NetworkModel;
+using namespace kvilt::testing;
+using sim::detail::NetworkModel;
 
 namespace {
 
@@ -20,7 +21,7 @@ constexpr NodeId c{2};
 // A hash of all decisions of a network model for some traffic.
 std::uint64_t hash_of(std::uint64_t model_seed) {
     NetworkModel model({.nodes = 4, .seed = model_seed, .link = {.loss_ppm = 50'000, .duplicate_ppm = 50'000}});
-    sim::EventHash hash;
+    sim::detail::EventHash hash;
     for (std::uint32_t n = 0; n < 4'000; ++n) {
         if (n == 1'000) model.cut(a, b);
         if (n == 2'000) model.heal(a, b);
@@ -41,18 +42,18 @@ TEST_CASE("a seed yields the same fate for every message on every compiler") {
 TEST_CASE("delays are bounded and mostly short with a long tail") {
     MESSAGE("KVILT_SEED=", seed());
     NetworkModel model({.seed = seed()});
-    const sim::LinkOptions& options = model.link(a, b);
+    const sim::detail::LinkOptions& options = model.link(a, b);
     std::vector<std::uint64_t> delays_us;
     for (int n = 0; n < 100'000; ++n)
         for (const std::uint64_t delay_us : model.send(a, b)) delays_us.push_back(delay_us);
     REQUIRE(delays_us.size() == 100'000); // no message is lost or duplicated
     std::sort(delays_us.begin(), delays_us.end());
-    CHECK(delays_us.front() >= to_us(options.delay_min));
-    CHECK(delays_us[97'000] <= to_us(options.delay_min) + to_us(options.delay_spread));
-    CHECK(delays_us[99'000] >= to_us(options.tail_delay));
-    CHECK(delays_us[99'900] >= 10 * to_us(options.tail_delay)); // a tenth of the long delays, which are 2 %
-    CHECK(delays_us.back() >= 100 * to_us(options.tail_delay));
-    CHECK(delays_us.back() <= to_us(options.delay_max));
+    CHECK(delays_us.front() >= detail::to_us(options.delay_min));
+    CHECK(delays_us[97'000] <= detail::to_us(options.delay_min) + detail::to_us(options.delay_spread));
+    CHECK(delays_us[99'000] >= detail::to_us(options.tail_delay));
+    CHECK(delays_us[99'900] >= 10 * detail::to_us(options.tail_delay)); // a tenth of the long delays, which are 2 %
+    CHECK(delays_us.back() >= 100 * detail::to_us(options.tail_delay));
+    CHECK(delays_us.back() <= detail::to_us(options.delay_max));
 }
 
 TEST_CASE("losses and duplicates are as frequent as requested") {
@@ -106,9 +107,9 @@ TEST_CASE("messages from and to a slow node take longer") {
 
 TEST_CASE("messages arrive after their delays and can overtake each other") {
     MESSAGE("KVILT_SEED=", seed());
-    sim::EventQueue queue;
+    sim::detail::EventQueue queue;
     NetworkModel model({.seed = seed()});
-    sim::Network network(queue, model);
+    sim::detail::Network network(queue, model);
     std::vector<int> arrived;
     for (int n = 0; n < 1'000; ++n) network.send(a, b, [&arrived, n] { arrived.push_back(n); });
     queue.run();
@@ -119,9 +120,9 @@ TEST_CASE("messages arrive after their delays and can overtake each other") {
 }
 
 TEST_CASE("a message is lost if its link is cut or its receiver is down when it arrives") {
-    sim::EventQueue queue;
+    sim::detail::EventQueue queue;
     NetworkModel model({.seed = 1});
-    sim::Network network(queue, model);
+    sim::detail::Network network(queue, model);
     std::string arrived;
     const auto send = [&](NodeId from, NodeId to, char name) {
         network.send(from, to, [&arrived, name] { arrived += name; });
@@ -145,9 +146,9 @@ TEST_CASE("a message is lost if its link is cut or its receiver is down when it 
 }
 
 TEST_CASE("messages and timers of a paused node wait until it resumes; those of a crashed node are lost") {
-    sim::EventQueue queue;
+    sim::detail::EventQueue queue;
     NetworkModel model({.seed = 1, .link = {.delay_min = 10us, .delay_spread = 0s, .tail_ppm = 0}});
-    sim::Network network(queue, model);
+    sim::detail::Network network(queue, model);
     std::string happened;
     const auto note = [&](char name) { return [&happened, name] { happened += name; }; };
     model.pause(b);

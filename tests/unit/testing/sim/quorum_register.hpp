@@ -1,7 +1,7 @@
 // A quorum-replicated register on the simulated network, which serves as a small example for the checkers.
 #pragma once
 
-#include <kvilt/testing/checkers/operations.hpp>
+#include <kvilt/testing/detail/checkers/operations.hpp>
 #include <kvilt/testing/sim/nemesis.hpp>
 
 #include <memory>
@@ -20,7 +20,7 @@ public:
         bool versions_by_client = false;
         std::uint64_t skew_us = 0;  // difference of the clients' clocks, for writes without a version read
         std::uint64_t loss_ppm = 0; // also the rate of duplicates
-        kvilt::sim::Faults faults{};
+        kvilt::testing::sim::Faults faults{};
     };
 
     explicit QuorumRegister(const Options& options)
@@ -30,8 +30,8 @@ public:
                   .link = {.tail_ppm = 200'000, .loss_ppm = options.loss_ppm, .duplicate_ppm = options.loss_ppm}}),
           copies_(options.replicas) {}
 
-    const kvilt::sim::Operations& run() {
-        for (const kvilt::sim::FaultStep& step : kvilt::sim::steps_of(options_.faults))
+    const kvilt::testing::sim::detail::Operations& run() {
+        for (const kvilt::testing::sim::FaultStep& step : kvilt::testing::sim::steps_of(options_.faults))
             queue_.at(step.time_us, [this, step] { apply(step, network_); });
         for (std::uint32_t client = 0; client < options_.clients; ++client) begin(client, 10);
         queue_.run();
@@ -39,10 +39,10 @@ public:
     }
 
 private:
-    using Operation = kvilt::sim::Operation;
+    using Operation = kvilt::testing::sim::detail::Operation;
 
     struct Copy {
-        kvilt::sim::ValueId value = 0;
+        kvilt::testing::sim::detail::ValueId value = 0;
         std::uint64_t version = 0;
     };
 
@@ -51,7 +51,7 @@ private:
         std::uint32_t client = 0;
         kvilt::NodeId node{};
         std::size_t left = 0;
-        kvilt::sim::Recorder::Ticket ticket{};
+        kvilt::testing::sim::detail::Recorder::Ticket ticket{};
         int phase = 0;
         std::vector<bool> answered{}; // replicas that answered in this phase
         std::size_t answers = 0;
@@ -82,7 +82,7 @@ private:
     }
 
     std::uint64_t skew_of(std::uint32_t client) const {
-        return options_.skew_us == 0 ? 0 : kvilt::mix(options_.seed, client) % options_.skew_us;
+        return options_.skew_us == 0 ? 0 : kvilt::ext::mix(options_.seed, client) % options_.skew_us;
     }
     // The value makes the version unique. The client would not: it may start a new write before its last one has
     // reached a quorum.
@@ -142,11 +142,11 @@ private:
     }
 
     Options options_;
-    kvilt::sim::DeterministicRandom random_;
-    kvilt::sim::EventQueue queue_{};
-    kvilt::sim::NetworkModel model_;
-    kvilt::sim::Network network_{queue_, model_};
-    kvilt::sim::Recorder recorder_{};
+    kvilt::testing::sim::detail::DeterministicRandom random_;
+    kvilt::testing::sim::detail::EventQueue queue_{};
+    kvilt::testing::sim::detail::NetworkModel model_;
+    kvilt::testing::sim::detail::Network network_{queue_, model_};
+    kvilt::testing::sim::detail::Recorder recorder_{};
     std::vector<Copy> copies_;
-    kvilt::sim::ValueId values_ = 0;
+    kvilt::testing::sim::detail::ValueId values_ = 0;
 };

@@ -1,6 +1,6 @@
-#include <kvilt/testing/checkers/linearizability.hpp>
-#include <kvilt/testing/checkers/regular_register.hpp>
-#include <kvilt/testing/sim/shrink.hpp>
+#include <kvilt/testing/detail/checkers/linearizability.hpp>
+#include <kvilt/testing/detail/checkers/regular_register.hpp>
+#include <kvilt/testing/detail/sim/shrink.hpp>
 
 #include <doctest/doctest.h>
 
@@ -10,6 +10,7 @@
 #include <string>
 
 using namespace kvilt;
+using namespace kvilt::testing;
 using sim::Fault;
 
 namespace {
@@ -36,20 +37,20 @@ sim::Faults faults_of(std::uint64_t schedule_seed) {
 
 Campaign judge(QuorumRegister::Options options, std::size_t runs, bool faults) {
     Campaign campaign;
-    sim::LinearizabilityChecker<> checker;
+    sim::detail::LinearizabilityChecker<> checker;
     const auto start = std::chrono::steady_clock::now();
     for (std::size_t n = 0; n < runs; ++n) {
         options.seed = mix(seed(), n);
         if (faults) options.faults = faults_of(options.seed);
         QuorumRegister quorum(options);
-        const sim::Operations& history = quorum.run();
-        const sim::Linearizability judged = checker.check(history);
-        REQUIRE(judged.verdict != sim::Linearizability::Verdict::undecided);
+        const sim::detail::Operations& history = quorum.run();
+        const sim::detail::Linearizability judged = checker.check(history);
+        REQUIRE(judged.verdict != sim::detail::Linearizability::Verdict::undecided);
         campaign.unlinearizable += !judged.text.empty();
-        campaign.irregular += !sim::check_regular(history).empty();
-        campaign.misordered += !sim::check_versions(history).empty();
-        for (const sim::Operation& operation : history)
-            campaign.unanswered += operation.outcome == sim::Operation::Outcome::unknown;
+        campaign.irregular += !sim::detail::check_regular(history).empty();
+        campaign.misordered += !sim::detail::check_versions(history).empty();
+        for (const sim::detail::Operation& operation : history)
+            campaign.unanswered += operation.outcome == sim::detail::Operation::Outcome::unknown;
         if (campaign.first.empty()) campaign.first = judged.text;
     }
     const std::chrono::duration<double> taken = std::chrono::steady_clock::now() - start;
@@ -110,8 +111,8 @@ TEST_CASE("a failing simulation shrinks to the faults it needs") {
     const auto unanswered = [&](const sim::Faults& faults) {
         options.faults = faults;
         QuorumRegister quorum(options);
-        for (const sim::Operation& operation : quorum.run())
-            if (operation.outcome == sim::Operation::Outcome::unknown) return true;
+        for (const sim::detail::Operation& operation : quorum.run())
+            if (operation.outcome == sim::detail::Operation::Outcome::unknown) return true;
         return false;
     };
     std::size_t shrunk_runs = 0;
@@ -119,7 +120,7 @@ TEST_CASE("a failing simulation shrinks to the faults it needs") {
         options.seed = mix(seed(), n);
         sim::Faults faults = faults_of(options.seed);
         if (!unanswered(faults)) continue;
-        const auto shrunk = sim::shrink(faults, unanswered);
+        const auto shrunk = sim::detail::shrink(faults, unanswered);
         REQUIRE(unanswered(shrunk.steps));
         CHECK(shrunk.minimal);
         CHECK(shrunk.steps.size() <= 2);

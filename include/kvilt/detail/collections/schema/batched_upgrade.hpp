@@ -1,5 +1,5 @@
 // The passes of an upgrade over a collection that nobody else can write to. They scan, and commit in batches.
-// docs/decisions/0078-an-upgrade-is-one-commit.md
+// docs/decisions/0078-publish-an-upgrade-of-several-collections-in-one-commit.md
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Scans the keys that start with `first` in all shards, in key order. `from` and key() exclude that prefix.
 template <class Backend>
@@ -106,7 +106,7 @@ public:
     BatchedUpgrade(const RowWork& work, const Definition& table)
         : backend_(*work.backend), entries_of_(work.entries_of), table_(table), rows_(rows_of(table.entry)),
           staging_(row_prefix(table.entry.staging)) {
-        batch_.require(table.fence);
+        batch_.require(table.schema_check);
     }
 
     // Stages the migrated rows, and fills the `building` indexes of `target`. An index of `before` that already has the
@@ -302,4 +302,4 @@ private:
     std::string key_{};
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

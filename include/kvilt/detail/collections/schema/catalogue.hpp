@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 class CollectionsInUse;
 
@@ -263,7 +263,7 @@ void protect_copied([[maybe_unused]] S& store, [[maybe_unused]] const Batch& wri
 extern template Result<Catalogue> catalogue_of(Database&);
 #endif
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/schema/catalogue.ipp>

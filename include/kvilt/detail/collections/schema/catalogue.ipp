@@ -8,7 +8,7 @@
 
 #include <algorithm>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 inline std::string page_key(std::uint64_t page) { return catalogue_key(page_key_prefix, std::to_string(page)); }
 
@@ -64,7 +64,7 @@ KVILT_DECL void Catalogue::protect(const Batch& written) const {
     CatalogueCopy& copy = in_use_->copy();
     written.for_each([&](const LogRecord& record) {
         const Bytes key = record.key();
-        if (record.kind() != Kind::put || !is_in_catalogue(key) || key.starts_with(page_key_prefix)) return;
+        if (record.kind() != RecordKind::put || !is_in_catalogue(key) || key.starts_with(page_key_prefix)) return;
         if (key.starts_with(sequence_key_prefix))
             copy.reserve(key, record.value());
         else if (key != map_catalogue_key || is_legacy_list(record.value()))
@@ -351,4 +351,4 @@ KVILT_DECL Result<void> Catalogue::retire_ring_entry(std::string_view name) cons
     return {};
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

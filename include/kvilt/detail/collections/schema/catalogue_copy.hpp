@@ -1,9 +1,9 @@
 // A second copy of the catalogue in a file of its own, from which salvage restores what the store has lost.
-// docs/decisions/0084-metadata-that-outlasts-faults.md, docs/formats/maps.md
+// docs/decisions/0084-keep-the-catalogue-twice.md, docs/formats/maps.md
 #pragma once
 
 #include <kvilt/detail/backend/catalogue_place.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <cstdint>
 #include <map>
@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // The catalogue copy
 //
@@ -82,7 +82,7 @@ private:
     std::uint64_t live_bytes_ = 0; // the length of the records that are not superseded
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/schema/catalogue_copy.ipp>

@@ -5,10 +5,10 @@
 #include <kvilt/detail/collections/schema/catalogue_copy.hpp>
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/env/file_system.hpp>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 KVILT_DECL std::optional<std::vector<std::string>> CatalogueCopy::attach(const detail::CataloguePlace& place) {
     const std::lock_guard lock(mutex_);
@@ -130,4 +130,4 @@ KVILT_DECL Result<void> CatalogueCopy::rewrite() {
     return done;
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

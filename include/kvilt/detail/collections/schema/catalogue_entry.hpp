@@ -2,8 +2,8 @@
 // docs/formats/maps.md
 #pragma once
 
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/erase.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
 #include <cstdint>
@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // The names and order of the fields in these structs are part of the on-disk format. A field named `shape` holds the
 // text of a schema.
@@ -169,7 +169,7 @@ KVILT_DECL std::string sequence_key(std::uint64_t number);
 
 KVILT_DECL bool is_catalogue_key(Bytes key) noexcept;
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/schema/catalogue_entry.ipp>

@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <bit>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 KVILT_DECL Stage CatalogueEntry::stage() const noexcept {
     Stage newest{};
@@ -91,4 +91,4 @@ KVILT_DECL bool is_catalogue_key(Bytes key) noexcept {
     return is_in_catalogue(key) || key.starts_with(ring_entry_key_prefix);
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -4,7 +4,7 @@
 
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // The names and order of the fields in these structs are part of the on-disk format.
 
@@ -96,4 +96,4 @@ inline Result<LegacyList> decode_legacy_list(const CatalogueRoot& root) {
     return list;
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

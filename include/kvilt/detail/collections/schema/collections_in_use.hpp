@@ -1,13 +1,13 @@
 // Per-process state for a store's collections: the newest known generation of each, and the handles that use it.
-// docs/decisions/0049-schema-changes.md
+// docs/decisions/0049-make-schema-changes-safe-with-write-schema checks-and-staged-migrations.md
 #pragma once
 
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/collections/schema/catalogue_copy.hpp>
 #include <kvilt/detail/collections/schema/reserved_ids.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/process/reentrant_mutex.hpp>
 
 #include <atomic>
@@ -19,7 +19,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // How this client upgrades the collections of a shared store. Tests change the values before they open a collection.
 struct UpgradePace {
@@ -39,11 +39,11 @@ public:
     // Returns the instance stored in `place`, a backend's collections_in_use(), creating it on first use.
     KVILT_DECL static std::shared_ptr<CollectionsInUse> at(std::shared_ptr<void>& place);
 
-    // Raises a collection's newest known generation, which breaks the fences of all earlier generations. After reading
-    // an entry, call this before writing any row for it. The returned reference lives as long as this object.
+    // Raises a collection's newest known generation, which breaks the schema checks of all earlier generations. After
+    // reading an entry, call this before writing any row for it. The returned reference lives as long as this object.
     KVILT_DECL const std::atomic<std::uint64_t>& observe(std::uint64_t number, std::uint64_t generation);
 
-    // Breaks all fences. Called after the catalogue has been overwritten with another store's.
+    // Breaks all schema checks. Called after the catalogue has been overwritten with another store's.
     KVILT_DECL void invalidate();
 
     // Whether the store is a replica in the middle of its initial copy, when it has no position yet. This is not
@@ -112,7 +112,7 @@ Result<std::vector<std::string>> read_open_entries(Backend& backend) {
     return entries;
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/schema/collections_in_use.ipp>

@@ -2,11 +2,11 @@
 #pragma once
 
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/erase.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/process/process.hpp>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 KVILT_DECL const std::atomic<std::uint64_t>& CollectionsInUse::observe(std::uint64_t number, std::uint64_t generation) {
     const std::lock_guard lock(mutex_);
@@ -86,4 +86,4 @@ KVILT_DECL std::shared_ptr<CollectionsInUse> CollectionsInUse::at(std::shared_pt
     return std::static_pointer_cast<CollectionsInUse>(place);
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // One optimistic attempt. It serves as the backend of a RowCommit for each row, so that later rows see earlier ones,
 // and collects their writes.
@@ -23,7 +23,7 @@ public:
     explicit BatchCompleter(const detail::BatchTarget& target) : target_(target) {}
 
     Result<bool> run(const Batch& batch) {
-        for (const auto& fence : batch.fences()) completed_.require(*fence);
+        for (const auto& schema_check : batch.schema_checks()) completed_.require(*schema_check);
         Result<void> added;
         batch.for_each([&](const LogRecord& record) {
             if (added) added = add(record);
@@ -62,7 +62,7 @@ public:
         row.for_each([this](const LogRecord& record) {
             completed_.add(record.record());
             keys_[std::string(record.key())].newest =
-                record.kind() == Kind::put ? std::optional<std::string>(record.value()) : std::nullopt;
+                record.kind() == RecordKind::put ? std::optional<std::string>(record.value()) : std::nullopt;
         });
         return true;
     }
@@ -77,12 +77,12 @@ private:
     // collection may share a batch, so a put is matched by its tag too.
     const Definition* definition_of(const LogRecord& record) const {
         const Definition* found = nullptr;
-        for (const auto& fence : completed_.fences()) {
-            const auto* const table = static_cast<const Definition*>(fence->owner.lock().get());
-            KVILT_ASSERT(table != nullptr && &table->fence == fence.get());
+        for (const auto& schema_check : completed_.schema_checks()) {
+            const auto* const table = static_cast<const Definition*>(schema_check->owner.lock().get());
+            KVILT_ASSERT(table != nullptr && &table->schema_check == schema_check.get());
             if (!table->has_unknown_fields && table->unknown_indexes.empty()) continue;
             if (!record.key().starts_with(rows_of(table->entry))) continue;
-            if (record.kind() != Kind::put || !table->is_tagged ||
+            if (record.kind() != RecordKind::put || !table->is_tagged ||
                 coding::Reader(record.value()).fixed<std::uint32_t>() == table->tag)
                 if (found == nullptr || found->unknown_indexes.empty()) found = table;
         }
@@ -102,7 +102,7 @@ private:
         KVILT_TRY(row.choose_deadline(FixedDeadline{DeadlineStamp::read(record.cell())}, false));
         const auto before = present ? std::optional<Bytes>(row.stored()) : std::nullopt;
         std::optional<std::string> after;
-        if (record.kind() == Kind::put) {
+        if (record.kind() == RecordKind::put) {
             KVILT_TRY_ASSIGN(merged, table->keep_unknown_fields(std::string(record.value()),
                                                                 table->has_unknown_fields ? before : std::nullopt));
             row.put(record.key(), after.emplace(std::move(merged)));
@@ -128,10 +128,10 @@ private:
 template <class Unused>
 Result<void> complete_batch(const Batch& batch, const detail::BatchTarget& target) {
     for (;;) {
-        KVILT_TRY(batch.check_fences());
+        KVILT_TRY(batch.check_schemas());
         KVILT_TRY_ASSIGN(committed, BatchCompleter<Unused>(target).run(batch));
         if (committed) return {};
     }
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

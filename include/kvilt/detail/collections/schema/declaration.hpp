@@ -5,20 +5,20 @@
 #include <kvilt/collections/schema_edit.hpp>
 #include <kvilt/detail/codec/value_type.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // A user-supplied function that converts an older type to a newer one.
 struct Conversion {
     std::uint32_t number = 0; // the migration number, or 0 for an unnumbered conversion
-    typed::SchemaWithDefaults from{};
-    typed::SchemaWithDefaults to{};
+    codec::SchemaWithDefaults from{};
+    codec::SchemaWithDefaults to{};
     // Appends the converted `value` to `result`. Both are encoded by ValueCodec. `transaction` points to a Transaction
     // if the function takes one.
     std::function<Result<void>(Bytes value, std::string& result, void* transaction)> convert{};
@@ -34,7 +34,7 @@ struct Conversion {
 // The enums in a key that is not made of fields of the row.
 struct KeyEnums {
     std::string index{}; // the members of an index with a computed key, or empty for the key of a map
-    detail::LeanVector<typed::EnumType> enums{};
+    detail::LeanVector<codec::EnumType> enums{};
 };
 
 // A collection as one program declares it to open(). The special member functions are out of line, so that a
@@ -45,12 +45,12 @@ struct Declaration {
     KVILT_DECL ~Declaration();
 
     KVILT_DECL CatalogueIndex& add_index(bool unique);
-    KVILT_DECL detail::LeanVector<typed::EnumType>& add_key(std::string_view index);
+    KVILT_DECL detail::LeanVector<codec::EnumType>& add_key(std::string_view index);
 
     std::string name;
     std::string kind;
     std::string key;
-    typed::SchemaWithDefaults type;
+    codec::SchemaWithDefaults type;
     detail::LeanVector<CatalogueIndex> indexes; // their numbers are not set
     std::uint32_t migration = 0;                // the highest migration number
     detail::LeanVector<Conversion> conversions;
@@ -88,7 +88,7 @@ KVILT_DECL std::uint32_t tag_of(std::string_view shape, std::uint32_t migration 
 // `row` must already start with a tag.
 inline void set_tag(std::string& row, std::uint32_t tag) noexcept { coding::store(row.data(), tag); }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/schema/declaration.ipp>

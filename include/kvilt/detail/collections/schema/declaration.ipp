@@ -2,9 +2,9 @@
 #pragma once
 
 #include <kvilt/detail/collections/schema/declaration.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 KVILT_DECL Declaration::Declaration(std::string_view collection_name, std::string_view collection_kind)
     : name(collection_name), kind(collection_kind) {}
@@ -17,7 +17,7 @@ KVILT_DECL CatalogueIndex& Declaration::add_index(bool unique) {
     return index;
 }
 
-KVILT_DECL detail::LeanVector<typed::EnumType>& Declaration::add_key(std::string_view index) {
+KVILT_DECL detail::LeanVector<codec::EnumType>& Declaration::add_key(std::string_view index) {
     key_enums.emplace_back().index = index;
     return key_enums.back().enums;
 }
@@ -53,10 +53,10 @@ KVILT_DECL bool Declaration::lacks_code_for(const CatalogueIndex& index) const {
 KVILT_DECL bool is_tagged(std::string_view shape) noexcept { return shape != "string" && !shape.starts_with("user("); }
 
 KVILT_DECL std::uint32_t tag_of(std::string_view shape, std::uint32_t migration) {
-    typed::SchemaHash hash;
+    codec::SchemaHash hash;
     hash += shape;
     if (migration != 0) hash += std::string_view('@' + std::to_string(migration));
     return hash.value();
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

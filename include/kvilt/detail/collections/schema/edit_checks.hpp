@@ -1,5 +1,5 @@
 // Refuses edits to a program's types that would silently change the meaning of stored data.
-// docs/decisions/0079-edits-to-stored-types.md
+// docs/decisions/0079-record-what-schemas-omit.md
 #pragma once
 
 #include <kvilt/detail/collections/schema/catalogue.hpp>
@@ -7,7 +7,7 @@
 
 #include <string>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Derives the types of the migrations that consist of SchemaEdits. Call it once, when `program` has all its migrations.
 KVILT_DECL void complete_migrations(Declaration& program);
@@ -38,7 +38,7 @@ KVILT_DECL bool discard_dropped_indexes(const CatalogueEntry& stored, CatalogueE
 // Returns the end of the message for a changed key type. It is empty unless a name or a time in it has changed.
 [[KVILT_COLD]] KVILT_DECL std::string key_advice(const std::string& stored, const std::string& declared);
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/schema/edit_checks.ipp>

@@ -9,7 +9,7 @@
 #include <algorithm>
 #include <set>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // ---- migrations without a function
 
@@ -48,7 +48,7 @@ inline bool has_first_bearer(const std::string& shape, const std::string& path, 
 // same encoding, so translating a row to the parameter type does all the work.
 inline void derive_edited_types(Declaration& program) {
     std::vector<SchemaEdit> renames; // of later migrations, newest first
-    const typed::SchemaWithDefaults* next = &program.type;
+    const codec::SchemaWithDefaults* next = &program.type;
     for (std::size_t n = program.conversions.size(); n-- > 0; next = &program.conversions[n].from) {
         Conversion& migration = program.conversions[n];
         if (migration.edits.empty()) {
@@ -84,7 +84,7 @@ inline std::unexpected<Error> refuse_edit(std::string why) {
 }
 
 // `cure` says how to renumber the stored values, and is empty if that is impossible.
-inline Result<void> check_enum(const std::string& where, const Enumerators& recorded, const typed::EnumType& type,
+inline Result<void> check_enum(const std::string& where, const Enumerators& recorded, const codec::EnumType& type,
                                const std::string& cure) {
     const auto [then, now] = find_conflict(recorded, type);
     if (then == nullptr) return {};
@@ -104,7 +104,7 @@ inline Result<void> check_enum(const std::string& where, const Enumerators& reco
 }
 
 // Returns how much a new field looks like `gone`, which was a field of `owner`. 0 means not at all.
-inline int likeness(const typed::SchemaPart& gone, const typed::SchemaNode* owner, const Place& added) {
+inline int likeness(const codec::SchemaPart& gone, const codec::SchemaNode* owner, const Place& added) {
     const std::string old(gone.text);
     const std::string_view now = added.part.text;
     const bool has_moved =
@@ -112,8 +112,8 @@ inline int likeness(const typed::SchemaPart& gone, const typed::SchemaNode* owne
     if (added.owner != owner) return has_moved;
     if (old == now) return 3;
     if (fit_of(old, now) != Fit::unreadable) return 2;
-    const auto is_quantity = [](const typed::SchemaPart& part) {
-        using Kind = typed::SchemaNode::Kind;
+    const auto is_quantity = [](const codec::SchemaPart& part) {
+        using Kind = codec::SchemaNode::Kind;
         const Kind kind = (part.type->kind == Kind::optional ? part.type->parts[0] : part).type->kind;
         return kind >= Kind::integer && kind <= Kind::time;
     };
@@ -146,7 +146,7 @@ inline bool share_word(std::string_view a, std::string_view b) {
 }
 
 // Whether `added` is declared where `gone`, an element of from.parts, used to be.
-inline bool takes_place(const typed::SchemaNode& from, const typed::SchemaPart& gone, const Place& added) {
+inline bool takes_place(const codec::SchemaNode& from, const codec::SchemaPart& gone, const Place& added) {
     const auto position = static_cast<std::size_t>(&gone - from.parts.data());
     KVILT_ASSERT(position < from.parts.size());
     if (position == 0 || added.position == 0) return position == added.position;
@@ -154,7 +154,7 @@ inline bool takes_place(const typed::SchemaNode& from, const typed::SchemaPart& 
 }
 
 // Weighs the types, names and positions of two fields. 0 means that nothing suggests a rename.
-inline int evidence(const typed::SchemaNode& from, const typed::SchemaPart& gone, const typed::SchemaNode* owner,
+inline int evidence(const codec::SchemaNode& from, const codec::SchemaPart& gone, const codec::SchemaNode* owner,
                     const Place& added, bool was_removed) {
     const int like = likeness(gone, owner, added);
     if (added.owner != owner) return was_removed ? 0 : 2 * like;
@@ -198,9 +198,9 @@ public:
         std::string drops;
         std::string changes;
         bool needs_function = false;
-        for (const auto& [from, to] : typed::SchemaResolver::match(older.tree, type_.tree)) {
+        for (const auto& [from, to] : codec::SchemaResolver::match(older.tree, type_.tree)) {
             const std::string& outer = type_.find(to)->path;
-            for (const typed::SchemaPart& gone : from->parts) {
+            for (const codec::SchemaPart& gone : from->parts) {
                 const std::string path = (outer.empty() ? outer : outer + '.') + std::string(gone.name);
                 if (type_.field(to, gone.name) != nullptr || program_.drops(path, stage_.first)) continue;
                 const Place* const successor = successor_of(*from, gone, to, was_removed);
@@ -265,16 +265,16 @@ private:
     // Returns the paths of the type's fields that `shape` has too.
     std::set<std::string> fields_in(const std::string& shape) {
         std::set<std::string> paths;
-        const auto older = typed::SchemaTree::parse(shape);
+        const auto older = codec::SchemaTree::parse(shape);
         if (!older) return paths;
-        for (const auto& [from, to] : typed::SchemaResolver::match(*older, type_.tree))
-            for (const typed::SchemaPart& part : from->parts)
+        for (const auto& [from, to] : codec::SchemaResolver::match(*older, type_.tree))
+            for (const codec::SchemaPart& part : from->parts)
                 if (const Place* const field = type_.field(to, part.name)) paths.insert(field->path);
         return paths;
     }
 
-    const Place* successor_of(const typed::SchemaNode& from, const typed::SchemaPart& gone,
-                              const typed::SchemaNode* owner, bool was_removed) const {
+    const Place* successor_of(const codec::SchemaNode& from, const codec::SchemaPart& gone,
+                              const codec::SchemaNode* owner, bool was_removed) const {
         const Place* best = nullptr;
         int best_likeness = 0;
         for (const Place& place : type_.places) {
@@ -306,7 +306,7 @@ inline Stage stage_before(const CatalogueEntry& entry, const Conversion& convers
 inline Result<void> check_type(const CatalogueEntry& stored, const CatalogueEntry& declared, const Declaration& program,
                                std::size_t position) {
     const bool is_row_type = position == program.conversions.size();
-    const typed::SchemaWithDefaults& type = is_row_type ? program.type : program.conversions[position].from;
+    const codec::SchemaWithDefaults& type = is_row_type ? program.type : program.conversions[position].from;
     const Stage stage = is_row_type ? declared.stage() : stage_before(declared, program.conversions[position]);
     bool has_rows = false;
     bool has_earlier_rows = false;
@@ -427,8 +427,8 @@ KVILT_DECL Result<void> check_edits(const CatalogueEntry& stored, const Catalogu
 // ---- indexes that the program does not declare
 
 KVILT_DECL bool replaces(const CatalogueIndex& own, const CatalogueIndex& stored) {
-    const auto newer = typed::SchemaTree::parse(own.members);
-    const auto older = typed::SchemaTree::parse(stored.members);
+    const auto newer = codec::SchemaTree::parse(own.members);
+    const auto older = codec::SchemaTree::parse(stored.members);
     if (!newer || !older || newer->root().type->parts.size() != older->root().type->parts.size()) return false;
     bool found = false;
     for (std::size_t n = 0; n < newer->root().type->parts.size(); ++n) {
@@ -443,10 +443,10 @@ KVILT_DECL bool replaces(const CatalogueIndex& own, const CatalogueIndex& stored
 // The fields and computed keys of an index, as they are called after the edits that follow migration `applied`.
 struct IndexNames {
     IndexNames(const CatalogueIndex& index, const Declaration& program, std::uint32_t applied) {
-        const auto members = typed::SchemaTree::parse(index.members);
+        const auto members = codec::SchemaTree::parse(index.members);
         if (!members) return;
         const std::set<std::string> fields = field_paths(program.type.text);
-        for (const typed::SchemaPart& member : members->root().type->parts) {
+        for (const codec::SchemaPart& member : members->root().type->parts) {
             const IndexedName stored(member.name);
             std::string name(stored.field);
             if (!stored.is_computed) name = program.edited_path(name, applied);
@@ -493,7 +493,7 @@ inline bool predates(const CatalogueEntry& entry, const Declaration& program, co
 // rollback, the defaults are valid values for the newer program, so it is enough that some other field can vary.
 inline std::string colliding_field(const CatalogueEntry& entry, const CatalogueIndex& index,
                                    const Declaration& program) {
-    const auto members = typed::SchemaTree::parse(index.members);
+    const auto members = codec::SchemaTree::parse(index.members);
     if (!members || index.members.contains('@') || !program.type.text.starts_with('{')) return {};
     const std::set<std::string> own = field_paths(program.type.text);
     std::set<std::string> key = field_paths(program.key);
@@ -502,12 +502,12 @@ inline std::string colliding_field(const CatalogueEntry& entry, const CatalogueI
     std::string missing;
     bool varies = false;
     bool is_rollback = true;
-    for (const typed::SchemaPart& member : members->root().type->parts) {
+    for (const codec::SchemaPart& member : members->root().type->parts) {
         const IndexedName name(member.name);
         const std::string path = '.' + std::string(name.field);
         varies |= own.contains(path);
         if (own.contains(path)) continue;
-        if (name.is_multi_valued || member.type->kind == typed::SchemaNode::Kind::optional)
+        if (name.is_multi_valued || member.type->kind == codec::SchemaNode::Kind::optional)
             for (const CatalogueDefault& one : entry.defaults)
                 if (one.migration == program.migration && one.field == name.field && one.value == Bytes("\0", 1))
                     return {}; // empty fields never collide
@@ -564,19 +564,19 @@ KVILT_DECL bool record_notes(const Catalogue& catalogue, StoredEntry& stored, co
 }
 
 KVILT_DECL std::string key_advice(const std::string& stored, const std::string& declared) {
-    const auto then = Outline::of(stored_shape_of(stored));
-    auto now = Outline::of(stored_shape_of(declared));
+    const auto then = Outline::of(stored_schema_text_of(stored));
+    auto now = Outline::of(stored_schema_text_of(declared));
     if (!then || !now || then->places.size() != now->places.size()) return {};
     for (std::size_t n = 0; n < then->places.size(); ++n) {
-        const typed::SchemaPart& part = then->places[n].part;
+        const codec::SchemaPart& part = then->places[n].part;
         if (then->places[n].owner != nullptr && now->field(now->places[n].owner, part.name) == nullptr)
             return "; keep the name of the key field `" + then->places[n].path +
                    "`, or copy the rows to a new collection";
-        const bool is_point = part.type->kind == typed::SchemaNode::Kind::time;
-        if ((!is_point && part.type->kind != typed::SchemaNode::Kind::duration) ||
+        const bool is_point = part.type->kind == codec::SchemaNode::Kind::time;
+        if ((!is_point && part.type->kind != codec::SchemaNode::Kind::duration) ||
             part.text == now->places[n].part.text)
             continue;
-        const typed::SchemaPart& ticks = part.type->parts[0];
+        const codec::SchemaPart& ticks = part.type->parts[0];
         if (!ticks.text.starts_with('i')) continue;
         std::string ratio(ticks.name);
         std::replace(ratio.begin(), ratio.end(), '/', ',');
@@ -588,4 +588,4 @@ KVILT_DECL std::string key_advice(const std::string& stored, const std::string& 
     return {};
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

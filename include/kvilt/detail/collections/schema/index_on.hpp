@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 template <auto member>
 struct Constant {};
@@ -37,7 +37,7 @@ inline constexpr bool is_never_empty<std::optional<T>, Argument> =
 template <bool is_unique, auto... members>
 struct IndexOn {
     static_assert(sizeof...(members) > 0, "kvilt: an index needs at least one field, as in Index<&Order::status>.");
-    static_assert((typed::PartOfKey<IndexedTypeOf<members>> && ...),
+    static_assert((codec::PartOfKey<IndexedTypeOf<members>> && ...),
                   "kvilt: a field of this index has a type that cannot be used in a key. Use integers, floats, "
                   "strings, enums or times, or an optional, vector, array, pair, tuple or plain struct of them.");
     static_assert((0 + ... + int{is_multi_valued<members>}) <= 1,
@@ -85,12 +85,12 @@ struct IndexOn {
 
     // Appends the names and types of the fields. Returns false if one of them is not stored with the row.
     template <class Row>
-    static bool append_shape(std::string& to) {
+    static bool append_schema_text(std::string& to) {
         static_assert((IndexedField<members>::template belongs_to<Row> && ...),
                       "kvilt: the fields of an index must be members of the row type, as in Index<&Order::status>, or "
                       "be computed from a const reference to the row.");
         to += '{';
-        const bool stored = (IndexedField<members>::template append_shape<Row>(to) && ...);
+        const bool stored = (IndexedField<members>::template append_schema_text<Row>(to) && ...);
         to += '}';
         return stored;
     }
@@ -98,7 +98,7 @@ struct IndexOn {
     // The enums of stored fields are recorded with the row type instead.
     static void add_computed_enums([[maybe_unused]] Declaration& program, [[maybe_unused]] const std::string& shape) {
         if constexpr ((IsComputedKey<decltype(members)> || ...))
-            typed::add_key_enums<
+            codec::add_key_enums<
                 std::tuple<std::conditional_t<IsComputedKey<decltype(members)>, IndexedTypeOf<members>, int>...>>(
                 program.add_key(shape));
     }
@@ -153,7 +153,7 @@ private:
     template <class... Parts>
     [[KVILT_ALWAYS_INLINE]] static void complete_entry(IndexEntry& entry, Bytes row_key, const Parts&... parts) {
         std::size_t placed = 0;
-        ((typed::append_key_part(entry.key, parts), placed = placed == 0 ? entry.key.size() : placed), ...);
+        ((codec::append_key_part(entry.key, parts), placed = placed == 0 ? entry.key.size() : placed), ...);
         entry.finish(row_key, placed, is_unique, (collections::is_empty(parts) || ...));
     }
 
@@ -175,4 +175,4 @@ private:
     }
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

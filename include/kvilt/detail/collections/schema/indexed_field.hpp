@@ -11,7 +11,7 @@
 #include <string_view>
 #include <type_traits>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 template <class T>
 concept ByteElement = std::same_as<T, char> || std::same_as<T, unsigned char> || std::same_as<T, std::byte>;
@@ -25,7 +25,7 @@ concept MultiValued = requires(T& list) {
     list.clear();
 } && !requires { typename T::mapped_type; } && !requires {
     typename T::traits_type;
-} && !ByteElement<typename T::value_type> && !typed::UserKey<T>;
+} && !ByteElement<typename T::value_type> && !codec::UserKey<T>;
 
 // The type that an index stores for a field of type T, and that its queries take.
 template <class T>
@@ -46,7 +46,7 @@ struct KeyName {
     }
     consteval bool is_valid() const {
         for (std::size_t n = 0; n + 1 < size; ++n)
-            if (!typed::is_name_character(text[n])) return false;
+            if (!codec::is_name_character(text[n])) return false;
         return size > 1;
     }
 
@@ -88,9 +88,9 @@ struct ComputedKey {
     }
 
     template <class Row>
-    static bool append_shape(std::string& to) {
+    static bool append_schema_text(std::string& to) {
         to.append(name.text).append("@").append(std::to_string(version)).append(MultiValued<Value> ? "[]:" : ":");
-        to.append(typed::key_shape_of<typename IndexedType<Value>::type>()).append(",");
+        to.append(codec::key_schema_text_of<typename IndexedType<Value>::type>()).append(",");
         return true;
     }
 };
@@ -112,8 +112,8 @@ struct StoredField {
 
     // Appends the name and type. Returns false if the field is not stored with the row.
     template <class Row>
-    static bool append_shape(std::string& to) {
-        return append_member_shape<Row, member, typename IndexedType<Value>::type>(to, MultiValued<Value> ? "[]" : "");
+    static bool append_schema_text(std::string& to) {
+        return append_member_schema<Row, member, typename IndexedType<Value>::type>(to, MultiValued<Value> ? "[]" : "");
     }
 };
 
@@ -135,4 +135,4 @@ using IndexedTypeOf = typename IndexedType<typename IndexedField<member>::Value>
 template <auto member>
 inline constexpr bool is_multi_valued = MultiValued<typename IndexedField<member>::Value>;
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -11,7 +11,7 @@
 #include <string>
 #include <tuple>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 template <class Pointer>
 struct MemberOf;
@@ -41,7 +41,7 @@ public:
 private:
     template <class Argument>
     static bool append(std::string& to, const void* argument) {
-        return typed::append_part_as<T>(to, *static_cast<const Argument*>(argument));
+        return codec::append_part_as<T>(to, *static_cast<const Argument*>(argument));
     }
 
     const void* argument_;
@@ -61,27 +61,27 @@ bool append_row_key(std::string& to, const KeyArgument<Partition>& partition, co
 // Appends a field's name and type in the syntax of a struct schema. Returns false if the field is not stored.
 // A multi-valued index passes the type of the field's elements, and a suffix for its name.
 template <class Row, auto member, class Type = TypeOf<member>>
-bool append_member_shape(std::string& to, const char* suffix = "") {
-    constexpr auto names = typed::with_members<Row>([](auto... members) { return std::array{members.name...}; });
+bool append_member_schema(std::string& to, const char* suffix = "") {
+    constexpr auto names = codec::with_members<Row>([](auto... members) { return std::array{members.name...}; });
     const Row row{};
     const auto address = [](const auto& object) { return static_cast<const void*>(std::addressof(object)); };
     std::size_t count = 0;
     std::size_t found = names.size();
-    typed::for_each_member(row, [&](const auto& each) {
+    codec::for_each_member(row, [&](const auto& each) {
         if (address(each) == address(row.*member)) found = count;
         ++count;
     });
     if (found == names.size()) return false;
-    to.append(names[found]).append(suffix).append(":").append(typed::key_shape_of<Type>()).append(",");
+    to.append(names[found]).append(suffix).append(":").append(codec::key_schema_text_of<Type>()).append(",");
     return true;
 }
 
 template <class Row, auto... members>
-bool append_members_shape(std::string& to) {
+bool append_members_schema(std::string& to) {
     to += '{';
-    const bool stored = (append_member_shape<Row, members>(to) && ...);
+    const bool stored = (append_member_schema<Row, members>(to) && ...);
     to += '}';
     return stored;
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -1,5 +1,5 @@
 // The catalogue's record of defaults, enumerators and migrations, none of which is part of a schema's text.
-// docs/decisions/0079-edits-to-stored-types.md
+// docs/decisions/0079-record-what-schemas-omit.md
 //
 // Invariants:
 //   1. Notes are only ever appended, and the first default that was noted for a field stays in force.
@@ -10,13 +10,13 @@
 
 #include <kvilt/detail/codec/schema_tree.hpp>
 #include <kvilt/detail/collections/schema/declaration.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <string>
 #include <string_view>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // The values of CatalogueDefault::field that mark a note. No field has such a name.
 inline constexpr std::string_view defaults_note = "#defaults";
@@ -25,32 +25,32 @@ inline constexpr std::string_view key_enumerators_note = "#key";
 inline constexpr std::string_view migration_note = "#migration";
 inline constexpr std::string_view sequence_note = "#sequence";
 
-using Enumerators = detail::LeanVector<typed::Enumerator>;
+using Enumerators = detail::LeanVector<codec::Enumerator>;
 
 // One part of a schema, at any depth.
 struct Place {
-    typed::SchemaPart part;
+    codec::SchemaPart part;
     std::string path;               // "address.zip"; includes the name or position of an alternative or tuple element
-    const typed::SchemaNode* owner; // the struct that has this field, or nullptr if the part is not a field
+    const codec::SchemaNode* owner; // the struct that has this field, or nullptr if the part is not a field
     std::size_t position;           // within the owner
-    const typed::EnumType* declared = nullptr; // set for an enum of the program
+    const codec::EnumType* declared = nullptr; // set for an enum of the program
     Enumerators recorded{};                    // the names under which its values were written
     bool has_noted_default = false;
 };
 
 // A parsed schema with its parts in the order of the text.
 struct Outline {
-    typed::SchemaTree tree;
+    codec::SchemaTree tree;
     detail::LeanVector<Place> places{};
 
     // Fails with Errc::corruption if `shape` is invalid. `enums` must outlive the result.
     [[KVILT_COLD]] KVILT_DECL static Result<Outline> of(const std::string& shape,
-                                                        const detail::LeanVector<typed::EnumType>* enums = nullptr);
+                                                        const detail::LeanVector<codec::EnumType>* enums = nullptr);
 
     // Returns the first place with this type, or nullptr.
-    [[KVILT_COLD]] KVILT_DECL Place* find(const typed::SchemaNode* type) noexcept;
+    [[KVILT_COLD]] KVILT_DECL Place* find(const codec::SchemaNode* type) noexcept;
     // Returns nullptr if the struct has no such field.
-    [[KVILT_COLD]] KVILT_DECL Place* field(const typed::SchemaNode* owner, std::string_view name) noexcept;
+    [[KVILT_COLD]] KVILT_DECL Place* field(const codec::SchemaNode* owner, std::string_view name) noexcept;
 
     // Sets Place::recorded for the rows of a stage, or for the results of a conversion.
     [[KVILT_COLD]] KVILT_DECL void recall_enumerators(const CatalogueEntry& entry, Stage stage);
@@ -67,17 +67,17 @@ struct Outline {
 
 // A recorded enumerator, and a declared one that has taken its name or its number but not both.
 struct EnumConflict {
-    const typed::Enumerator* recorded = nullptr; // nullptr if there is no conflict
-    const typed::Enumerator* declared = nullptr;
+    const codec::Enumerator* recorded = nullptr; // nullptr if there is no conflict
+    const codec::Enumerator* declared = nullptr;
 };
 
 // Prefers a conflict in which the number has changed.
-[[KVILT_COLD]] KVILT_DECL EnumConflict find_conflict(const Enumerators& recorded, const typed::EnumType& declared);
+[[KVILT_COLD]] KVILT_DECL EnumConflict find_conflict(const Enumerators& recorded, const codec::EnumType& declared);
 
 // Prepares `type` as the target of a translation: its defaults are those that rows of this stage have always had, and
 // enumerators whose numbers have changed are matched by name. The values come from `producer`, if it is not null.
 [[KVILT_COLD]] KVILT_DECL Result<Outline> translation_target(const CatalogueEntry& entry, Stage stage,
-                                                             const typed::SchemaWithDefaults& type,
+                                                             const codec::SchemaWithDefaults& type,
                                                              const Conversion* producer = nullptr);
 
 // Returns program.type.defaults, with the recorded defaults in place of the program's own.
@@ -90,7 +90,7 @@ struct EnumConflict {
 // Appends the notes that `entry` lacks. It must contain the program's schema.
 [[KVILT_COLD]] KVILT_DECL Result<void> add_notes(CatalogueEntry& entry, const Declaration& program);
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/schema/notes.ipp>

@@ -5,17 +5,17 @@
 #include <kvilt/detail/collections/schema/notes.hpp>
 #include <kvilt/detail/collections/schema/row_fields.hpp>
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // ---- outlines
 
 inline void add_places(detail::LeanVector<Place>& to, const Place& outer) {
     to.push_back(outer);
     if (outer.part.text.starts_with('^')) return;
-    const typed::SchemaNode& type = *outer.part.type;
-    const bool is_struct = type.kind == typed::SchemaNode::Kind::structure;
+    const codec::SchemaNode& type = *outer.part.type;
+    const bool is_struct = type.kind == codec::SchemaNode::Kind::structure;
     for (std::size_t n = 0; n < type.parts.size(); ++n) {
         Place inner{type.parts[n], outer.path, is_struct ? &type : nullptr, n};
         if (is_struct || type.parts.size() > 1) {
@@ -26,8 +26,8 @@ inline void add_places(detail::LeanVector<Place>& to, const Place& outer) {
     }
 }
 
-KVILT_DECL Result<Outline> Outline::of(const std::string& shape, const detail::LeanVector<typed::EnumType>* enums) {
-    KVILT_TRY_ASSIGN(parsed, typed::SchemaTree::parse(shape));
+KVILT_DECL Result<Outline> Outline::of(const std::string& shape, const detail::LeanVector<codec::EnumType>* enums) {
+    KVILT_TRY_ASSIGN(parsed, codec::SchemaTree::parse(shape));
     Outline outline{std::move(parsed)};
     outline.tree.set_empty_defaults();
     add_places(outline.places, {outline.tree.root(), "", nullptr, 0});
@@ -41,13 +41,13 @@ KVILT_DECL Result<Outline> Outline::of(const std::string& shape, const detail::L
     return outline;
 }
 
-KVILT_DECL Place* Outline::find(const typed::SchemaNode* type) noexcept {
+KVILT_DECL Place* Outline::find(const codec::SchemaNode* type) noexcept {
     for (Place& place : places)
         if (place.part.type == type) return &place;
     return nullptr;
 }
 
-KVILT_DECL Place* Outline::field(const typed::SchemaNode* owner, std::string_view name) noexcept {
+KVILT_DECL Place* Outline::field(const codec::SchemaNode* owner, std::string_view name) noexcept {
     for (Place& place : places)
         if (place.owner == owner && place.part.name == name) return &place;
     return nullptr;
@@ -78,8 +78,8 @@ inline bool is_note_of(const CatalogueEntry& entry, const CatalogueDefault& note
 
 // ---- enumerators
 
-inline bool has_enumerator(const Enumerators& all, const typed::Enumerator& wanted) noexcept {
-    for (const typed::Enumerator& one : all)
+inline bool has_enumerator(const Enumerators& all, const codec::Enumerator& wanted) noexcept {
+    for (const codec::Enumerator& one : all)
         if (one == wanted) return true;
     return false;
 }
@@ -87,7 +87,7 @@ inline bool has_enumerator(const Enumerators& all, const typed::Enumerator& want
 inline void read_enumerators(Enumerators& to, const CatalogueDefault& note, std::size_t position) {
     for (const Bytes item : items_at(note, position)) {
         coding::Reader from(item);
-        typed::Enumerator one{from.varint(), std::string(from.rest())};
+        codec::Enumerator one{from.varint(), std::string(from.rest())};
         if (from.ok() && !has_enumerator(to, one)) to.push_back(std::move(one));
     }
 }
@@ -106,7 +106,7 @@ KVILT_DECL void Outline::recall_enumerators(const CatalogueEntry& entry, Stage s
         if (!is_note_of(entry, note, enumerators_note, stage)) continue;
         auto older = of(note.shape);
         if (!older) continue;
-        for (const auto& [from, to] : typed::SchemaResolver::match(older->tree, tree))
+        for (const auto& [from, to] : codec::SchemaResolver::match(older->tree, tree))
             read_enumerators(find(to)->recorded, note,
                              static_cast<std::size_t>(older->find(from) - older->places.data()));
     }
@@ -116,17 +116,17 @@ KVILT_DECL void Outline::recall_enumerators(const Conversion& producer) {
     for (Place& place : places) place.recorded.clear();
     auto older = of(producer.to.text, &producer.to.enums);
     if (!older) return;
-    for (const auto& [from, to] : typed::SchemaResolver::match(older->tree, tree))
-        if (const typed::EnumType* const type = older->find(from)->declared) find(to)->recorded = type->enumerators;
+    for (const auto& [from, to] : codec::SchemaResolver::match(older->tree, tree))
+        if (const codec::EnumType* const type = older->find(from)->declared) find(to)->recorded = type->enumerators;
 }
 
-KVILT_DECL EnumConflict find_conflict(const Enumerators& recorded, const typed::EnumType& declared) {
+KVILT_DECL EnumConflict find_conflict(const Enumerators& recorded, const codec::EnumType& declared) {
     EnumConflict conflict;
-    for (const typed::Enumerator& now : declared.enumerators) {
+    for (const codec::Enumerator& now : declared.enumerators) {
         if (has_enumerator(recorded, now)) continue;
-        const typed::Enumerator* displaced = nullptr;
+        const codec::Enumerator* displaced = nullptr;
         bool is_renamed = false;
-        for (const typed::Enumerator& then : recorded) {
+        for (const codec::Enumerator& then : recorded) {
             const std::string_view name = declared.current_name(then.name);
             if (name == now.name && then.number != now.number) return {&then, &now};
             if (name.empty() || then.number != now.number) continue;
@@ -146,8 +146,8 @@ inline std::string renumbering_of(const Place& place) {
         table.append(reinterpret_cast<const char*>(&number), place.part.type->bytes_min);
     };
     bool names_zero = false;
-    for (const typed::Enumerator& then : place.recorded) {
-        for (const typed::Enumerator& now : place.declared->enumerators) {
+    for (const codec::Enumerator& then : place.recorded) {
+        for (const codec::Enumerator& now : place.declared->enumerators) {
             names_zero |= then.number == 0 || now.number == 0;
             if (place.declared->current_name(then.name) != now.name) continue;
             add(then.number);
@@ -169,11 +169,11 @@ inline void set_renumberings(Outline& target) {
 
 // ---- defaults
 
-inline void set_default(Outline& target, Place& field, const typed::SchemaPart& from, Bytes value) {
-    const auto translation = typed::SchemaResolver().resolve(from, field.part);
+inline void set_default(Outline& target, Place& field, const codec::SchemaPart& from, Bytes value) {
+    const auto translation = codec::SchemaResolver().resolve(from, field.part);
     std::string translated;
     if (!translation) return;
-    typed::SchemaNode& owner = target.tree.edit(*field.owner);
+    codec::SchemaNode& owner = target.tree.edit(*field.owner);
     // An empty default marks a recorded value that the field can no longer hold: see SchemaNode::defaults.
     owner.defaults[field.position] = translation->run(value, translated) ? std::move(translated) : std::string();
     field.has_noted_default = true;
@@ -181,7 +181,7 @@ inline void set_default(Outline& target, Place& field, const typed::SchemaPart& 
 
 inline void apply_defaults(Outline& target, const CatalogueEntry& entry, Stage stage) {
     struct Noted {
-        const typed::SchemaPart* part = nullptr;
+        const codec::SchemaPart* part = nullptr;
         std::string value{};
     };
     detail::LeanVector<Noted> noted(target.places.size());
@@ -190,7 +190,7 @@ inline void apply_defaults(Outline& target, const CatalogueEntry& entry, Stage s
         if (!is_note_of(entry, note, defaults_note, stage)) continue;
         auto older = Outline::of(note.shape);
         if (!older) continue;
-        for (const auto& [from, to] : typed::SchemaResolver::match(older->tree, target.tree)) {
+        for (const auto& [from, to] : codec::SchemaResolver::match(older->tree, target.tree)) {
             for (std::size_t n = 0; n < older->places.size(); ++n) {
                 const Place& then = older->places[n];
                 const Place* const now = then.owner == from ? target.field(to, then.part.name) : nullptr;
@@ -217,7 +217,7 @@ inline void apply_defaults(Outline& target, const CatalogueEntry& entry, Stage s
 }
 
 KVILT_DECL Result<Outline> translation_target(const CatalogueEntry& entry, Stage stage,
-                                              const typed::SchemaWithDefaults& type, const Conversion* producer) {
+                                              const codec::SchemaWithDefaults& type, const Conversion* producer) {
     KVILT_TRY_ASSIGN(target, Outline::of(type.text, &type.enums));
     target.tree.set_defaults(type.defaults);
     target.recall_enumerators(entry, stage);
@@ -247,7 +247,7 @@ KVILT_DECL detail::LeanVector<std::vector<std::string>> effective_defaults(const
 inline void note_defaults(CatalogueDefault& note, Outline& own, const std::string& shape) {
     auto older = Outline::of(shape);
     if (!older) return;
-    for (const auto& [from, to] : typed::SchemaResolver::match(older->tree, own.tree)) {
+    for (const auto& [from, to] : codec::SchemaResolver::match(older->tree, own.tree)) {
         for (std::size_t n = 0; n < own.places.size(); ++n) {
             Place& place = own.places[n];
             if (place.owner == to && older->field(from, place.part.name) == nullptr &&
@@ -258,9 +258,9 @@ inline void note_defaults(CatalogueDefault& note, Outline& own, const std::strin
 }
 
 inline void note_enumerators(CatalogueDefault& note, const CatalogueEntry& entry, std::size_t position,
-                             const typed::EnumType& type) {
+                             const codec::EnumType& type) {
     const Enumerators noted = noted_enumerators(entry, note, position);
-    for (const typed::Enumerator& one : type.enumerators) {
+    for (const codec::Enumerator& one : type.enumerators) {
         if (has_enumerator(noted, one)) continue;
         std::string item;
         coding::append_varint(item, one.number);
@@ -280,10 +280,10 @@ inline void note_removed_enumerators(CatalogueDefault& note, const CatalogueEntr
     for (std::size_t n = 0; n < own.places.size(); ++n) {
         const Place& place = own.places[n];
         if (place.declared == nullptr || find_conflict(place.recorded, *place.declared).recorded != nullptr) continue;
-        typed::EnumType removed;
-        for (const typed::Enumerator& then : place.recorded) {
+        codec::EnumType removed;
+        for (const codec::Enumerator& then : place.recorded) {
             bool is_removed = !place.declared->current_name(then.name).empty();
-            for (const typed::Enumerator& now : place.declared->enumerators) is_removed &= now.number != then.number;
+            for (const codec::Enumerator& now : place.declared->enumerators) is_removed &= now.number != then.number;
             if (is_removed) removed.enumerators.push_back(then);
         }
         note_enumerators(note, entry, n, removed);
@@ -343,4 +343,4 @@ KVILT_DECL Result<void> add_notes(CatalogueEntry& entry, const Declaration& prog
     return {};
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -1,5 +1,5 @@
 // Opens collections: creates them, records compatible changes, or runs an upgrade.
-// docs/decisions/0049-schema-changes.md
+// docs/decisions/0049-make-schema-changes-safe-with-write-schema checks-and-staged-migrations.md
 #pragma once
 
 #include <kvilt/detail/collections/collection.hpp>
@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 class Drafts;
 struct IndexEntry;
@@ -61,7 +61,7 @@ KVILT_DECL Result<void> assign_stages(CatalogueEntry& entry, const Declaration& 
 // It must not be marked cold: g++ would then optimize for size all of the caller's code that follows Map::open().
 KVILT_DECL Result<void> open_declared(const Catalogue& catalogue, std::span<Opening> openings);
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/schema/open.ipp>

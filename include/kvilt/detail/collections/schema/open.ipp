@@ -1,5 +1,5 @@
 // Compares collections with their declarations, cleans up after earlier upgrades, and starts a new one if needed.
-// docs/decisions/0049-schema-changes.md
+// docs/decisions/0049-make-schema-changes-safe-with-write-schema checks-and-staged-migrations.md
 #pragma once
 
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
@@ -8,11 +8,11 @@
 #include <kvilt/detail/collections/schema/schema_history.hpp>
 #include <kvilt/detail/collections/schema/upgrade_lease.hpp>
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <algorithm>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry stored, const RowWork& work) {
     if (stored.entry.garbage.empty()) return {};
@@ -380,8 +380,8 @@ private:
     // Also pins fields nested in an indexed field, because an old row may have the struct but lack a field added later.
     // A computed key may depend on any field, so it pins them all.
     void pin_defaults(CatalogueEntry& entry, const CatalogueIndex& index) const {
-        const auto row = typed::SchemaTree::parse(program_->type.text);
-        const auto members = typed::SchemaTree::parse(stored_shape_of(index.members));
+        const auto row = codec::SchemaTree::parse(program_->type.text);
+        const auto members = codec::SchemaTree::parse(stored_schema_text_of(index.members));
         if (!row || !members || !program_->type.text.starts_with('{')) return; // a user codec has no fields
         detail::LeanVector<NestedField> indexed = nested_fields(*members);
         bool is_computed = false;
@@ -439,7 +439,7 @@ private:
         const std::size_t own_uses = exclusive_ != nullptr ? 2 : 1;
         const bool is_alone = !program_->is_shared && catalogue_.in_use()->count(stored_.entry.number) == own_uses;
         const Result<void> moved = work_.move_staged(work_, *working, is_alone);
-        if (!moved) return working->fence.holds() ? moved : Result<void>();
+        if (!moved) return working->schema_check.holds() ? moved : Result<void>();
         CatalogueEntry entry = stored_.entry;
         entry.staging = 0;
         for (CatalogueSchema& schema : entry.schemas)
@@ -483,4 +483,4 @@ KVILT_DECL Result<void> open_declared(const Catalogue& catalogue, std::span<Open
     return {};
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -1,13 +1,14 @@
 // Waits for other clients of a shared store.
 #pragma once
 
+#include <kvilt/detail/core/namespaces.hpp>
 #include <kvilt/detail/env/os/scheduling.hpp>
 
 #include <algorithm>
 #include <cstdint>
 #include <mutex> // provides the std::chrono clocks, and compiles faster than <chrono>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 inline std::uint64_t monotonic_us() noexcept {
     const auto now = std::chrono::steady_clock::now().time_since_epoch();
@@ -15,7 +16,7 @@ inline std::uint64_t monotonic_us() noexcept {
 }
 
 // Returns early if the thread handles a signal.
-inline void pause_for_us(std::uint64_t us) noexcept { kvilt::detail::os::pause_ns(us * 1'000); }
+inline void pause_for_us(std::uint64_t us) noexcept { os::pause_ns(us * 1'000); }
 
 // Exponential backoff with jitter, up to a quarter of a second, for a client that has lost `losses` races in a row.
 inline void back_off(std::size_t losses) noexcept {
@@ -23,4 +24,4 @@ inline void back_off(std::size_t losses) noexcept {
     pause_for_us(jitter % (std::uint64_t{4'000} << std::min<std::size_t>(losses, 6)));
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Moves an entry to a new name, writing both keys in one commit. rewrite_rows.hpp explains why this is a template.
 template <class Backend = RowBackend>
@@ -66,7 +66,7 @@ Result<bool> drop(S& store, std::string_view kind, std::string_view name) {
 KVILT_DECL Result<bool> drop_index(const Collection& table, const std::vector<std::string_view>& fields,
                                    const RowWork& work);
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/schema/rename_and_drop.ipp>

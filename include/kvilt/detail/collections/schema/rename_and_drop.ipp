@@ -6,11 +6,11 @@
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/rename_and_drop.hpp>
 #include <kvilt/detail/collections/schema/upgrade_lease.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <algorithm>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // The entry that remains under the name of a dropped or renamed collection.
 inline CatalogueEntry vacated(const CatalogueEntry& entry) {
@@ -105,11 +105,11 @@ KVILT_DECL Result<bool> drop_index(const Collection& table, const std::vector<st
     const Catalogue& catalogue = table.catalogue();
     const auto is_named = [&](const CatalogueIndex& index) {
         const auto is_it = [&](const CatalogueIndex& own) { return own.number == index.number; };
-        const auto members = typed::SchemaTree::parse(index.members);
+        const auto members = codec::SchemaTree::parse(index.members);
         if (!members || std::any_of(table.indexes().begin(), table.indexes().end(), is_it)) return false;
-        const detail::LeanVector<typed::SchemaPart>& parts = members->root().type->parts;
+        const detail::LeanVector<codec::SchemaPart>& parts = members->root().type->parts;
         return std::equal(parts.begin(), parts.end(), fields.begin(), fields.end(),
-                          [](const typed::SchemaPart& part, std::string_view field) {
+                          [](const codec::SchemaPart& part, std::string_view field) {
                               return IndexedName(part.name).field == field;
                           });
     };
@@ -136,4 +136,4 @@ KVILT_DECL Result<bool> drop_index(const Collection& table, const std::vector<st
     }
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

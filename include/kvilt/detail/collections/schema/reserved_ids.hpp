@@ -10,7 +10,7 @@
 #include <memory>
 #include <mutex>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Reserves ids in a remote store, in one block for all threads that are waiting for one, like a group commit. No id is
 // kept for a later call, because other processes could not tell this one that they have used a greater id. Thread-safe.
@@ -110,4 +110,4 @@ private:
     std::uint64_t reserved_ = 0; // the total so far
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -1,6 +1,6 @@
 // Passes over all rows of a collection: index builds, migrations, conversions and erasure. They run on a type-erased
 // backend, so a program compiles them once, however many store types and tables it has.
-// docs/decisions/0049-schema-changes.md
+// docs/decisions/0049-make-schema-changes-safe-with-write-schema checks-and-staged-migrations.md
 #pragma once
 
 #include <kvilt/detail/collections/schema/open.hpp>
@@ -8,7 +8,7 @@
 
 #include <cstdint>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // The functions below are templates only to save compile time. Few programs call them, but as inline functions they
 // would be compiled by every header-only translation unit that includes a map. Each has a single instantiation, which
@@ -41,7 +41,7 @@ Result<void> until_committed(Attempt attempt) {
     }
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/schema/rewrite_rows.ipp>

@@ -16,7 +16,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Step 4 of an upgrade while others may write: see Upgrade. A staged row is erased in the commit that moves it, so the
 // pass resumes by itself. Every write changes a row's tag, so a batch need not compare deadlines or staged rows.
@@ -46,7 +46,7 @@ private:
         for (const ScannedRow& one : staged_) keys.push_back(rows_ + one.key);
         const auto add = [&](Bytes key, const detail::StoredValue& row, Batch& batch) {
             const ScannedRow& staged = staged_form(key);
-            batch.add({.key = staging_ + staged.key, .cell = {.kind = Kind::tombstone}});
+            batch.add({.key = staging_ + staged.key, .cell = {.kind = RecordKind::tombstone}});
             const DeadlineStamp stamp(row.deadline);
             if (table_.predates_migration(row.value))
                 batch.add({.key = key, .cell = {.stamp = stamp.bytes(), .value = staged.stored.value}});
@@ -59,7 +59,7 @@ private:
 
     Result<bool> move_row(const std::string& key) {
         const ScannedRow& staged = staged_form(key);
-        RowCommit<Backend> commit(backend_, key, table_.fence);
+        RowCommit<Backend> commit(backend_, key, table_.schema_check);
         KVILT_TRY_ASSIGN(present, commit.read());
         KVILT_TRY(commit.choose_deadline(WriteOptions(), true));
         commit.erase(staging_ + staged.key);
@@ -108,7 +108,7 @@ public:
             const bool is_draining = draining == current->entry;
             if (is_draining) {
                 const Result<void> done = convert_all(*current);
-                if (!current->fence.holds()) continue;
+                if (!current->schema_check.holds()) continue;
                 KVILT_TRY(done);
             }
             StoredEntry stored = current->stored();
@@ -121,7 +121,7 @@ private:
         const auto is_other = [&](Bytes row) { return coding::Reader(row).fixed<std::uint32_t>() != current.tag; };
         const auto convert = [&](Bytes key, const detail::StoredValue& stored, Batch& batch) -> Result<void> {
             KVILT_TRY(collection_.recognize(stored.value));
-            KVILT_TRY(current.fence.check());
+            KVILT_TRY(current.schema_check.check());
             KVILT_TRY_ASSIGN(is_older, current.history->supersedes_row(stored.value));
             if (!is_older) return {};
             KVILT_TRY_ASSIGN(row, current.upgrade(key, stored.value));
@@ -216,4 +216,4 @@ Result<std::uint64_t> convert_rows(detail::AnyBackend& backend, const Collection
     return RowConverter<Backend>(backend, collection).run();
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -4,10 +4,10 @@
 #include <kvilt/detail/database/backend_adapter.hpp>
 #include <kvilt/detail/database/erased_backend.hpp>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
-// Callers must check that the underlying backend supports the operations they use. A backend without fences ignores
-// them. Only a remote store has read_many().
+// Callers must check that the underlying backend supports the operations they use. A backend without schema checks
+// ignores them. Only a remote store has read_many().
 class RowBackend : public detail::ErasedOperations {
 public:
     static constexpr Capabilities provides =
@@ -35,7 +35,7 @@ public:
     Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
         if (!any().actual.has(Capability::partition_commits)) return any().commit(batch, options);
         Batch part;
-        for (const auto& fence : batch.fences()) part.require(*fence);
+        for (const auto& schema_check : batch.schema_checks()) part.require(*schema_check);
         Bytes partition;
         Result<void> done;
         batch.for_each([&](const LogRecord& record) {
@@ -66,4 +66,4 @@ decltype(auto) erase_type(B& backend) {
         return detail::BackendAdapter<detail::AnyBackend, B, RowOperations<B>>(&backend);
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -6,7 +6,7 @@
 #include <kvilt/detail/codec/key_parts.hpp>
 #include <kvilt/detail/codec/schema_resolution.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <algorithm>
 #include <bit>
@@ -17,7 +17,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // ---- schemas
 
@@ -26,18 +26,18 @@ enum class Fit : std::uint8_t { unreadable, lossy, lossless };
 // Returns how well values of schema `from` can be read as `to` under the rules for compatible changes.
 inline Fit fit_of(std::string_view from, std::string_view to) {
     if (from == to) return Fit::lossless;
-    const auto older = typed::SchemaTree::parse(std::string(from));
-    auto newer = typed::SchemaTree::parse(std::string(to));
+    const auto older = codec::SchemaTree::parse(std::string(from));
+    auto newer = codec::SchemaTree::parse(std::string(to));
     if (!older || !newer) return Fit::unreadable;
     newer->set_empty_defaults();
-    typed::SchemaResolver resolver;
+    codec::SchemaResolver resolver;
     if (!resolver.resolve(*older, *newer)) return Fit::unreadable;
     return resolver.drops_fields() ? Fit::lossy : Fit::lossless;
 }
 
 // Returns the schema under which a row stores the fields of a key. It differs from the key's schema for the types that
 // change only the order of keys: see <kvilt/codec/descending.hpp> and its neighbours.
-inline std::string stored_shape_of(std::string_view key_shape) {
+inline std::string stored_schema_text_of(std::string_view key_shape) {
     constexpr std::string_view descending = "user(kvilt descending ";
     std::string shape(key_shape);
     for (std::size_t at = 0; (at = shape.find(descending, at)) != std::string::npos;) {
@@ -53,10 +53,10 @@ inline std::string stored_shape_of(std::string_view key_shape) {
     return shape;
 }
 
-inline void add_field_paths(std::set<std::string>& to, const typed::SchemaPart& part, const std::string& path) {
+inline void add_field_paths(std::set<std::string>& to, const codec::SchemaPart& part, const std::string& path) {
     if (part.text.starts_with('^')) return;
-    for (const typed::SchemaPart& inner : part.type->parts) {
-        const bool is_field = part.type->kind == typed::SchemaNode::Kind::structure;
+    for (const codec::SchemaPart& inner : part.type->parts) {
+        const bool is_field = part.type->kind == codec::SchemaNode::Kind::structure;
         add_field_paths(to, inner, is_field ? *to.insert(path + "." + std::string(inner.name)).first : path);
     }
 }
@@ -64,7 +64,7 @@ inline void add_field_paths(std::set<std::string>& to, const typed::SchemaPart& 
 // Returns the paths of all fields in a schema, at any depth, such as ".address" and ".address.street".
 inline std::set<std::string> field_paths(std::string_view shape) {
     std::set<std::string> paths;
-    if (const auto tree = typed::SchemaTree::parse(std::string(shape))) add_field_paths(paths, tree->root(), "");
+    if (const auto tree = codec::SchemaTree::parse(std::string(shape))) add_field_paths(paths, tree->root(), "");
     return paths;
 }
 
@@ -77,11 +77,11 @@ struct NestedField {
 };
 
 // `structs` counts the structs that start before `part`.
-inline void add_nested_fields(detail::LeanVector<NestedField>& to, const typed::SchemaPart& part,
+inline void add_nested_fields(detail::LeanVector<NestedField>& to, const codec::SchemaPart& part,
                               const std::string& prefix, std::size_t& structs) {
     if (part.text.starts_with('^')) return;
-    const detail::LeanVector<typed::SchemaPart>& parts = part.type->parts;
-    const bool is_struct = part.type->kind == typed::SchemaNode::Kind::structure;
+    const detail::LeanVector<codec::SchemaPart>& parts = part.type->parts;
+    const bool is_struct = part.type->kind == codec::SchemaNode::Kind::structure;
     const std::size_t owner = is_struct ? structs++ : 0;
     for (std::size_t n = 0; n < parts.size(); ++n) {
         const std::string path = prefix + (is_struct ? std::string(parts[n].name) : std::to_string(n));
@@ -90,7 +90,7 @@ inline void add_nested_fields(detail::LeanVector<NestedField>& to, const typed::
     }
 }
 
-inline detail::LeanVector<NestedField> nested_fields(const typed::SchemaTree& tree) {
+inline detail::LeanVector<NestedField> nested_fields(const codec::SchemaTree& tree) {
     detail::LeanVector<NestedField> fields;
     std::size_t structs = 0;
     add_nested_fields(fields, tree.root(), "", structs);
@@ -101,13 +101,13 @@ inline detail::LeanVector<NestedField> nested_fields(const typed::SchemaTree& tr
 // result could depend on default values that only another program knows.
 inline std::optional<std::string> translate_field(std::string_view from, Bytes value, std::string_view to) {
     if (from == to) return std::string(value);
-    const auto older = typed::SchemaTree::parse(std::string(from));
-    const auto newer = typed::SchemaTree::parse(std::string(to));
+    const auto older = codec::SchemaTree::parse(std::string(from));
+    const auto newer = codec::SchemaTree::parse(std::string(to));
     if (!older || !newer || to.contains('{')) return std::nullopt;
     // Reject schemas with empty elements. Either schema may come from a corrupt catalogue, and translating a huge array
     // of empty elements would keep looping without consuming any input.
     if (from.contains("()") || from.contains(" 0)") || from.contains(" 00")) return std::nullopt;
-    const auto translation = typed::SchemaResolver().resolve(*older, *newer);
+    const auto translation = codec::SchemaResolver().resolve(*older, *newer);
     std::string translated;
     if (!translation || !translation->run(value, translated)) return std::nullopt;
     return translated;
@@ -126,15 +126,15 @@ inline std::optional<std::string> pinned_default(const CatalogueEntry& entry, st
 
 // Walks over one encoded value, optionally re-encoding it as part of a key. Safe on arbitrary input.
 class ValueWalker {
-    using Kind = typed::SchemaNode::Kind;
+    using Kind = codec::SchemaNode::Kind;
 
 public:
     // If `key` is given, walk() also fails for types that cannot be in a key or that have a user-defined codec.
     explicit ValueWalker(coding::Reader& from, std::string* key = nullptr) : from_(from), key_(key) {}
 
-    bool walk(const typed::SchemaPart& part, std::size_t depth = 0) {
+    bool walk(const codec::SchemaPart& part, std::size_t depth = 0) {
         constexpr std::size_t depth_max = 1'024;
-        const typed::SchemaNode& type = *part.type;
+        const codec::SchemaNode& type = *part.type;
         if (++depth > depth_max || !from_.ok()) return false;
         if (part.bytes_min() == 0) return true;
         switch (type.kind) {
@@ -146,7 +146,7 @@ public:
         case Kind::string:
         case Kind::user: {
             const Bytes bytes = from_.length_prefixed();
-            if (key_ != nullptr) typed::append_escaped(*key_, bytes);
+            if (key_ != nullptr) codec::append_escaped(*key_, bytes);
             return from_.ok() && (key_ == nullptr || type.kind == Kind::string);
         }
         case Kind::optional: {
@@ -177,8 +177,8 @@ public:
     }
 
 private:
-    bool all(const typed::SchemaNode& type, std::size_t depth) {
-        for (const typed::SchemaPart& part : type.parts)
+    bool all(const codec::SchemaNode& type, std::size_t depth) {
+        for (const codec::SchemaPart& part : type.parts)
             if (!walk(part, depth)) return false;
         return true;
     }
@@ -187,13 +187,13 @@ private:
         if (key_ != nullptr) key_->push_back(more ? '\1' : '\0');
     }
 
-    bool scalar(const typed::SchemaNode& type) {
+    bool scalar(const codec::SchemaNode& type) {
         const Bytes bytes = from_.bytes(type.bytes_min);
         if (!from_.ok() || key_ == nullptr) return from_.ok();
         if (type.kind == Kind::real && bytes.size() == sizeof(float)) {
-            typed::append_key_part(*key_, std::bit_cast<float>(coding::load<std::uint32_t>(bytes.data())));
+            codec::append_key_part(*key_, std::bit_cast<float>(coding::load<std::uint32_t>(bytes.data())));
         } else if (type.kind == Kind::real) {
-            typed::append_key_part(*key_, std::bit_cast<double>(coding::load<std::uint64_t>(bytes.data())));
+            codec::append_key_part(*key_, std::bit_cast<double>(coding::load<std::uint64_t>(bytes.data())));
         } else {
             key_->push_back(static_cast<char>(bytes.back() ^ (type.is_signed ? '\x80' : '\0')));
             key_->append(bytes.rbegin() + 1, bytes.rend());
@@ -207,7 +207,7 @@ private:
 
 // An encoded value with its type. Both are borrowed.
 struct Field {
-    const typed::SchemaPart* part;
+    const codec::SchemaPart* part;
     Bytes value;
 };
 
@@ -215,8 +215,8 @@ struct Field {
 inline Result<detail::LeanVector<Field>> split_fields(const Field& whole) {
     detail::LeanVector<Field> fields;
     coding::Reader from(whole.value);
-    bool valid = whole.part->type->kind == typed::SchemaNode::Kind::structure;
-    for (const typed::SchemaPart& part : whole.part->type->parts) {
+    bool valid = whole.part->type->kind == codec::SchemaNode::Kind::structure;
+    for (const codec::SchemaPart& part : whole.part->type->parts) {
         const Bytes rest = from.rest();
         valid = valid && ValueWalker(from).walk(part);
         if (valid) fields.push_back({&part, rest.substr(0, rest.size() - from.rest().size())});
@@ -235,7 +235,7 @@ inline const Field* find_field(const detail::LeanVector<Field>& fields, std::str
 // Returns one field of a valid encoded struct, if it has that field. Unlike split_fields(), it does not allocate.
 inline std::optional<Field> extract_field(const Field& whole, std::string_view name) {
     coding::Reader from(whole.value);
-    for (const typed::SchemaPart& part : whole.part->type->parts) {
+    for (const codec::SchemaPart& part : whole.part->type->parts) {
         const Bytes rest = from.rest();
         if (!ValueWalker(from).walk(part)) break;
         if (part.name == name) return Field{&part, rest.substr(0, rest.size() - from.rest().size())};
@@ -285,7 +285,7 @@ private:
     Result<void> take(const Field& field) {
         // Reject a field whose schema refers back to an enclosing struct. In the merged schema, that reference would
         // point to a different type.
-        if (field.part->text.contains('^') && !typed::SchemaTree::parse(std::string(field.part->text)))
+        if (field.part->text.contains('^') && !codec::SchemaTree::parse(std::string(field.part->text)))
             return cannot_keep(field);
         shape += field.part->text;
         body += field.value;
@@ -300,4 +300,4 @@ private:
     }
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

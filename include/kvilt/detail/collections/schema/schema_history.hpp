@@ -5,7 +5,7 @@
 #include <kvilt/detail/collections/schema/declaration.hpp>
 #include <kvilt/detail/collections/schema/notes.hpp>
 #include <kvilt/detail/collections/schema/row_fields.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 
 #include <functional>
@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // A stored row, split into its header and body.
 struct TaggedRow {
@@ -83,9 +83,9 @@ public:
         return !found.route->lossy && (found.row.tag != tag() || !found.row.shape.empty());
     }
 
-    // Converts a row to the ValueCodec encoding of the program's type. Fails with Errc::gap if the row has a retired
-    // schema that the program can no longer convert, which can happen with rows from the change feed. Fails with
-    // Errc::invalid_argument if a function changed the primary key.
+    // Converts a row to the ValueCodec encoding of the program's type. Fails with Errc::history_unavailable if the row
+    // has a retired schema that the program can no longer convert, which can happen with rows from the change feed.
+    // Fails with Errc::invalid_argument if a function changed the primary key.
     Result<std::string> upgrade(Bytes stored, void* transaction = nullptr) const {
         KVILT_TRY_ASSIGN(found, locate(stored));
         std::string value;
@@ -101,7 +101,7 @@ public:
                 return value;
             }
             if (route->conversion->takes_transaction && transaction == nullptr)
-                return failure(Errc::gap, "decode row",
+                return failure(Errc::history_unavailable, "decode row",
                                entry_.name +
                                    ": the row predates a migration that takes a transaction and cannot run "
                                    "again: take a new snapshot, or copy the collection again; after a salvage, pass "
@@ -121,7 +121,7 @@ public:
         KVILT_TRY_ASSIGN(found, locate(stored));
         if (!found.route->lossy) return written;
         KVILT_TRY_ASSIGN(as_read, upgrade(stored));
-        const typed::SchemaPart& source = found.route->source.root();
+        const codec::SchemaPart& source = found.route->source.root();
         FieldMerger merged;
         KVILT_TRY(merged.merge({&source, found.row.body}, Bytes(as_read).substr(tag_bytes),
                                {&known_[own_].route->source.root(), Bytes(written).substr(tag_bytes)}));
@@ -146,8 +146,8 @@ private:
     static constexpr std::size_t tag_bytes = sizeof(std::uint32_t);
 
     struct Route {
-        typed::SchemaTree source;
-        typed::Translation translation;
+        codec::SchemaTree source;
+        codec::Translation translation;
         std::uint32_t target_tag;
         const Conversion* conversion; // applied to the translated value; nullptr if that is already final
         bool lossy;                   // the rows have unknown fields that no conversion removes
@@ -199,13 +199,14 @@ private:
             route = &cached->second;
         }
         if (*route) return Located{*row, &**route};
-        return failure(row->shape.empty() ? Errc::gap : route->error().code, "decode row", route->error().subject);
+        return failure(row->shape.empty() ? Errc::history_unavailable : route->error().code, "decode row",
+                       route->error().subject);
     }
 
     // Fails if a conversion has changed a key field. The converted row stays under its old key, so it could then no
     // longer be found or updated.
     Result<void> check_key_stays(const Located& stored, Bytes converted) const {
-        for (const typed::SchemaPart& member : key_->root().type->parts) {
+        for (const codec::SchemaPart& member : key_->root().type->parts) {
             const auto old = extract_field({&stored.route->source.root(), stored.row.body}, member.name);
             const auto now = extract_field({&known_[own_].route->source.root(), converted}, member.name);
             if (old && now && old->value != now->value && old->part->text == now->part->text)
@@ -220,7 +221,7 @@ private:
     Result<void> add_routes() {
         const std::string& present = program_->type.text;
         if (program_->kind == "table" && !program_->conversions.empty()) {
-            KVILT_TRY_ASSIGN(key, typed::SchemaTree::parse(program_->key));
+            KVILT_TRY_ASSIGN(key, codec::SchemaTree::parse(program_->key));
             key_.emplace(std::move(key));
         }
         own_ = entry_.find_schema(present, program_->migration);
@@ -257,13 +258,13 @@ private:
     // `producer`, or stored rows if that is null.
     Result<Route> route_from(const CatalogueSchema& schema, const std::string& shape,
                              const Conversion* producer = nullptr) const {
-        KVILT_TRY_ASSIGN(source, typed::SchemaTree::parse(shape));
+        KVILT_TRY_ASSIGN(source, codec::SchemaTree::parse(shape));
         KVILT_TRY_ASSIGN(conversion, conversion_for(schema));
-        const typed::SchemaWithDefaults& type = conversion == nullptr ? program_->type : conversion->from;
+        const codec::SchemaWithDefaults& type = conversion == nullptr ? program_->type : conversion->from;
         const bool is_direct = conversion == nullptr && producer == nullptr;
         KVILT_TRY_ASSIGN(target,
                          is_direct ? Result<Outline>() : translation_target(entry_, schema.stage(), type, producer));
-        typed::SchemaResolver resolver;
+        codec::SchemaResolver resolver;
         auto translation = resolver.resolve(source, is_direct ? own_target_ : target.tree);
         if (!translation)
             return refuse(translation.error().subject +
@@ -334,14 +335,14 @@ private:
     CatalogueEntry entry_{};
     std::shared_ptr<const Declaration> program_{};
     std::size_t own_ = 0;                    // the position of the program's schema
-    typed::SchemaTree own_target_{};         // the program's type, with the recorded defaults
+    codec::SchemaTree own_target_{};         // the program's type, with the recorded defaults
     detail::LeanVector<Known> known_{};      // parallel to entry_.schemas
     detail::LeanVector<Route> onward_{};     // one per conversion, starting from its result
-    std::optional<typed::SchemaTree> key_{}; // set only for a table with conversions
+    std::optional<codec::SchemaTree> key_{}; // set only for a table with conversions
     bool has_unknown_fields_ = false;
     bool has_earlier_stages_ = false;
     mutable std::mutex mutex_{};
     mutable std::map<std::string, Result<Route>, std::less<>> merged_{}; // keyed by the header of a merged row
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

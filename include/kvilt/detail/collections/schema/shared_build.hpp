@@ -1,5 +1,5 @@
 // Stages migrated rows and fills new indexes in a store that other processes share, in batches that can be resumed.
-// docs/decisions/0097-upgrades-hold-a-lease.md
+// docs/decisions/0097-give-an-upgrade-on-a-shared-server-a-lease-and-a-position.md
 #pragma once
 
 #include <kvilt/detail/collections/change_rows.hpp>
@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Step 2 of an upgrade in a shared store: see Upgrade and UpgradeLease.
 //
@@ -102,7 +102,7 @@ private:
         KVILT_TRY_ASSIGN(next, lease_.renewed(catalogue_, lease_us_));
         next.position = std::move(position);
         std::string bytes = next.encode();
-        batch.require(table_.fence);
+        batch.require(table_.schema_check);
         batch.add({.key = lease_key_, .cell = {.value = bytes}});
         expected.insert(expected.begin(), {lease_key_, stored_lease_});
         KVILT_TRY_ASSIGN(committed, backend_.commit(batch, AllEqual{expected}, {}));
@@ -227,4 +227,4 @@ private:
     bool is_contended_ = false; // a commit has failed, so batches no longer assume that their keys are absent
 };
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

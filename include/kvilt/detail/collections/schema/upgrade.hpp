@@ -1,5 +1,5 @@
 // Upgrades one or several collections in a single step, together with the writes of their migration functions.
-// docs/decisions/0078-an-upgrade-is-one-commit.md
+// docs/decisions/0078-publish-an-upgrade-of-several-collections-in-one-commit.md
 #pragma once
 
 #include <kvilt/detail/collections/schema/rewrite_rows.hpp>
@@ -9,7 +9,7 @@
 #include <span>
 #include <string_view>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Returns the name, key, row type and indexes of a map or table type.
 using Describe = Result<Declaration> (*)(std::string_view name);
@@ -66,7 +66,7 @@ private:
 template <class Backend = RowBackend>
 Result<void> run_upgrade(const Catalogue& catalogue, std::span<Opener> collections);
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/schema/upgrade.ipp>

@@ -7,7 +7,7 @@
 #include <kvilt/detail/collections/schema/upgrade.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 inline std::unexpected<Error> unusable_draft(std::string_view name, const char* why) {
     return failure(Errc::invalid_argument, "use collection", std::string(name) + why);
@@ -27,7 +27,7 @@ inline std::unexpected<Error> unusable_draft(std::string_view name, const char* 
 //   1. Until step 3, no row changes, no schema is recorded and no collection is created. An error, or the next open(),
 //      cancels the upgrade and leaves no trace. Each collection can be cancelled without knowing about the others.
 //      A shared store instead keeps an interrupted upgrade for the next open() to continue: see UpgradeLease.
-//   2. Every put in steps 2 and 4 is fenced. If an entry has changed, the opener rereads it and starts over.
+//   2. Every put in steps 2 and 4 is checked. If an entry has changed, the opener rereads it and starts over.
 //   3. In a local store, nobody else writes to the collection in step 2, and other threads that open it wait. In a
 //      shared store, other processes with the same signature join the upgrade, writers maintain the `building`
 //      indexes, and their writes fail while there is an unpublished staging area.
@@ -59,7 +59,8 @@ public:
             cancel();
             detail::rethrow();
         }
-        if (!done && is_shared() && (done.error() == Errc::unavailable || done.error() == Errc::unknown)) return done;
+        if (!done && is_shared() && (done.error() == Errc::unavailable || done.error() == Errc::outcome_unknown))
+            return done;
         // If an entry has changed, ignore the error and start over. It may have been caused by another process's
         // cleanup rather than by the rows.
         return done || !cancel() ? Result<void>() : done;
@@ -180,7 +181,7 @@ private:
         KVILT_TRY(catalogue_.replace_all(changes, [&](Batch entries, const AllEqual& unchanged) {
             if (const Member& first = members_.front(); is_shared() && first.has_begun)
                 entries.add(
-                    {.key = UpgradeLease::key_of(first.opener.stored_.entry), .cell = {.kind = Kind::tombstone}});
+                    {.key = UpgradeLease::key_of(first.opener.stored_.entry), .cell = {.kind = RecordKind::tombstone}});
             return transaction_ != nullptr ? transaction_->commit(entries, unchanged)
                                            : backend_.commit(entries, unchanged, {});
         }));
@@ -244,4 +245,4 @@ Result<void> run_upgrade(const Catalogue& catalogue, std::span<Opener> collectio
     return Upgrade<Backend>(catalogue, collections).run();
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -1,5 +1,5 @@
 // The record in which an upgrade of a shared store keeps its position, and shows that it is still running.
-// docs/decisions/0097-upgrades-hold-a-lease.md, docs/formats/maps.md
+// docs/decisions/0097-give-an-upgrade-on-a-shared-server-a-lease-and-a-position.md, docs/formats/maps.md
 #pragma once
 
 #include <kvilt/detail/collections/schema/catalogue.hpp>
@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <string>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Upgrade leases
 //
@@ -18,7 +18,8 @@ namespace kvilt::collections {
 //      own commit, on condition that the lease is unchanged. Any program with the same signature can therefore take
 //      over at any time.
 //   3. Another program cancels the upgrade only if the upgrade is in its way and the lease has lapsed.
-//   4. Safety depends on no clock. Cancelling changes the entry, which breaks the fence of an upgrader that was only
+//   4. Safety depends on no clock. Cancelling changes the entry, which breaks the schema check of an upgrader that was
+//   only
 //      slow. A wrong clock can merely delay a cancellation, or make an upgrade start over.
 struct UpgradeLease {
     static constexpr std::uint64_t duration_us_max = 640'000'000;
@@ -42,7 +43,7 @@ struct UpgradeLease {
 // watches the lease for a quarter of its duration.
 [[KVILT_COLD]] KVILT_DECL Result<bool> has_lapsed(const Catalogue& catalogue, const CatalogueEntry& entry);
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/collections/schema/upgrade_lease.ipp>

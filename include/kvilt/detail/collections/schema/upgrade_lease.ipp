@@ -7,7 +7,7 @@
 
 #include <algorithm>
 
-namespace kvilt::collections {
+namespace kvilt::inline KVILT_ABI::detail::collections {
 
 inline Result<std::uint64_t> wall_time_us(const Catalogue& catalogue) {
     KVILT_TRY_ASSIGN(of_store, catalogue.now());
@@ -58,4 +58,4 @@ KVILT_DECL Result<bool> has_lapsed(const Catalogue& catalogue, const CatalogueEn
     return true;
 }
 
-} // namespace kvilt::collections
+} // namespace kvilt::inline KVILT_ABI::detail::collections

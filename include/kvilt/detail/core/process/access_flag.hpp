@@ -13,7 +13,7 @@
 
 #include <kvilt/detail/core/process/process.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 class AccessFlag {
 public:
@@ -50,4 +50,4 @@ private:
     std::atomic<const Word*> word_{&closed};
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -5,7 +5,7 @@
 
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // While this object exists, its thread must not run user code, and must do nothing else in the store while it has a
 // scan open that it began meanwhile. Such a scan need not wait for the snapshots of other threads to end.
@@ -22,4 +22,4 @@ private:
     bool was_running_;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

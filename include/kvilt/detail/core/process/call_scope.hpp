@@ -13,7 +13,7 @@
 
 #include <bit>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 enum class ScopeKind : std::uint8_t { callback, transaction, transact_function, conversion, hook, hook_deferral };
 
@@ -104,4 +104,4 @@ public:
     static bool exists_for(const void* subject) noexcept { return may_exist() != 0 && exists(kind, subject); }
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -8,7 +8,7 @@
 #include <memory>
 #include <new>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // The object is created on first use. It is destroyed after all thread_local objects, because their destructors may
 // still read from a store. The main thread's object is never destroyed, because static destructors may use it. Each
@@ -43,4 +43,4 @@ private:
     }
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

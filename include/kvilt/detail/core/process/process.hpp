@@ -1,5 +1,5 @@
 // The state that all copies of kvilt in a process share.
-// docs/decisions/0082-a-guest-in-the-process.md
+// docs/decisions/0082-assume-nothing-about-the-process-that-hosts-a-store.md
 //
 // The executable and each shared library (a "module") may have its own copy of every static and thread_local variable,
 // depending on symbol visibility and on the flags of dlopen(). State that must be unique therefore belongs in a store
@@ -23,11 +23,11 @@
 #include <cstddef>
 #include <cstdint>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 class ClientRequest;
-}
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 class NoWait;
 class SyncObserver;
@@ -80,7 +80,7 @@ struct ThreadState {
     ScopeBlock* scopes = nullptr;
     NoWait* no_wait = nullptr;
     SyncObserver* sync_observer = nullptr;
-    cluster::ClientRequest* client_request = nullptr;
+    ring::ClientRequest* client_request = nullptr;
     DeferredHook* deferred_hooks = nullptr; // see HookDeferral
     unsigned hook_deferring_locks = 0;
     bool turned_away = false;   // see WriteGate
@@ -127,7 +127,7 @@ struct [[KVILT_HIDDEN]] ThisModule {
 
 inline Process& Process::current() noexcept { return *ThisModule::first_beacon().process; }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/core/process/process.ipp>

@@ -6,7 +6,7 @@
 
 #include <type_traits>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 static_assert(std::is_trivially_destructible_v<Process> && std::is_trivially_destructible_v<ThreadState>);
 
@@ -24,4 +24,4 @@ KVILT_DECL ThreadState& ThreadState::find(ThreadState*& found) noexcept {
     return *found;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

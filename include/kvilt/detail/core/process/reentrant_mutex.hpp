@@ -7,7 +7,7 @@
 #include <condition_variable>
 #include <mutex>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Unlike std::recursive_mutex, it can be unlocked by any thread, because a callback on a fiber may resume on another.
 class ReentrantMutex {
@@ -32,4 +32,4 @@ private:
     std::size_t depth_ = 0;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,11 +1,12 @@
 // A lock for a few instructions.
 #pragma once
 
+#include <kvilt/detail/core/namespaces.hpp>
 #include <kvilt/detail/env/os/scheduling.hpp>
 
 #include <atomic>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Used instead of std::mutex in code that a threads::One store needs too.
 class SpinLock {
@@ -19,4 +20,4 @@ private:
     std::atomic<bool> held_{false};
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

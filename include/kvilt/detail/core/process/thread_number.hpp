@@ -8,7 +8,7 @@
 #include <cstddef>
 #include <type_traits>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // A thread takes the lowest free number, and releases it when it exits. It may have a different number in each shared
 // library, and threads beyond the first 16,384 share numbers, so nothing but speed may depend on them.
@@ -54,4 +54,4 @@ private:
     std::atomic<std::uint64_t>* taken_from_ = nullptr;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

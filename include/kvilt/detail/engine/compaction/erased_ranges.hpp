@@ -1,5 +1,5 @@
 // Tracks range tombstones for flushes and compactions.
-// docs/decisions/0034-a-range-is-erased-by-one-record.md
+// docs/decisions/0034-delete-key-ranges-with-range-tombstones.md
 #pragma once
 
 #include <kvilt/core/storage/range_tombstones.hpp>
@@ -10,7 +10,7 @@
 #include <new>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Marks the manifest so that builds without range tombstone support refuse to open the store. Must be called before
 // each commit of range tombstones. The mark is durable on return.
@@ -138,4 +138,4 @@ private:
     std::uint64_t waiting_bytes_ KVILT_GUARDED_BY(maintainer_lock) = 0;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

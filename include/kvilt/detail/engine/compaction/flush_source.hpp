@@ -2,14 +2,14 @@
 #pragma once
 
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/engine/state.hpp>
 
 #include <algorithm>
 #include <string>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // The records live in WAL segments, which may be memory-mapped files, so they may have been corrupted since they were
 // committed. A flush computes new checksums, so it must detect such corruption or it would make bad data look valid:
@@ -134,4 +134,4 @@ private:
     bool lost_ = false; // iteration stopped early at a corrupt record or link
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -1,5 +1,5 @@
 // The last step of a bulk load: ingests a separately written sorted run into the store.
-// docs/decisions/0035-a-bulk-load-reserves-its-sequence.md
+// docs/decisions/0035-bulk-load-by-writing-sstables-with-reserved-sequence-numbers.md
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -16,7 +16,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Returns Errc::exists if any key starts with one of `prefixes`, which identify the tables that have indexes.
 template <class P>
@@ -102,7 +102,7 @@ private:
     // and a single SuperVersion publishes them together with a new memtable. If the old memtable accepted later writes,
     // a scan that started earlier could see those writes but not the run.
     Result<void> install_alone() KVILT_REQUIRES(maintainer_lock, writer_lock) {
-        [[maybe_unused]] TaskTimer<P> timer(state_, Task::load); // measures the write stall
+        [[maybe_unused]] TaskTimer<P> timer(state_, BackgroundTask::load); // measures the write stall
         memtable_ = state_.active;
         KVILT_TRY(state_.log->end_segment());
         TableEdit edit;
@@ -185,4 +185,4 @@ std::unique_ptr<Run> begin_run(Engine<P>& engine, bool direct_io) {
     return std::make_unique<Run>(*engine.state().tables, direct_io);
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // A failed call leaves the data unchanged and can be retried. The store becomes read-only only if a manifest edit fails
 // (see edit_failed()) or an input is corrupt.
@@ -41,7 +41,7 @@ public:
     // Flushes about `bytes` more of the oldest frozen memtable, which must exist. Returns true once the flush is
     // complete.
     Result<bool> flush_slice(std::size_t bytes) KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
-        [[maybe_unused]] TaskTimer<P> timer(state_, Task::flush);
+        [[maybe_unused]] TaskTimer<P> timer(state_, BackgroundTask::flush);
         if (!flush_) {
             flushing_ = oldest_frozen();
             KVILT_ASSERT(flushing_ != nullptr);
@@ -100,7 +100,7 @@ public:
             if (job_ && merges_without_room_ != 0 && !everything) fit_job_to_disk();
         }
         if (!job_) return false;
-        [[maybe_unused]] TaskTimer<P> timer(state_, Task::compaction);
+        [[maybe_unused]] TaskTimer<P> timer(state_, BackgroundTask::compaction);
         auto job = std::move(job_); // as in flush_slice
         auto done = job->step(bytes);
         if (!done) return compaction_failed(std::move(done).error());
@@ -185,7 +185,7 @@ public:
     //    matters if another program has taken the headroom.
     // 4. Each step is one manifest edit that changes the result of no read, so a crash may happen at any point.
     //
-    // docs/decisions/0074-headroom-for-a-full-disk.md
+    // docs/decisions/0074-leave-headroom-for-one-sstable.md
     KVILT_REQUIRES(maintainer_lock)
     KVILT_EXCLUDES(writer_lock)
     Result<void> reclaim_space(Writer<P>& writer, std::optional<std::size_t> wanted_bytes = {})
@@ -635,4 +635,4 @@ private:
     Sequence written_before_ KVILT_GUARDED_BY(maintainer_lock) = 0;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

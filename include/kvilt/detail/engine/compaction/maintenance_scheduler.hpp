@@ -13,7 +13,7 @@
 #include <mutex>
 #include <optional>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // An engine without SSTables has nothing to flush or compact.
 template <class P>
@@ -99,7 +99,7 @@ public:
     // Runs the maintenance that earlier processes left undone, while the store is being opened. Normally writes drive
     // this work in slices, but a short-lived process exits before they complete. Errors are reported like those of a
     // slice.
-    // docs/decisions/0053-short-runs-continue-the-wal.md
+    // docs/decisions/0053-reuse-the-last-wal-segment.md
     [[KVILT_COLD]] void catch_up() {
         if constexpr (P::on_disk) {
             if (!state_.health.healthy()) return;
@@ -435,7 +435,7 @@ private:
 
     Result<void> release_cleaned(SegmentNumber copied_to = 0) KVILT_REQUIRES(maintainer_lock)
         KVILT_EXCLUDES(writer_lock) {
-        [[maybe_unused]] TaskTimer<P> timer(state_, Task::cleaning);
+        [[maybe_unused]] TaskTimer<P> timer(state_, BackgroundTask::cleaning);
         KVILT_TRY(writer_.cleaner().release(copied_to));
         timer.finish([] { return 0U; });
         return {};
@@ -610,4 +610,4 @@ private:
     std::optional<Error> last_error_ KVILT_GUARDED_BY(error_mutex_){};
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

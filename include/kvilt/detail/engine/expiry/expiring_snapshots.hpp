@@ -1,5 +1,5 @@
 // The snapshot registry for stores with TTLs, in which each snapshot has a time as well as a sequence number.
-// docs/decisions/0031-expired-records-are-tombstones.md
+// docs/decisions/0031-treat-records-with-an-expired-ttl-as-tombstones.md
 #pragma once
 
 #include <kvilt/detail/core/thread_annotations.hpp>
@@ -11,7 +11,7 @@
 #include <optional>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // The input to a flush or compaction: the snapshot sequences, and the time up to which records have expired for every
 // reader.
@@ -43,11 +43,11 @@ public:
     // Returns true if a reader would see a value when `cell` is the newest version of a key. The first overload reads
     // at the current time, and the second at a snapshot.
     [[KVILT_ALWAYS_INLINE]] bool shows(const Cell& cell) const {
-        if (cell.kind != Kind::put) return false;
+        if (cell.kind != RecordKind::put) return false;
         return cell.stamp.empty() || DeadlineStamp::read(cell) > now();
     }
     [[KVILT_ALWAYS_INLINE]] static bool shows(const Cell& cell, const Mark& at) noexcept {
-        if (cell.kind != Kind::put) return false;
+        if (cell.kind != RecordKind::put) return false;
         const Deadline deadline = DeadlineStamp::read(cell);
         if (deadline <= at.now) return false;
         if (at.first_deadline != nullptr) *at.first_deadline = std::min(*at.first_deadline, deadline);
@@ -56,7 +56,7 @@ public:
 
     // Returns true if the record acts as a tombstone for every reader that sees it.
     bool hides(const LogRecord& record) const {
-        if (record.kind() == Kind::tombstone) return true;
+        if (record.kind() == RecordKind::tombstone) return true;
         return !record.stamp().empty() && DeadlineStamp::read(record.cell()) <= expired_until();
     }
 
@@ -135,4 +135,4 @@ private:
     std::vector<Deadline> times_ KVILT_GUARDED_BY(times_mutex_){}; // the times of all registered snapshots, sorted
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -1,6 +1,6 @@
 // The engine's TTL component. It starts and persists the clock, and reclaims the space of expired records even when the
 // store is idle.
-// docs/decisions/0031-expired-records-are-tombstones.md
+// docs/decisions/0031-treat-records-with-an-expired-ttl-as-tombstones.md
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
@@ -15,7 +15,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // TTL expiry. A record stores its deadline in its stamp, and nothing is written when that deadline passes. Instead,
 // reads, flushes, compactions and the cleaner all ask ExpiringSnapshots whether the record has expired.
@@ -201,4 +201,4 @@ struct NoExpiry {
 template <class P>
 using ExpiryOf = std::conditional_t<P::expires, Expiry<P>, NoExpiry>;
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -1,5 +1,5 @@
 // The clock that TTLs are measured against. It never moves backwards, even if the system clock does.
-// docs/decisions/0031-expired-records-are-tombstones.md, docs/formats/expiry.md
+// docs/decisions/0031-treat-records-with-an-expired-ttl-as-tombstones.md, docs/formats/expiry.md
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -15,7 +15,7 @@
 #include <memory>
 #include <string>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // All engines of a store share one ExpiryClock. An on-disk store persists an upper bound on every time that the clock
 // has returned. A record that has expired once therefore stays expired, even after a crash followed by a backward step
@@ -261,4 +261,4 @@ private:
     std::unique_ptr<File> file_{};
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -1,5 +1,5 @@
 // Removes expired records from the index of a log-only store, so that the cleaner can reclaim their space.
-// docs/decisions/0031-expired-records-are-tombstones.md
+// docs/decisions/0031-treat-records-with-an-expired-ttl-as-tombstones.md
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
@@ -9,7 +9,7 @@
 #include <algorithm>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Scans each full segment again whenever another quarter of its bytes has expired. Each record is therefore scanned
 // only a few times, no matter how widely the deadlines vary.
@@ -106,4 +106,4 @@ private:
     std::size_t dropped_bytes_ KVILT_GUARDED_BY(writer_lock) = 0;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

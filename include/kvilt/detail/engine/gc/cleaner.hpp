@@ -31,7 +31,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // LSM stores do not need a cleaner, because a flush frees their segments.
 template <class P>
@@ -511,8 +511,8 @@ private:
         at = body;
         for (LogRecord* from : moves) {
             auto* const copy = reinterpret_cast<LogRecord*>(at);
-            KVILT_ASSERT(copy->kind() == Kind::range_tombstone || is_newest(*from)); // invariant 2
-            if (copy->kind() != Kind::range_tombstone) state_.active->index.replace(from, copy);
+            KVILT_ASSERT(copy->kind() == RecordKind::range_tombstone || is_newest(*from)); // invariant 2
+            if (copy->kind() != RecordKind::range_tombstone) state_.active->index.replace(from, copy);
             at += copy->bytes();
         }
         return {};
@@ -536,4 +536,4 @@ private:
     std::size_t released_bytes_ KVILT_GUARDED_BY(writer_lock) = 0; // this shard's part of ShardGroup::released_bytes
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // The cleaner may leave a segment in place instead of copying it. Such a segment is requeued to be cleaned just before
 // the currently newest segment. If one of its records is erased later, the tombstone goes into that newest segment or a
@@ -72,4 +72,4 @@ private:
     SegmentNumber written_until_ = 0; // all writes up to published_ are in segments below this number
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

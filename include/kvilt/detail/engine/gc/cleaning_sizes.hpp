@@ -7,7 +7,7 @@
 #include <bit>
 #include <string>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 template <class P>
 class CleaningSizes {
@@ -151,4 +151,4 @@ std::vector<SealedSegment> unlisted_segments(const State<P>& state, const std::v
     return found;
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -1,5 +1,5 @@
 // The cleaner of a cache, which evicts with S3-FIFO (Yang et al., SOSP 2023) and keeps the store within its budget.
-// docs/decisions/0070-a-cache-evicts-with-s3-fifo.md
+// docs/decisions/0070-evict-with-s3-fifo-over-two-queues-of-log-segments.md
 //
 // The log's segments form two FIFO queues. Writes go to the small queue. While that holds at least a tenth of the log,
 // its oldest segment is the next victim: the records that the index promotes are copied to the main queue, and the
@@ -26,7 +26,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Cleaner describes the methods that the two classes have in common.
 template <class P>
@@ -356,7 +356,7 @@ private:
             if (state_.epochs.pinned_by_this_thread()) break;
             reader_is_slow_ = attempt == spins + sleeps;
             if constexpr (P::Threads::many)
-                if (attempt >= spins) kvilt::detail::os::pause_ns(50'000);
+                if (attempt >= spins) os::pause_ns(50'000);
         }
         state_.log->pool_segments(segment_bytes_, free_bytes() - std::min(free_bytes(), bytes));
     }
@@ -377,4 +377,4 @@ private:
     bool reader_is_slow_ KVILT_GUARDED_BY(writer_lock) = false;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

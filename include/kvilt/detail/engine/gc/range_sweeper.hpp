@@ -1,11 +1,11 @@
 // Removes the records covered by range tombstones from the index of a log-only store, so that the cleaner can reclaim
 // their space.
-// docs/decisions/0034-a-range-is-erased-by-one-record.md
+// docs/decisions/0034-delete-key-ranges-with-range-tombstones.md
 #pragma once
 
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/erase.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/engine/write/version_chains.hpp>
 
 #include <algorithm>
@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // A range tombstone that no longer covers anything in the index.
 struct SweptTombstone {
@@ -60,7 +60,7 @@ public:
         return true;
     }
 
-    static bool takes(const LogRecord& record) noexcept { return record.kind() == Kind::range_tombstone; }
+    static bool takes(const LogRecord& record) noexcept { return record.kind() == RecordKind::range_tombstone; }
 
     // Tells the cleaner whether to copy a range tombstone that it found in `segment`. Recovery needs the tombstone for
     // as long as the log contains any record that the tombstone covers. Covered records are no longer copied once they
@@ -149,4 +149,4 @@ private:
     detail::LeanVector<SweptTombstone> swept_ KVILT_GUARDED_BY(writer_lock){}; // swept, but possibly still in the log
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

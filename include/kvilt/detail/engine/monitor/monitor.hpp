@@ -1,5 +1,5 @@
 // Collects a store's latencies, stalls, errors and events. Include <kvilt/monitoring.hpp> rather than this file.
-// docs/decisions/0037-a-monitor-is-part-of-the-type.md
+// docs/decisions/0037-make-monitoring-part-of-the-stores-type.md
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -7,8 +7,8 @@
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/process/call_scope.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
+#include <kvilt/detail/engine/monitor/call_sampler.hpp>
 #include <kvilt/detail/engine/state.hpp>
-#include <kvilt/detail/monitoring/call_sampler.hpp>
 #include <kvilt/monitoring/metrics.hpp>
 
 #include <algorithm>
@@ -19,7 +19,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // All shards of a store share one Monitor. Thread-safe under threads::Many.
 template <ThreadsTag Threads, class Hook>
@@ -43,7 +43,7 @@ public:
     void count_wait(StallCause cause, std::uint64_t us) noexcept {
         waits_[static_cast<std::size_t>(cause)].record(us * 1000);
     }
-    void count_task(Task task, std::uint64_t us, std::uint64_t bytes) noexcept {
+    void count_task(BackgroundTask task, std::uint64_t us, std::uint64_t bytes) noexcept {
         tasks_[static_cast<std::size_t>(task)].record(us * 1000);
         task_bytes_[static_cast<std::size_t>(task)].fetch_add(bytes);
     }
@@ -84,7 +84,7 @@ public:
     void deliver() noexcept {
         if constexpr (has_hook) {
             constexpr auto later = [](void* self) noexcept { static_cast<Monitor*>(self)->deliver(); };
-            using kvilt::detail::HookDeferral;
+            using detail::HookDeferral;
             if (HookDeferral::is_active()) return HookDeferral::defer(this->weak_from_this(), later);
             std::vector<Event> events;
             for (detail::UniqueLock lock(mutex_); !delivering_ && !stopped_ && !waiting_.empty();) {
@@ -180,13 +180,15 @@ struct MonitorOf<P> {
             shared_->deliver();
         }
 
-        void add_work(Task task, std::uint64_t us) noexcept { worked_us_[static_cast<std::size_t>(task)] += us; }
+        void add_work(BackgroundTask task, std::uint64_t us) noexcept {
+            worked_us_[static_cast<std::size_t>(task)] += us;
+        }
 
         // Records that a task has finished, having written or freed `bytes`.
-        void finish_task(const State<P>& state, Task task, std::uint64_t bytes) noexcept {
+        void finish_task(const State<P>& state, BackgroundTask task, std::uint64_t bytes) noexcept {
             const std::uint64_t us = std::exchange(worked_us_[static_cast<std::size_t>(task)], 0);
             const std::uint64_t cleaned = state.counters.cleaned_segments.load();
-            if (task == Task::cleaning && std::exchange(cleaned_before_, cleaned) == cleaned) return;
+            if (task == BackgroundTask::cleaning && std::exchange(cleaned_before_, cleaned) == cleaned) return;
             shared_->count_task(task, us, bytes);
             constexpr std::array kinds{EventKind::flush, EventKind::compaction, EventKind::cleaning, EventKind::load};
             add(state, {.kind = kinds[static_cast<std::size_t>(task)], .duration = from_us(us), .bytes = bytes});
@@ -343,7 +345,7 @@ struct MonitoredSnapshotsOf<P, Snapshots> {
 template <Monitored P>
 class TaskTimer<P> {
 public:
-    TaskTimer(State<P>& state, Task task)
+    TaskTimer(State<P>& state, BackgroundTask task)
         : state_(state), task_(task), begin_us_(state.monitor.is_on() ? state.monitor.shared().now_us() : 0) {}
     TaskTimer(const TaskTimer&) = delete;
     TaskTimer& operator=(const TaskTimer&) = delete;
@@ -365,8 +367,8 @@ private:
     }
 
     State<P>& state_;
-    Task task_;
+    BackgroundTask task_;
     std::uint64_t begin_us_;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -1,5 +1,5 @@
 // Wraps the engine or router of a monitored store. Include <kvilt/monitoring.hpp> rather than this file.
-// docs/decisions/0037-a-monitor-is-part-of-the-type.md
+// docs/decisions/0037-make-monitoring-part-of-the-stores-type.md
 #pragma once
 
 #include <kvilt/detail/backend/cursor.hpp>
@@ -15,7 +15,7 @@
 #include <tuple>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // A detail::Cursor that times its steps. seek() is lazy, so its cost is attributed to the next step.
 // With `is_optional`, the monitor may be null.
@@ -23,30 +23,30 @@ template <class Cursor, class Monitor, bool is_optional>
 class MonitoredScan : public Cursor {
 public:
     MonitoredScan(Cursor cursor, Monitor* monitor) : Cursor(std::move(cursor)), monitor_(monitor) {
-        static_assert(kvilt::detail::Cursor<MonitoredScan>);
+        static_assert(detail::Cursor<MonitoredScan>);
     }
 
-    bool next() { return step<kvilt::detail::Direction::forward>(); }
-    bool prev() { return step<kvilt::detail::Direction::backward>(); }
+    bool next() { return step<detail::Direction::forward>(); }
+    bool prev() { return step<detail::Direction::backward>(); }
 
 private:
-    template <kvilt::detail::Direction direction>
+    template <detail::Direction direction>
     [[KVILT_ALWAYS_INLINE]] bool step() {
         if constexpr (!is_optional)
             return timed_step<direction>();
         else if (monitor_ == nullptr) [[likely]]
-            return kvilt::detail::step<Cursor>(*this, direction);
+            return detail::step<Cursor>(*this, direction);
         else
             return timed_step_out_of_line<direction>();
     }
-    template <kvilt::detail::Direction direction>
+    template <detail::Direction direction>
     [[KVILT_NOINLINE]] bool timed_step_out_of_line() {
         return timed_step<direction>();
     }
-    template <kvilt::detail::Direction direction>
+    template <detail::Direction direction>
     [[KVILT_ALWAYS_INLINE]] bool timed_step() {
         typename Monitor::Timer timer(monitor_->sampler(), std::exchange(call_, StoreCall::scan_step));
-        const bool more = kvilt::detail::step<Cursor>(*this, direction);
+        const bool more = detail::step<Cursor>(*this, direction);
         const bool waited = timer.finish();
         if (waited || !more) [[unlikely]] {
             if (const Result<void> status = Cursor::status(); !status) monitor_->count_error(status.error().code);
@@ -75,7 +75,7 @@ public:
     using WriteResult = Result<void>;
     using ScanCursor = MonitoredScan<typename Local::ScanCursor, Monitor, is_optional>;
     using ShardCursor = MonitoredScan<engine::Scan<P>, Monitor, is_optional>;
-    using Transaction = kvilt::detail::TransactionBackend<MonitoredBackend>;
+    using Transaction = detail::TransactionBackend<MonitoredBackend>;
     static constexpr Capabilities provides = Local::provides | Capabilities{Capability::monitored};
 
     // For an on-disk store, the last two arguments in `where` are the directory and the environment.
@@ -97,7 +97,7 @@ public:
         event.duration = from_us(monitor->now_us() - begin_us);
         std::uint64_t cut = 0;
         backend->for_each_engine([&](auto& engine) {
-            const kvilt::detail::MutexLock lock(engine.state().writer); // background threads are already running
+            const detail::MutexLock lock(engine.state().writer); // background threads are already running
             event.bytes += engine.state().active->log_bytes;
             cut += engine.state().counters.bytes_cut.load();
         });
@@ -119,16 +119,16 @@ public:
 
     // ---- timed calls
 
-    template <class Condition, class Options = PutOptions, std::same_as<kvilt::detail::Fence>... Fences>
+    template <class Condition, class Options = PutOptions, std::same_as<detail::SchemaCheck>... SchemaChecks>
     [[KVILT_ALWAYS_INLINE]] Result<std::conditional_t<std::same_as<Condition, Always>, void, bool>>
     write(Bytes key, std::optional<Bytes> value, const Condition& condition, const Options& options,
-          const Fences&... fences) {
+          const SchemaChecks&... schema_checks) {
         if constexpr (!is_optional)
-            return timed_write(key, value, condition, options, fences...);
+            return timed_write(key, value, condition, options, schema_checks...);
         else if (monitor_ == nullptr) [[likely]]
-            return local_->write(key, value, condition, options, fences...);
+            return local_->write(key, value, condition, options, schema_checks...);
         else
-            return write_out_of_line(key, value, condition, options, fences...);
+            return write_out_of_line(key, value, condition, options, schema_checks...);
     }
     template <class Condition>
     Result<std::conditional_t<std::same_as<Condition, Always>, void, bool>>
@@ -299,4 +299,4 @@ private:
     Monitor* monitor_; // owned by the engines; null if monitoring is off
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -1,6 +1,6 @@
 // Reads an engine's commits in order for the change feed, from the log and from the segments that log::WithHistory has
 // archived.
-// docs/decisions/0036-followers-read-the-log.md
+// docs/decisions/0036-serve-change-feeds-from-the-wal-and-its-archived-segments.md
 #pragma once
 
 #include <kvilt/core/storage/frame.hpp>
@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 template <class P>
 class CommitReader final : public AnyCommitReader {
@@ -120,4 +120,4 @@ private:
     Sequence highest_ = 0;         // the highest sequence in frame_
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -1,13 +1,13 @@
 // Finds the commits made since a transaction's snapshot by reading the log, so that other writers do not have to track
 // anything on behalf of transactions.
-// docs/decisions/0029-the-log-tells-of-conflicts.md
+// docs/decisions/0029-validate-optimistic-transactions-against-the-wal.md
 #pragma once
 
 #include <kvilt/detail/engine/state.hpp>
 
 #include <cstdint>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 enum class Changes : std::uint8_t {
     none,
@@ -54,4 +54,4 @@ Changes commits_since(const State<P>& state, CommitCursor& cursor, std::size_t s
     return Changes::none;
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -1,5 +1,5 @@
 // A cache of key ranges that contain only erased or expired keys, so that later scans can skip them.
-// docs/decisions/0025-scans-skip-empty-ranges.md
+// docs/decisions/0025-cache-empty-key-ranges-so-that-scans-skip-tombstones.md
 #pragma once
 
 #include <kvilt/core/range.hpp>
@@ -15,7 +15,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Each range is tagged with a Moment (a sequence number and a time), and is empty for every reader at or after that
 // Moment. A writer removes a key from the ranges before publishing a put to it, so a range never hides a live key.
@@ -270,4 +270,4 @@ private:
 KVILT_PRECOMPILED(EmptyRanges<threads::One>);
 KVILT_PRECOMPILED(EmptyRanges<threads::Many>);
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -4,8 +4,8 @@
 
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/erase.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
 
@@ -16,7 +16,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Thread-safe under threads::Many.
 template <ThreadsTag Threads>
@@ -75,4 +75,4 @@ private:
 KVILT_PRECOMPILED(HazardPointers<threads::One>);
 KVILT_PRECOMPILED(HazardPointers<threads::Many>);
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

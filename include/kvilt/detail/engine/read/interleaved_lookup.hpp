@@ -8,7 +8,7 @@
 #include <span>
 #include <utility>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // The fallback for an index that has no stepped lookup. All the work happens in record().
 template <class Index>
@@ -76,4 +76,4 @@ private:
     std::size_t count_ = 0;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // A memtable keeps no subtree sizes, because they would slow down every write. This class instead treats the keys as a
 // trie, which it explores with seeks, and samples paths through it as in Knuth, "Estimating the efficiency of backtrack
@@ -90,4 +90,4 @@ private:
     typename Index::Cursor cursor_;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

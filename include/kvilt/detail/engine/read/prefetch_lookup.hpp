@@ -4,7 +4,7 @@
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/read/interleaved_lookup.hpp>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 enum class LookupPurpose : std::uint8_t { read, write };
 
@@ -52,4 +52,4 @@ private:
     Search search_{};
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -4,8 +4,8 @@
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/storage/range_tombstones.hpp>
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/detail/core/key_set.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/key_set.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Not thread-safe. Call sort() after the last change and before contains().
 class ReadSet {
@@ -57,7 +57,7 @@ public:
 
     // Returns true if writing `record` could change the result of a read in this set.
     bool affected_by(const LogRecord& record) const {
-        return record.kind() != Kind::range_tombstone ? contains(record.key()) : overlaps(record);
+        return record.kind() != RecordKind::range_tombstone ? contains(record.key()) : overlaps(record);
     }
 
     const detail::KeySet& keys() const noexcept { return keys_; }
@@ -80,7 +80,7 @@ private:
     std::map<Place, std::vector<Range>> ranges_{};
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/engine/read/read_set.ipp>

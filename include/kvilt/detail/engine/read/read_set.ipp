@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/engine/read/read_set.hpp>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 KVILT_DECL void ReadSet::sort() {
     for (auto& [place, ranges] : ranges_) unite(ranges);
@@ -39,4 +39,4 @@ KVILT_DECL void ReadSet::unite(std::vector<Range>& ranges) {
     ranges = std::move(united);
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

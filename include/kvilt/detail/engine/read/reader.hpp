@@ -10,7 +10,7 @@
 #include <optional>
 #include <span>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Safe to use from any thread. A record that it finds stays valid while the pin is held.
 template <class P>
@@ -218,4 +218,4 @@ private:
     const State<P>& state_;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

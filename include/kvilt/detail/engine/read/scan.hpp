@@ -3,8 +3,8 @@
 
 #include <kvilt/core/range.hpp>
 #include <kvilt/detail/backend/cursor.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
 #include <kvilt/detail/core/merge.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/core/view_or_copy.hpp>
@@ -19,7 +19,7 @@
 #include <type_traits>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // A detail::Cursor that sees exactly the commits up to one sequence, regardless of concurrent writes, flushes and
 // compactions. It must be destroyed before the store.
@@ -76,7 +76,7 @@ public:
 
     Bytes key() const noexcept { return reverse_ ? key_ : record_->key; }
     Bytes value() const noexcept { return reverse_ ? Bytes(value_) : record_->cell.value; }
-    Cell cell() const noexcept { return {Kind::put, reverse_ ? Bytes(stamp_) : record_->cell.stamp, value()}; }
+    Cell cell() const noexcept { return {RecordKind::put, reverse_ ? Bytes(stamp_) : record_->cell.stamp, value()}; }
     Result<void> status() const { return merge_.status(); }
     Sequence last_visible() const noexcept { return at_; }
 
@@ -326,7 +326,7 @@ private:
                 if (!range_.before_end(record_->key)) return false;
                 if (skip_rows(record_->key)) continue;
                 if (record_->sequence <= at_ && is_erased(*record_)) {
-                    hidden_ = {record_->key, record_->sequence, {.kind = Kind::tombstone}};
+                    hidden_ = {record_->key, record_->sequence, {.kind = RecordKind::tombstone}};
                     record_ = &hidden_;
                     return true;
                 }
@@ -454,7 +454,7 @@ private:
 
     // Called after the scan has met many consecutive erased keys. Seeks past the empty range that contains them. The
     // function first explores ahead to find such a range if none is known here, or if skipping the previous range only
-    // led to more erased keys. docs/decisions/0025-scans-skip-empty-ranges.md
+    // led to more erased keys. docs/decisions/0025-cache-empty-key-ranges-so-that-scans-skip-tombstones.md
     [[KVILT_NOINLINE]] void skip(bool first) {
         if (first) skipped_ = explored_ = false;
         if (!merge_.valid()) return;
@@ -514,4 +514,4 @@ private:
     bool opened_ = false;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -6,7 +6,7 @@
 #include <optional>
 #include <utility>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Returns the version of a key that a reader at `at` sees or, if there is none, the newest one, which Scan then skips.
 // A source must not skip that key itself: it does not know where the scan ends, and might pass any number of new keys.
@@ -203,4 +203,4 @@ struct ScanSourceOf<P> {
     using type = MemTableOrRun<typename P::Index, typename TablesOf<P>::type::Cursor>;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -6,7 +6,7 @@
 
 #include <cstdint>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Checks the manifest and the log first, and then each SSTable, including any written during the scrub. A log-only
 // store is checked in a single step.
@@ -45,4 +45,4 @@ private:
     std::uint64_t table_ = 0; // the number of the last SSTable checked
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

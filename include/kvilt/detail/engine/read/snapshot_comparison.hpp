@@ -1,11 +1,11 @@
 // Revalidates a transaction by value, when the commits since its snapshot are no longer known.
-// docs/decisions/0029-the-log-tells-of-conflicts.md
+// docs/decisions/0029-validate-optimistic-transactions-against-the-wal.md
 #pragma once
 
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/engine/read/read_set.hpp>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Compares two snapshots of a backend, which must outlive this object together with them.
 template <class B>
@@ -35,10 +35,10 @@ private:
     // Deadlines are compared as well as values, because a transaction that updates a value writes back the deadline
     // that it read.
     Result<bool> same_value(Bytes key) const {
-        kvilt::detail::StoredValue before;
-        kvilt::detail::StoredValue after;
-        KVILT_TRY_ASSIGN(was_present, kvilt::detail::read_stored(backend_, key, earlier_, before));
-        KVILT_TRY_ASSIGN(is_present, kvilt::detail::read_stored(backend_, key, later_, after));
+        detail::StoredValue before;
+        detail::StoredValue after;
+        KVILT_TRY_ASSIGN(was_present, detail::read_stored(backend_, key, earlier_, before));
+        KVILT_TRY_ASSIGN(is_present, detail::read_stored(backend_, key, later_, after));
         return was_present == is_present && before.value == after.value && before.deadline == after.deadline;
     }
 
@@ -71,4 +71,4 @@ private:
     ReadAtOf<B> later_;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -12,7 +12,7 @@
 #include <optional>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // The two coordinates that determine what a reader sees: a sequence number, and the time used for TTL checks.
 struct Moment {
@@ -46,12 +46,12 @@ public:
     static Moment moment_of(Mark at) noexcept { return {at}; }
 
     // Returns true if a reader would see a value when `cell` is the newest version of a key.
-    [[KVILT_ALWAYS_INLINE]] static bool shows(const Cell& cell) noexcept { return cell.kind == Kind::put; }
+    [[KVILT_ALWAYS_INLINE]] static bool shows(const Cell& cell) noexcept { return cell.kind == RecordKind::put; }
     [[KVILT_ALWAYS_INLINE]] static bool shows(const Cell& cell, Mark) noexcept { return shows(cell); }
 
     // Returns true if the record acts as a tombstone for every reader that sees it.
     [[KVILT_ALWAYS_INLINE]] static bool hides(const LogRecord& record) noexcept {
-        return record.kind() == Kind::tombstone;
+        return record.kind() == RecordKind::tombstone;
     }
 
     // Registers a snapshot at the published sequence and returns that sequence. See invariant 3 for the ordering.
@@ -124,4 +124,4 @@ private:
 KVILT_PRECOMPILED(Snapshots<threads::One>);
 KVILT_PRECOMPILED(Snapshots<threads::Many>);
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

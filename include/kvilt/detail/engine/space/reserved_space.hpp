@@ -13,7 +13,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // The purpose of a new segment, which determines how much of the reserve it may use. Puts may use none. Erases may use
 // a quarter for their tombstones. The cleaner may use all of it, because it must copy a segment before freeing it.
@@ -92,7 +92,7 @@ private:
     const char* name_ = "ballast";
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/engine/space/reserved_space.ipp>

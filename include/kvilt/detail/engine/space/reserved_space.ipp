@@ -7,7 +7,7 @@
 #include <bit>
 #include <utility>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 KVILT_DECL std::size_t ReservedSpace::bytes_for_erases(std::size_t data_bytes) noexcept {
     const std::size_t share = std::max(data_bytes / 256, std::min<std::size_t>(data_bytes / 32, 4_MiB));
@@ -65,4 +65,4 @@ KVILT_DECL Result<void> ReservedSpace::resize(std::size_t bytes, const StoreDire
     return {};
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -1,10 +1,10 @@
 // Makes an engine writable again after a failed WAL write, WAL sync or manifest edit.
-// docs/decisions/0080-reclamation-follows-free-space.md
+// docs/decisions/0080-let-reclamation-follow-the-free-space.md
 #pragma once
 
 #include <kvilt/detail/engine/write/writer.hpp>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Writes the manifest, and every segment that may not be durable, to new files. The caller then clears the failure.
 template <class P>
@@ -65,4 +65,4 @@ template <class P>
     return {};
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

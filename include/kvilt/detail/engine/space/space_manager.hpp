@@ -1,5 +1,5 @@
 // Decides which writes of an LSM store may use the remaining disk space, and when space must be reclaimed first.
-// docs/decisions/0080-reclamation-follows-free-space.md
+// docs/decisions/0080-let-reclamation-follow-the-free-space.md
 #pragma once
 
 #include <kvilt/detail/engine/space/reserved_space.hpp>
@@ -8,7 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // A write that finds no room takes the store from `available` or `full` through `wanted` and `reclaiming`. It retries
 // in `full` if that freed enough space, and otherwise in `exhausted`.
@@ -181,7 +181,7 @@ private:
     std::size_t waiting_body_bytes_ = 0; // the largest frame that is waiting
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/engine/space/space_manager.ipp>

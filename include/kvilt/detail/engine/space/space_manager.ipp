@@ -8,7 +8,7 @@
 #include <algorithm>
 #include <bit>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 KVILT_DECL std::size_t SpaceManager::measure(std::size_t own_bytes) {
     if (reserves_for_metadata()) return unlimited;
@@ -182,4 +182,4 @@ KVILT_DECL std::size_t SpaceManager::metadata_reserve_bytes_min() const noexcept
     return std::max<std::size_t>(4 * options_.segment_bytes_min, 64_KiB);
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -14,7 +14,7 @@
 // 6. After about 4 ms, the waiter claims the turn, and does not back off again until another thread claims it. A writer
 //    that does other work between its commits therefore keeps its share next to one that does not.
 //
-// docs/decisions/0072-busy-writers-take-turns.md
+// docs/decisions/0072-keep-one-writer-lock.md
 #pragma once
 
 #include <kvilt/core/threads.hpp>
@@ -25,7 +25,7 @@
 #include <cstdint>
 #include <mutex>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Meets the Lockable requirements. The primary template is for single-threaded stores, and never blocks.
 template <ThreadsTag Threads>
@@ -91,7 +91,7 @@ private:
             if (try_lock_if_idle()) return true;
             if (phase() == before) return false;
             before = phase();
-            kvilt::detail::os::pause_ns(static_cast<std::uint64_t>(pause.count()));
+            os::pause_ns(static_cast<std::uint64_t>(pause.count()));
         }
         turn_.store(&previous_commit_, std::memory_order_relaxed);
         return false;
@@ -118,4 +118,4 @@ private:
     std::atomic<const void*> turn_{nullptr};
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -21,7 +21,7 @@
 #include <condition_variable>
 #include <mutex>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Meets the BasicLockable requirements. The primary template is for single-threaded stores, and never blocks.
 template <ThreadsTag Threads>
@@ -66,4 +66,4 @@ private:
     bool taken_ KVILT_GUARDED_BY(mutex_) = false;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

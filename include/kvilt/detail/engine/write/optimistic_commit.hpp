@@ -1,6 +1,7 @@
 // Optimistic concurrency control: commits a batch only if nothing that the transaction read has changed. The backend is
 // either an engine or a router over shards.
-// docs/decisions/0029-the-log-tells-of-conflicts.md, docs/decisions/0051-a-starving-transaction-holds-back-writers.md
+// docs/decisions/0029-validate-optimistic-transactions-against-the-wal.md,
+// docs/decisions/0051-prevent-transaction-starvation-with-a-leased-write-gate.md
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
@@ -19,7 +20,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // A transaction's snapshot, and its progress in validating the commits made since that snapshot.
 template <class Cursors, class ReadPoint>
@@ -126,7 +127,7 @@ public:
             if (changes != Changes::unknown) continue;
             if (++revalidations > 2) return false;
             if (revalidations == 2) hold_back_writers(revalidation_took);
-            const kvilt::detail::WorkTimer timer;
+            const detail::WorkTimer timer;
             KVILT_TRY_ASSIGN(same, revalidate(reads));
             if (!same) return false;
             revalidation_took = timer.elapsed();
@@ -249,7 +250,7 @@ private:
     std::optional<Start> start_{};
     std::vector<std::uint64_t> turns_{}; // one per engine while writers are blocked
     bool held_since_snapshot_ = false;
-    kvilt::detail::CreatorProcess creator_{};
+    detail::CreatorProcess creator_{};
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -1,5 +1,5 @@
 // Erases key ranges, using point tombstones for a few keys and a range tombstone for many.
-// docs/decisions/0034-a-range-is-erased-by-one-record.md
+// docs/decisions/0034-delete-key-ranges-with-range-tombstones.md
 #pragma once
 
 #include <kvilt/backend/backend.hpp>
@@ -10,7 +10,7 @@
 #include <optional>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Tries to erase the keys in a set of ranges individually. This succeeds if there are few keys and no other thread
 // writes to the ranges in the meantime. `Local` is an engine or a router over shards.
@@ -82,7 +82,7 @@ private:
             while (scan.next()) {
                 if constexpr (P::tables) value_bytes_ += scan.value().size();
                 if (keys_.count() >= keys_max || value_bytes_ >= range_tombstone_bytes_min) return false;
-                keys_.add({.key = scan.key(), .cell = {.kind = Kind::tombstone}});
+                keys_.add({.key = scan.key(), .cell = {.kind = RecordKind::tombstone}});
             }
             KVILT_TRY(scan.status());
         }
@@ -109,7 +109,7 @@ private:
     bool is_unchanged(std::size_t shard) {
         constexpr std::size_t commits_max = 1'000;
         const auto writes_to_ranges = [this](const LogRecord& record) {
-            if (record.kind() != Kind::put) return false;
+            if (record.kind() != RecordKind::put) return false;
             for (const RangeTombstone& one : ranges_)
                 if (one.contains(record.key())) return true;
             return false;
@@ -136,4 +136,4 @@ Result<void> erase_ranges(Local& backend, const Batch& ranges, const WriteOption
     return backend.commit(ranges, Always(), options);
 }
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

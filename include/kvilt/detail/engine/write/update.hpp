@@ -6,7 +6,7 @@
 
 #include <utility>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // True to write the cell that `decide` produced, or false to keep the current record.
 using Decision = Result<bool>;
@@ -48,7 +48,7 @@ public:
 
     // A type-erased update() for cold paths, which then share one instantiation. It always reads the current record.
     Result<bool> update_cold(Bytes key, const WriteOptions& options,
-                             kvilt::detail::FunctionRef<Decision(const Record*, Cell&)> decide,
+                             detail::FunctionRef<Decision(const Record*, Cell&)> decide,
                              SyncBy sync_by = SyncBy::commit) {
         return update(key, options, [] { return true; }, decide, sync_by);
     }
@@ -84,7 +84,7 @@ private:
                                    KVILT_UNCHECKED { appended = append(key, current, decide, outcome); };
         KVILT_TRY(reader_.find_newest(pin, key, [&](const Record& record) {
             found = true;
-            append_to(record.cell.kind == Kind::put ? &record : nullptr);
+            append_to(record.cell.kind == RecordKind::put ? &record : nullptr);
         }));
         if (!found) append_to(nullptr);
         return appended;
@@ -118,4 +118,4 @@ private:
     Reader<P> reader_;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

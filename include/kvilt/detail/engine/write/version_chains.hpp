@@ -10,7 +10,7 @@
 
 #include <new>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Prunes version chains.
 //
@@ -122,4 +122,4 @@ private:
     std::size_t left_in_log_ KVILT_GUARDED_BY(writer_lock) = 0; // older versions that are still in the log
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

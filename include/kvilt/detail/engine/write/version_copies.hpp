@@ -10,7 +10,7 @@
 #include <new>
 #include <utility>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Snapshots do not survive a restart, so these copies are never written to disk. They never move, and the cleaner does
 // not have to relocate them. The caller holds the writer lock.
@@ -67,4 +67,4 @@ private:
 KVILT_PRECOMPILED(VersionCopies<threads::One>);
 KVILT_PRECOMPILED(VersionCopies<threads::Many>);
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -3,7 +3,7 @@
 
 #include <kvilt/core/threads.hpp>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Meets the Lockable requirements. A thread that locks the mutex in a loop should check has_waiters() and yield. With a
 // plain mutex, that thread would reacquire the lock before the waiters had woken up, and would starve them.
@@ -46,4 +46,4 @@ public:
     };
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

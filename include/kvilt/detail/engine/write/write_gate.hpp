@@ -1,5 +1,5 @@
 // Lets a transaction that keeps failing with conflicts block the engine's other writers for a limited time.
-// docs/decisions/0051-a-starving-transaction-holds-back-writers.md
+// docs/decisions/0051-prevent-transaction-starvation-with-a-leased-write-gate.md
 #pragma once
 
 #include <kvilt/core/threads.hpp>
@@ -15,9 +15,9 @@
 #include <mutex>
 #include <utility>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
-using kvilt::detail::LeaseClock;
+using detail::LeaseClock;
 
 // The gate exists only to guarantee progress. Correctness does not depend on it: a commit validates its reads whether
 // or not the gate was closed.
@@ -95,7 +95,7 @@ private:
         } else if (LeaseClock::now() < end) {
             changed_.wait_until(lock, end);
         } else {
-            kvilt::detail::WorkTimer::note_expired(lease_);
+            detail::WorkTimer::note_expired(lease_);
             end_turn();
         }
     }
@@ -119,4 +119,4 @@ private:
 KVILT_PRECOMPILED(WriteGate<threads::One>);
 KVILT_PRECOMPILED(WriteGate<threads::Many>);
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -16,11 +16,11 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::engine {
+namespace kvilt::inline KVILT_ABI::detail::engine {
 
 // Holds the range tombstones of a staged frame until it is published. An LSM store publishes them in the SuperVersion,
 // and a log-only store keeps them alongside the index.
-// docs/decisions/0034-a-range-is-erased-by-one-record.md
+// docs/decisions/0034-delete-key-ranges-with-range-tombstones.md
 template <class P>
 class StagedRanges {
 public:
@@ -162,7 +162,7 @@ public:
     }
 
     Result<LogPosition> append(const Batch& batch) KVILT_REQUIRES(writer_lock) {
-        KVILT_TRY(batch.check_fences());
+        KVILT_TRY(batch.check_schemas());
         if (batch.is_used_up()) [[unlikely]] // the caller is retrying after the log has failed
             return failure(Errc::full, "commit", "the disk is full: free some space, and run the transaction again");
         const Bytes body = batch.bytes();
@@ -254,7 +254,7 @@ public:
         auto& index = state_.active->index;
         staged_ranges_.drop();
         for_each_indexed(staged.frame, [&](LogRecord& record) KVILT_UNCHECKED { // runs under the caller's lock
-            if (record.kind() == Kind::range_tombstone) return record.roll_back();
+            if (record.kind() == RecordKind::range_tombstone) return record.roll_back();
             LogRecord* const head = index.find(record.key());
             if (head != nullptr && head->sequence() > staged.before) {
                 LogRecord* const previous = head->older();
@@ -466,9 +466,9 @@ private:
     [[KVILT_ALWAYS_INLINE]] void index(LogRecord* record, Sequence published, Hash... hash)
         KVILT_REQUIRES(writer_lock) {
         if constexpr (P::ordered || P::tables) {
-            if (record->kind() != Kind::put) {
+            if (record->kind() != RecordKind::put) {
                 if constexpr (P::erases_ranges)
-                    if (record->kind() == Kind::range_tombstone) return staged_ranges_.stage(*record);
+                    if (record->kind() == RecordKind::range_tombstone) return staged_ranges_.stage(*record);
                 if constexpr (P::ordered) state_.empty_ranges.note_erase(record->key());
             } else if (P::ordered && state_.empty_ranges.any()) [[unlikely]]
                 state_.empty_ranges.note_put(record->key());
@@ -490,7 +490,7 @@ private:
     void unlink_older_versions(const Frame& frame) noexcept KVILT_REQUIRES(writer_lock) {
         frame.for_each([this](LogRecord& record) KVILT_UNCHECKED { // runs under the caller's lock
             record.set_older(nullptr);
-            if (record.kind() == Kind::tombstone) cleaner_.drop_tombstone(record);
+            if (record.kind() == RecordKind::tombstone) cleaner_.drop_tombstone(record);
         });
     }
 
@@ -501,7 +501,7 @@ private:
         for_each_indexed(frame, [this](LogRecord& record) KVILT_UNCHECKED {
             if (!cleaner_.is_newest(record)) return; // superseded later in this batch
             chains_.detach_older(record);
-            if (record.kind() == Kind::tombstone && record.older() == nullptr) cleaner_.drop_tombstone(record);
+            if (record.kind() == RecordKind::tombstone && record.older() == nullptr) cleaner_.drop_tombstone(record);
         });
     }
 
@@ -511,4 +511,4 @@ private:
     [[KVILT_NO_UNIQUE_ADDRESS]] Cleaner<P> cleaner_;
 };
 
-} // namespace kvilt::engine
+} // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/env/os/target.hpp>
+#include <kvilt/version.hpp>
 
 #include <cstdint>
 
@@ -11,7 +12,7 @@
 #include <unwind.h>
 #endif
 
-namespace kvilt::detail::os {
+namespace kvilt::inline KVILT_ABI::detail::os {
 
 // Whether `frame` is on the call stack of the caller, whose own frame is at the lower address `here`.
 inline bool is_on_this_stack(std::uintptr_t frame, [[maybe_unused]] std::uintptr_t here) {
@@ -42,4 +43,4 @@ inline bool is_on_this_stack(std::uintptr_t frame, [[maybe_unused]] std::uintptr
 #endif
 }
 
-} // namespace kvilt::detail::os
+} // namespace kvilt::inline KVILT_ABI::detail::os

@@ -1,5 +1,5 @@
 // Checks kvilt's requirements on the compiler, and wraps every compiler extension that the library uses.
-// docs/decisions/0100-one-platform-layer.md
+// docs/decisions/0100-keep-the-operating-system-and-the-compiler-in-one-layer.md
 //
 // Each wrapper has a form for g++ and clang (including clang-cl), and a form in standard C++, which MSVC uses. Defining
 // KVILT_WITHOUT_BUILTINS selects the standard forms on any compiler, so that they can be tested.
@@ -155,7 +155,7 @@
 #define KVILT_MATH(name) ::std::name
 #endif
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Distinguishes the standard libraries, and their modes, that lay out the same type differently. Less than 8.
 #if defined(_LIBCPP_VERSION)
@@ -250,4 +250,4 @@ constexpr bool is_same_address(const char* a, const char* b) noexcept {
     }
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

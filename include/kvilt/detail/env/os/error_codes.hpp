@@ -2,11 +2,12 @@
 #pragma once
 
 #include <kvilt/detail/env/os/target.hpp>
+#include <kvilt/version.hpp>
 
 #include <cerrno>
 #include <cstring>
 
-namespace kvilt::detail::os {
+namespace kvilt::inline KVILT_ABI::detail::os {
 
 inline constexpr int access_denied = EACCES;
 inline constexpr int already_exists = EEXIST;
@@ -97,4 +98,4 @@ inline const char* describe(int os_code) noexcept {
 #endif
 }
 
-} // namespace kvilt::detail::os
+} // namespace kvilt::inline KVILT_ABI::detail::os

@@ -1,10 +1,11 @@
 // Lets an executable and its shared libraries, the "modules", agree on one of their copies of an object, without the
 // help of exported symbols.
-// docs/decisions/0082-a-guest-in-the-process.md
+// docs/decisions/0082-assume-nothing-about-the-process-that-hosts-a-store.md
 #pragma once
 
 #include <kvilt/detail/env/os/compiler.hpp>
 #include <kvilt/detail/env/os/target.hpp>
+#include <kvilt/version.hpp>
 
 #include <cstring>
 
@@ -14,7 +15,7 @@
 #include <atomic>
 #endif
 
-namespace kvilt::detail::os {
+namespace kvilt::inline KVILT_ABI::detail::os {
 
 // find_first_copy(constant, in_thread) returns the same object in every module that passes the same `signature`, which
 // is the first field of a T. The arguments are the module's own copies: a constant, and a thread_local variable that is
@@ -117,4 +118,4 @@ const T& find_first_copy(const T& constant, const T& in_thread) noexcept {
 #endif
 #endif
 
-} // namespace kvilt::detail::os
+} // namespace kvilt::inline KVILT_ABI::detail::os

@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/env/os/compiler.hpp>
 #include <kvilt/detail/env/os/target.hpp>
+#include <kvilt/version.hpp>
 
 #ifdef KVILT_WINDOWS
 #include <kvilt/detail/env/os/win32.hpp>
@@ -10,7 +11,7 @@
 #include <dlfcn.h>
 #endif
 
-namespace kvilt::detail::os {
+namespace kvilt::inline KVILT_ABI::detail::os {
 
 #ifdef KVILT_MAY_BE_SHARED_LIBRARY
 
@@ -31,4 +32,4 @@ namespace kvilt::detail::os {
 
 #endif
 
-} // namespace kvilt::detail::os
+} // namespace kvilt::inline KVILT_ABI::detail::os

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/env/os/target.hpp>
+#include <kvilt/version.hpp>
 
 #ifdef KVILT_WINDOWS
 #include <kvilt/detail/env/os/win32.hpp>
@@ -9,7 +10,7 @@
 #include <pthread.h>
 #endif
 
-namespace kvilt::detail::os {
+namespace kvilt::inline KVILT_ABI::detail::os {
 
 using ForkHandler = void (*)();
 
@@ -34,4 +35,4 @@ constexpr bool has_lost_threads() noexcept { return false; }
 
 #endif
 
-} // namespace kvilt::detail::os
+} // namespace kvilt::inline KVILT_ABI::detail::os

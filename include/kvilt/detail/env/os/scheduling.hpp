@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/env/os/target.hpp>
+#include <kvilt/version.hpp>
 
 #include <cstdint>
 
@@ -12,7 +13,7 @@
 #include <sched.h>
 #endif
 
-namespace kvilt::detail::os {
+namespace kvilt::inline KVILT_ABI::detail::os {
 
 #ifdef KVILT_WINDOWS
 
@@ -56,4 +57,4 @@ inline void pause_ns(std::uint64_t ns) noexcept {
 
 #endif
 
-} // namespace kvilt::detail::os
+} // namespace kvilt::inline KVILT_ABI::detail::os

@@ -1,5 +1,5 @@
 // Identifies the operating system.
-// docs/decisions/0100-one-platform-layer.md
+// docs/decisions/0100-keep-the-operating-system-and-the-compiler-in-one-layer.md
 //
 // This folder is the lowest layer of kvilt: it includes no other header of the library.
 #pragma once

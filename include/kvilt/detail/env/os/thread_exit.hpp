@@ -13,7 +13,7 @@
 #include <pthread.h>
 #endif
 
-namespace kvilt::detail::os {
+namespace kvilt::inline KVILT_ABI::detail::os {
 
 // `Slot::pointer()` returns a reference to a thread_local T*. delete_at_exit() takes that reference once it points to
 // the object, and returns false if memory is short.
@@ -106,4 +106,4 @@ private:
 
 #endif
 
-} // namespace kvilt::detail::os
+} // namespace kvilt::inline KVILT_ABI::detail::os

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 template <class Unit>
 void append_utf8(std::string& to, std::basic_string_view<Unit> text) {
@@ -44,4 +44,4 @@ bool append_utf16(std::basic_string<Unit>& to, std::string_view text) {
     return true;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

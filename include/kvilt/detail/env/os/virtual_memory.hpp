@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/env/os/target.hpp>
+#include <kvilt/version.hpp>
 
 #include <cstddef>
 
@@ -11,7 +12,7 @@
 #include <sys/mman.h>
 #endif
 
-namespace kvilt::detail::os {
+namespace kvilt::inline KVILT_ABI::detail::os {
 
 // Whether Mapping::flush() has nothing to do.
 #ifdef KVILT_LINUX
@@ -82,4 +83,4 @@ inline void discard_pages(void* at, std::size_t bytes) noexcept {
 
 #endif
 
-} // namespace kvilt::detail::os
+} // namespace kvilt::inline KVILT_ABI::detail::os

@@ -11,6 +11,7 @@
 #pragma once
 
 #include <kvilt/detail/env/os/compiler.hpp>
+#include <kvilt/version.hpp>
 
 #include <cstddef>
 #include <cstdint>
@@ -26,7 +27,7 @@ struct HINSTANCE__;
 union _LARGE_INTEGER;
 union _ULARGE_INTEGER;
 
-namespace kvilt::detail::win32 {
+namespace kvilt::inline KVILT_ABI::detail::win32 {
 
 using Dword = unsigned long;
 using Handle = void*;
@@ -202,4 +203,4 @@ inline constexpr Dword error_invalid_function = 1, error_file_not_found = 2, err
 
 inline Handle invalid_handle_value() noexcept { return reinterpret_cast<Handle>(~std::uintptr_t{0}); } // NOLINT
 
-} // namespace kvilt::detail::win32
+} // namespace kvilt::inline KVILT_ABI::detail::win32

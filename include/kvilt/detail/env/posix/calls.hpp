@@ -1,6 +1,7 @@
 // System calls that differ between Linux and macOS.
 #pragma once
 
+#include <kvilt/detail/core/namespaces.hpp>
 #include <kvilt/detail/env/os/compiler.hpp>
 #include <kvilt/detail/env/os/target.hpp>
 
@@ -15,7 +16,7 @@
 #include <sys/resource.h>
 #endif
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // One read or write transfers at most this much. macOS rejects 2 GiB or more, instead of transferring a part.
 inline constexpr std::size_t transfer_bytes_max = std::size_t{1} << 30;
@@ -90,4 +91,4 @@ inline nlink_t link_count(int descriptor) noexcept {
 #endif
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

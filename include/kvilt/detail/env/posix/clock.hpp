@@ -9,7 +9,7 @@
 #include <string>
 #include <unistd.h>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 class PosixClock final : public Clock {
 public:
@@ -34,7 +34,7 @@ private:
     }
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/posix/clock.ipp>

@@ -7,7 +7,7 @@
 
 #include <algorithm>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL void PosixClock::sleep_for(Duration duration) {
     const std::uint64_t end_us = to_us(monotonic_time()) + to_us(duration);
@@ -37,4 +37,4 @@ KVILT_DECL std::string PosixClock::read(const char* path) {
     return std::string(text, count < 0 ? 0 : static_cast<std::size_t>(count));
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

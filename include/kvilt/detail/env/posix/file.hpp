@@ -12,7 +12,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Retries a system call on EINTR.
 template <class Call>
@@ -141,7 +141,7 @@ private:
     const Mapping* mapping_ = nullptr; // stands in for the descriptor after release_descriptor()
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/posix/file.ipp>

@@ -8,7 +8,7 @@
 #include <sys/vfs.h>
 #endif
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL bool within_file_size_limit(std::uint64_t bytes) noexcept {
     rlimit limit{};
@@ -163,4 +163,4 @@ KVILT_DECL Result<void> PosixFile::write_zeros(std::uint64_t from, std::uint64_t
     return {};
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

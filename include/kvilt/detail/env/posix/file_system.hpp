@@ -8,7 +8,7 @@
 #include <climits>
 #include <dirent.h>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // New files and directories inherit the store's permissions; see posix/permissions.hpp. Symbolic links are followed,
 // except as the last path component of a file that is opened for writing.
@@ -75,7 +75,7 @@ private:
     std::string base_path_{};
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/posix/file_system.ipp>

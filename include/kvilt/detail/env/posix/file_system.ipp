@@ -7,7 +7,7 @@
 
 #include <sys/statvfs.h>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL Result<std::unique_ptr<File>> PosixFileSystem::open(const std::string& path, OpenMode mode) {
     // Without O_NONBLOCK the call would hang if the path is a named pipe.
@@ -202,4 +202,4 @@ KVILT_DECL std::string PosixFileSystem::parent_of(std::string path) {
     return slash == 0 ? "/" : path.substr(0, slash);
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -11,7 +11,7 @@
 #include <new>
 #include <sys/file.h>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Uses flock() on both the directory and the LOCK file inside it. The directory lock needs no write permission and
 // survives the deletion of LOCK, while LOCK covers network file systems that cannot lock directories. An exclusive
@@ -95,7 +95,7 @@ private:
 };
 #endif
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/posix/lock.ipp>

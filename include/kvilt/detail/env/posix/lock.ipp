@@ -5,7 +5,7 @@
 #include <kvilt/detail/env/posix/permissions.hpp>
 #include <kvilt/detail/env/store_files.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL Result<std::unique_ptr<DirectoryLock>> PosixDirectoryLock::acquire(detail::FileDescriptor directory,
                                                                               const std::string& path, LockMode mode) {
@@ -147,4 +147,4 @@ KVILT_DECL int PosixLockTicket::control(int command, short type, off_t start, of
 }
 #endif
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

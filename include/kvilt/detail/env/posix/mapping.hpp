@@ -9,7 +9,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // PosixThread-safe. An empty file has a mapping of zero bytes with a null address.
 class PosixMapping final : public Mapping {
@@ -81,7 +81,7 @@ private:
     MapMode mode_;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/posix/mapping.ipp>

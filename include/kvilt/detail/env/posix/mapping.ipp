@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/env/posix/mapping.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL PosixMapping::~PosixMapping() {
     if (bytes_ != 0) ::munmap(data_, bytes_);
@@ -35,4 +35,4 @@ KVILT_DECL bool PosixMapping::is_resident(std::size_t first, std::size_t last, s
     return all(first, pages) && (pages < pages_max || all((last - 1) & ~(page_bytes - 1), 1));
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -7,7 +7,7 @@
 #include <cstdint>
 #include <string>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Returns the start of a file, or an empty string if it cannot be read.
 using ReadSystemFile = FunctionRef<std::string(const std::string& path)>;
@@ -16,7 +16,7 @@ using ReadSystemFile = FunctionRef<std::string(const std::string& path)>;
 // their ancestors, in bytes. Returns the largest value of the type if none of them can be read.
 KVILT_DECL std::uint64_t find_memory_limit(ReadSystemFile read);
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/posix/memory_limit.ipp>

@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <cstdlib>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Lowers `limit` to the number at the start of `text`, in units of `unit` bytes. Ignores a word such as "max".
 inline void lower_to_number(std::uint64_t& limit, const char* text, std::uint64_t unit = 1) noexcept {
@@ -45,4 +45,4 @@ KVILT_DECL std::uint64_t find_memory_limit(ReadSystemFile read) {
     return limit;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

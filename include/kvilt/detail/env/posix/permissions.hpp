@@ -1,5 +1,5 @@
 // Gives new files and directories the owner and mode of the store that they belong to, whoever creates them.
-// docs/decisions/0081-a-store-shares-its-directory.md
+// docs/decisions/0081-recognize-files-by-their-contents.md
 //
 // 1. In a directory that has a CURRENT file, a new file takes the owner, group and mode of CURRENT, and a new directory
 //    takes the owner and group of CURRENT and the mode of its parent.
@@ -11,7 +11,7 @@
 
 #include <kvilt/detail/env/posix/file.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Like lstat() on `name`, which is relative to the descriptor `directory`.
 KVILT_DECL std::optional<FileStatus> status_at(int directory, const char* name) noexcept;
@@ -23,7 +23,7 @@ KVILT_DECL void set_permissions_of(const FileDescriptor& file, const FileStatus&
 KVILT_DECL FileDescriptor create_file_at(int directory, const char* name, int flags) noexcept;
 KVILT_DECL int create_directory_at(int directory, const char* name) noexcept;
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/posix/permissions.ipp>

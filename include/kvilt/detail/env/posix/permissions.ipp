@@ -5,7 +5,7 @@
 
 #include <climits>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // The permissions that a new entry inherits from its surroundings.
 class InheritedPermissions {
@@ -85,4 +85,4 @@ KVILT_DECL int create_directory_at(int directory, const char* name) noexcept {
     return 0;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

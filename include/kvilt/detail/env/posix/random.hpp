@@ -8,7 +8,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 class PosixRandom final : public Random {
 public:
@@ -24,4 +24,4 @@ public:
     }
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

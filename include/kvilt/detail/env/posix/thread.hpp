@@ -8,7 +8,7 @@
 #include <optional>
 #include <pthread.h>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Unlike std::thread, reports a failure to start without an exception, which would end a program that was compiled with
 // -fno-exceptions. A thread must be joined or detached exactly once.
@@ -31,7 +31,7 @@ private:
     pthread_t handle_{};
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/posix/thread.ipp>

@@ -6,7 +6,7 @@
 
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL std::optional<PosixThread> PosixThread::start(std::function<void()> run) {
     auto* const task = new std::function<void()>(std::move(run));
@@ -34,4 +34,4 @@ KVILT_DECL std::optional<PosixThread> PosixThread::start(std::function<void()> r
     return std::nullopt;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -7,7 +7,7 @@
 
 #include <algorithm>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 class WindowsClock final : public Clock {
 public:
@@ -43,4 +43,4 @@ public:
     }
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -6,7 +6,7 @@
 
 #include <algorithm>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // The error has the nearest errno value, and the original code in its text. `operation` must be a string literal.
 KVILT_DECL std::unexpected<Error> windows_failure(const char* operation, std::string path, win32::Dword code);
@@ -47,7 +47,7 @@ bool retry_while_in_use(Attempt attempt) {
     return true;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/windows/error.ipp>

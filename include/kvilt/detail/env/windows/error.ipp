@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/env/windows/error.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 struct WindowsErrors {
     int os_code;
@@ -59,4 +59,4 @@ KVILT_DECL std::unexpected<Error> windows_failure(const char* operation, std::st
     return failed;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

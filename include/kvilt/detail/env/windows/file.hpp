@@ -5,7 +5,7 @@
 
 #include <atomic>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Thread-safe, except for close(). Every call names its offset, because threads share the handle's file pointer.
 class WindowsFile final : public File {
@@ -44,7 +44,7 @@ private:
     std::atomic<win32::Handle> syncing_{nullptr};
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/windows/file.ipp>

@@ -4,7 +4,7 @@
 #include <kvilt/detail/env/windows/file.hpp>
 #include <kvilt/detail/env/windows/native_path.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL Result<std::size_t> WindowsFile::read_at(std::uint64_t offset, char* to, std::size_t count) const {
     std::size_t done = 0;
@@ -107,4 +107,4 @@ KVILT_DECL Result<void> WindowsFile::close() {
     return {};
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,11 +1,11 @@
 // The Windows implementation of FileSystem.
-// docs/decisions/0101-files-on-windows.md
+// docs/decisions/0101-weaken-the-file-system-contract-to-what-windows-can-keep.md
 #pragma once
 
 #include <kvilt/detail/env/windows/native_path.hpp>
 #include <kvilt/env/file_system.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // New files and directories inherit the access control list of their directory. Symbolic links are followed, except as
 // the last path component of a file that is opened for writing.
@@ -46,7 +46,7 @@ private:
     std::string base_target_{};
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/windows/file_system.ipp>

@@ -10,7 +10,7 @@
 
 #include <cstring>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Returns false if there is no such entry, or if it cannot be examined.
 inline bool read_attributes(const std::wstring& path, win32::Dword& attributes) {
@@ -284,4 +284,4 @@ KVILT_DECL Result<std::wstring> WindowsFileSystem::resolve_directory(const char*
     return native;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,11 +1,12 @@
 // Owns a Windows handle.
 #pragma once
 
+#include <kvilt/detail/core/namespaces.hpp>
 #include <kvilt/detail/env/os/win32.hpp>
 
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 class WindowsHandle {
 public:
@@ -44,4 +45,4 @@ private:
     win32::Handle handle_ = nullptr;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -4,7 +4,7 @@
 #include <kvilt/detail/env/windows/native_path.hpp>
 #include <kvilt/env/file_system.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Like PosixDirectoryLock, this locks both the directory and the LOCK file inside it. The locks end with the process.
 //
@@ -51,7 +51,7 @@ private:
     std::uint64_t arrival_ns_;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/windows/lock.ipp>

@@ -4,7 +4,7 @@
 #include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/detail/env/windows/lock.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 inline constexpr std::uint64_t locked_byte = std::uint64_t{1} << 30;
 inline constexpr std::uint64_t first_ticket_byte = locked_byte + 1;
@@ -132,4 +132,4 @@ KVILT_DECL bool WindowsLockTicket::has_predecessor() const noexcept {
     return false;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -4,7 +4,7 @@
 #include <kvilt/detail/env/windows/handle.hpp>
 #include <kvilt/env/file_system.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // An open file, which its views share with the File. Windows deletes a removed file when its last handle is closed, and
 // does not document what becomes of the views then.
@@ -38,7 +38,7 @@ private:
     std::size_t bytes_ = 0;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/windows/mapping.ipp>

@@ -4,7 +4,7 @@
 #include <kvilt/detail/env/windows/error.hpp>
 #include <kvilt/detail/env/windows/mapping.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL Result<std::unique_ptr<Mapping>> WindowsMapping::create(std::shared_ptr<const OpenWindowsFile> file,
                                                                    std::size_t bytes, MapMode mode) {
@@ -44,4 +44,4 @@ KVILT_DECL Result<void> WindowsMapping::flush(std::size_t offset, std::size_t co
     return {};
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -7,7 +7,7 @@
 
 #include <string>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Accepts either separator, and resolves `.`, `..` and a relative path as Windows does. The result ends in a separator
 // only if it is a root.
@@ -21,7 +21,7 @@ KVILT_DECL std::wstring final_path_of(const WindowsHandle& file, win32::Dword fo
 // Whether `path` is a symbolic link or a junction. Other reparse points, such as cloud files, count as files.
 KVILT_DECL bool is_link(const std::wstring& path, win32::Dword attributes) noexcept;
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/windows/native_path.ipp>

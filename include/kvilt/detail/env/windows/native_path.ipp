@@ -4,7 +4,7 @@
 #include <kvilt/detail/env/os/utf16.hpp>
 #include <kvilt/detail/env/windows/native_path.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 inline constexpr std::wstring_view verbatim_prefix = LR"(\\?\)";
 inline constexpr std::wstring_view verbatim_share_prefix = LR"(\\?\UNC\)";
@@ -79,4 +79,4 @@ KVILT_DECL bool is_link(const std::wstring& path, win32::Dword attributes) noexc
     return (entry.reparse_tag & names_another_file) != 0;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -5,7 +5,7 @@
 #include <kvilt/detail/env/os/scheduling.hpp>
 #include <kvilt/env/random.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 class WindowsRandom final : public Random {
 public:
@@ -17,4 +17,4 @@ public:
     }
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -8,7 +8,7 @@
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/env/windows/native_path.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 inline constexpr std::wstring_view removed_prefix = L"KVILT-REMOVED-";
 
@@ -25,7 +25,7 @@ KVILT_DECL bool remove_directory(const std::wstring& path);
 // Deletes the removed files that are left in a directory. Returns whether it has any other entry.
 KVILT_DECL bool delete_removed_files(const std::wstring& directory);
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/env/windows/removal.ipp>

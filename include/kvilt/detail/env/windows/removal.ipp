@@ -4,7 +4,7 @@
 #include <kvilt/detail/env/windows/random.hpp>
 #include <kvilt/detail/env/windows/removal.hpp>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 inline std::wstring native_entry(const std::wstring& directory, std::wstring_view name) {
     return std::wstring(directory).append(directory.ends_with(L'\\') ? L"" : L"\\").append(name);
@@ -68,4 +68,4 @@ KVILT_DECL bool delete_removed_files(const std::wstring& directory) {
     return !for_each_entry(directory, visit) || has_others;
 }
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -6,7 +6,7 @@
 #include <functional>
 #include <optional>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Behaves like PosixThread. Each copy holds the thread open, so that its ID is not reused. If the system has no handle
 // left for a copy, join() on that copy returns at once.
@@ -53,4 +53,4 @@ private:
     WindowsHandle handle_{};
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

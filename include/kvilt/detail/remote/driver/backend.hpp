@@ -1,4 +1,4 @@
-// The backend for every server that has a remote::Driver.
+// The backend for every server that has a kvilt::remote::ext::Driver.
 // docs/decisions/0098-one-backend-for-all-drivers.md
 #pragma once
 
@@ -17,7 +17,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::remote {
+namespace kvilt::inline KVILT_ABI::remote::detail {
 
 // Conditional commits
 //
@@ -28,10 +28,10 @@ namespace kvilt::remote {
 //
 // Invariants:
 //   1. A commit succeeds only through guards that imply the caller's condition.
-//   2. A comparison fails, and a fence breaks, only on the evidence of a read.
+//   2. A comparison fails, and a schema check breaks, only on the evidence of a read.
 //   3. Every key and value is checked against the driver's limits before the driver sees any of them.
 //
-// A kvilt::Backend: see docs/design/backend.md. Thread-safe.
+// A kvilt::ext::Backend: see docs/design/backend.md. Thread-safe.
 template <class D>
 class DriverBackend {
 public:
@@ -55,7 +55,7 @@ public:
                                                           Capability::expires,
                                                           Capability::deadlines,
                                                           Capability::conditional_writes,
-                                                          Capability::fences,
+                                                          Capability::schema_checks,
                                                           Capability::batches,
                                                           Capability::conditional_batches,
                                                           Capability::range_erase,
@@ -74,24 +74,25 @@ public:
 
     // ---- writing
 
-    template <class Options = PutOptions, std::same_as<detail::Fence>... Fences>
-    Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options, const Fences&... fences) {
+    template <class Options = PutOptions, std::same_as<detail::SchemaCheck>... SchemaChecks>
+    Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options,
+                       const SchemaChecks&... schema_checks) {
         KVILT_TRY_ASSIGN(writes, single(key, value, detail::as_put_options<PutOptions>(options)));
-        return commit_fenced(writes, fences_of(fences...));
+        return commit_checked(writes, schema_checks_of(schema_checks...));
     }
-    template <class Options = PutOptions, std::same_as<detail::Fence>... Fences>
+    template <class Options = PutOptions, std::same_as<detail::SchemaCheck>... SchemaChecks>
     Result<bool> write(Bytes key, std::optional<Bytes> desired, const Equals& expected, const Options& given,
-                       const Fences&... fences) {
+                       const SchemaChecks&... schema_checks) {
         const PutOptions& options = detail::as_put_options<PutOptions>(given);
         KVILT_TRY_ASSIGN(writes, single(key, desired, options));
         const ExpectedValue values[]{{key, expected.value}};
-        return commit_if({.values = values, .inherits_deadline = !options.has_deadline()}, fences_of(fences...),
-                         writes);
+        return commit_if({.values = values, .inherits_deadline = !options.has_deadline()},
+                         schema_checks_of(schema_checks...), writes);
     }
 
     Result<void> commit(const Batch& batch, Always, const WriteOptions&) {
         KVILT_TRY_ASSIGN(writes, mutations_.of(batch, now()));
-        return commit_fenced(writes, batch);
+        return commit_checked(writes, batch);
     }
 
     Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions&) {
@@ -208,11 +209,11 @@ private:
         KVILT_TRY_ASSIGN(write, mutations_.of(key, value, deadline, time));
         return Mutations{{write}};
     }
-    template <class... Fences>
-    static Batch fences_of(const Fences&... fences) {
-        Batch fenced;
-        (fenced.require(fences), ...);
-        return fenced;
+    template <class... SchemaChecks>
+    static Batch schema_checks_of(const SchemaChecks&... schema_checks) {
+        Batch checked;
+        (checked.require(schema_checks), ...);
+        return checked;
     }
 
     static KeyGuard guess(Bytes key, std::optional<Bytes> value, Deadline deadline) {
@@ -221,35 +222,38 @@ private:
         return {.key = key, .wants = KeyGuard::Wants::value, .value = *value, .deadline = likely};
     }
 
-    // Adds the guards of the fences.
-    Result<bool> send(Guards guards, const Batch& fenced, const Mutations& writes, typename D::Snapshot* at) {
-        for (const auto& fence : fenced.fences()) guards.keys.push_back(guess(fence->key, fence->value, no_deadline));
+    // Adds the guards of the schema checks.
+    Result<bool> send(Guards guards, const Batch& checked, const Mutations& writes, typename D::Snapshot* at) {
+        for (const auto& schema_check : checked.schema_checks())
+            guards.keys.push_back(guess(schema_check->key, schema_check->value, no_deadline));
         std::ranges::sort(guards.keys, {}, &KeyGuard::key);
         return driver_.commit(guards, writes, at);
     }
 
-    // After a rejected commit, reads `keys` and the keys of the fences. Fails with Errc::conflict if a fence is broken.
-    Result<std::vector<Entry>> read_rejected(std::vector<Bytes> keys, const Batch& fenced) const {
-        for (const auto& fence : fenced.fences()) keys.push_back(fence->key);
+    // After a rejected commit, reads `keys` and the keys of the schema checks. Fails with Errc::conflict if a schema
+    // check is broken.
+    Result<std::vector<Entry>> read_rejected(std::vector<Bytes> keys, const Batch& checked) const {
+        for (const auto& schema_check : checked.schema_checks()) keys.push_back(schema_check->key);
         KVILT_TRY_ASSIGN(entries, fetch(keys, {}));
-        for (const auto& fence : fenced.fences()) {
-            const Entry* const entry = find(entries, fence->key);
-            const bool holds = entry ? entry->value == fence->value && entry->deadline == no_deadline : !fence->value;
-            if (!holds) fence->broken.store(true);
+        for (const auto& schema_check : checked.schema_checks()) {
+            const Entry* const entry = find(entries, schema_check->key);
+            const bool holds =
+                entry ? entry->value == schema_check->value && entry->deadline == no_deadline : !schema_check->value;
+            if (!holds) schema_check->broken.store(true);
         }
-        KVILT_TRY(fenced.check_fences());
+        KVILT_TRY(checked.check_schemas());
         return entries;
     }
 
-    Result<void> commit_fenced(const Mutations& writes, const Batch& fenced) {
+    Result<void> commit_checked(const Mutations& writes, const Batch& checked) {
         if (writes.keys.empty() && writes.erased_ranges.empty()) return {};
-        KVILT_TRY_ASSIGN(committed, send({}, fenced, writes, nullptr));
+        KVILT_TRY_ASSIGN(committed, send({}, checked, writes, nullptr));
         if (committed) return {};
-        KVILT_TRY(read_rejected({}, fenced));
-        return detail::Fence::stale();
+        KVILT_TRY(read_rejected({}, checked));
+        return detail::SchemaCheck::stale();
     }
 
-    Result<bool> commit_if(const Condition& condition, const Batch& fenced, Mutations& writes) {
+    Result<bool> commit_if(const Condition& condition, const Batch& checked, Mutations& writes) {
         Guards guards;
         std::vector<Bytes> keys;
         for (const auto& [key, value] : condition.values) {
@@ -258,9 +262,9 @@ private:
             keys.push_back(key);
         }
         for (;;) {
-            Result<bool> committed = send(guards, fenced, writes, nullptr);
+            Result<bool> committed = send(guards, checked, writes, nullptr);
             if (!committed || *committed) return committed;
-            KVILT_TRY_ASSIGN(entries, read_rejected(keys, fenced));
+            KVILT_TRY_ASSIGN(entries, read_rejected(keys, checked));
             if (!matches(condition, entries, writes)) return false;
             for (KeyGuard& guard : guards.keys) {
                 const Entry* const entry = find(entries, guard.key);
@@ -352,4 +356,4 @@ private:
     SeenVersions seen_{};
 };
 
-} // namespace kvilt::remote
+} // namespace kvilt::inline KVILT_ABI::remote::detail

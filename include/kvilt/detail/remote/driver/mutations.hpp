@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::remote {
+namespace kvilt::inline KVILT_ABI::remote::detail {
 
 class MutationBuilder {
 public:
@@ -44,7 +44,8 @@ public:
         Records records;
         std::vector<Range> ranges;
         batch.for_each([&](const LogRecord& record) {
-            if (record.kind() != Kind::range_tombstone) return void(records.insert_or_assign(record.key(), &record));
+            if (record.kind() != RecordKind::range_tombstone)
+                return void(records.insert_or_assign(record.key(), &record));
             Range range{std::string(record.key()), std::nullopt};
             if (!record.value().empty()) range.to = record.value();
             if (range.empty()) return;
@@ -54,7 +55,7 @@ public:
         Mutations writes;
         writes.keys.reserve(records.size());
         for (const auto& [key, record] : records) {
-            const auto value = record->kind() == Kind::put ? std::optional(record->value()) : std::nullopt;
+            const auto value = record->kind() == RecordKind::put ? std::optional(record->value()) : std::nullopt;
             KVILT_TRY_ASSIGN(write, of(key, value, DeadlineStamp::read(record->cell()), now));
             writes.keys.push_back(write);
         }
@@ -85,4 +86,4 @@ private:
     Limits limits_;
 };
 
-} // namespace kvilt::remote
+} // namespace kvilt::inline KVILT_ABI::remote::detail

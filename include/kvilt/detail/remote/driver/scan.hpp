@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::remote {
+namespace kvilt::inline KVILT_ABI::remote::detail {
 
 // The version of each entry that a transaction has come across, including the expired ones.
 using SeenVersions = std::map<std::string, Version, std::less<>>;
@@ -144,4 +144,4 @@ private:
     DeadlineStamp stamp_{};
 };
 
-} // namespace kvilt::remote
+} // namespace kvilt::inline KVILT_ABI::remote::detail

@@ -6,10 +6,11 @@
 // Invariants:
 //   1. Each event updates the digest, using the new and previous versions of its key.
 //   2. Before opening a stream, the feed recomputes the digest from the server's contents at its revision. A mismatch
-//      means that the subscriber's state is not part of this cluster's history, and is reported as Errc::gap.
+//      means that the subscriber's state is not part of this cluster's history, and is reported as
+//      Errc::history_unavailable.
 //   3. A restore ends every stream, so no event from a different history reaches the subscriber unchecked.
 // docs/guides/change_feed.md
-// docs/decisions/0057-clients-verify-their-servers.md
+// docs/decisions/0057-verify-server-identity.md
 #pragma once
 
 #include <kvilt/core/duration.hpp>
@@ -25,7 +26,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::remote::etcd {
+namespace kvilt::inline KVILT_ABI::remote::etcd::detail {
 
 // A point in a store's history. See docs/formats/remote.md.
 struct Position {
@@ -34,7 +35,7 @@ struct Position {
     std::optional<std::uint64_t> digest{}; // absent if not yet computed, or from kvilt 0.6.0
 };
 
-// See remote::HasFeed.
+// See ext::HasFeed.
 class ChangeFeed {
 public:
     // Opens a feed that delivers the commits after `seen`.
@@ -131,22 +132,22 @@ private:
         return next;
     }
 
-    static std::unexpected<Error> gap(const char* why) { return failure(Errc::gap, "subscribe", why); }
+    static std::unexpected<Error> gap(const char* why) { return failure(Errc::history_unavailable, "subscribe", why); }
     static std::unexpected<Error> compacted() {
         return gap("etcd has compacted the next changes: call copy_and_subscribe(), and have the servers retain "
                    "changes for longer (--auto-compaction-retention)");
     }
 
-    // Fails with Errc::gap if the server's history no longer continues from our position. It also fails if etcd has
-    // compacted the last revision that we saw. In that case etcd may have dropped the event of the very next change, if
-    // that was an erase, and many etcd versions do not report the loss (etcd-io/etcd#18089).
+    // Fails with Errc::history_unavailable if the server's history no longer continues from our position. It also fails
+    // if etcd has compacted the last revision that we saw. In that case etcd may have dropped the event of the very
+    // next change, if that was an erase, and many etcd versions do not report the loss (etcd-io/etcd#18089).
     Result<void> check_history() {
         KVILT_TRY_ASSIGN(present, current_header());
         if (present.cluster != seen_.cluster || present.revision < seen_.revision)
             return gap("the position belongs to another cluster, or to a newer state of this one: call "
                        "copy_and_subscribe()");
         const auto digest = read_digest();
-        if (!digest) return digest.error() == Errc::gap ? compacted() : std::unexpected(digest.error());
+        if (!digest) return digest.error() == Errc::history_unavailable ? compacted() : std::unexpected(digest.error());
         if (seen_.digest.value_or(*digest) != *digest)
             return gap("the store's contents differ at this position, so either etcd was restored from a backup or the "
                        "position belongs to another store: call copy_and_subscribe()");
@@ -293,4 +294,4 @@ private:
     std::string marker_{}; // a key that only this feed writes
 };
 
-} // namespace kvilt::remote::etcd
+} // namespace kvilt::inline KVILT_ABI::remote::etcd::detail

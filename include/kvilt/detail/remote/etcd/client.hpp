@@ -1,5 +1,5 @@
 // Sends requests to an etcd cluster, with failover and retries.
-// docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
+// docs/decisions/0039-talk-to-etcd-without-generated-code.md
 #pragma once
 
 #include <kvilt/detail/remote/etcd/connection.hpp>
@@ -20,7 +20,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::remote::etcd {
+namespace kvilt::inline KVILT_ABI::remote::etcd::detail {
 
 struct Request {
     Method method = Method::range;
@@ -34,7 +34,7 @@ struct Request {
 //
 // The client sends all requests to one server and moves on to the next when that one fails. errors.hpp classifies each
 // failure by whether the request may have been executed. Retries back off from 10 ms to 500 ms and stop at
-// Options::call_time_max. The first reply pins the cluster ID.
+// Options::request_timeout. The first reply pins the cluster ID.
 //
 // Invariants:
 //   1. A request is sent only over a connection that is ready and whose server has reported the pinned ID. A request
@@ -42,17 +42,17 @@ struct Request {
 //   2. The ID in every reply is checked too, in case a proxy switches backends.
 //   3. A write is retried only if the server certainly did not execute it, so it takes effect at most once. Reads and
 //      idempotent requests (`writes` is false) are also retried after an unknown outcome.
-//   4. A write fails with a definite error only if it changed nothing. Otherwise it fails with Errc::unknown.
+//   4. A write fails with a definite error only if it changed nothing. Otherwise it fails with Errc::outcome_unknown.
 //   5. A forked child never calls gRPC through an inherited client.
 //
 // Thread-safe. The client starts no threads, but gRPC has its own.
-// docs/decisions/0057-clients-verify-their-servers.md
+// docs/decisions/0057-verify-server-identity.md
 class Client {
 public:
     static Result<std::unique_ptr<Client>> open(const Options& options) {
-        if (options.endpoints.empty() || options.connections == 0 || options.call_time_max.count() <= 0)
+        if (options.endpoints.empty() || options.connections == 0 || options.request_timeout.count() <= 0)
             return failure(Errc::invalid_option, "open store",
-                           ".endpoints must not be empty, and .connections and .call_time_max must be positive");
+                           ".endpoints must not be empty, and .connections and .request_timeout must be positive");
         for (const std::string& endpoint : options.endpoints)
             if (!Endpoint::parse(endpoint))
                 return failure(Errc::invalid_option, "open store",
@@ -73,9 +73,9 @@ public:
         current_ = servers_.front();
     }
 
-    // Returns the reply. Fails with Errc::unavailable if the request was not executed and never will be, Errc::unknown
-    // if it may have been or may still be, and Errc::incompatible if the endpoints now lead to another cluster. See
-    // errors.hpp for the other codes.
+    // Returns the reply. Fails with Errc::unavailable if the request was not executed and never will be,
+    // Errc::outcome_unknown if it may have been or may still be, and Errc::incompatible if the endpoints now lead to
+    // another cluster. See errors.hpp for the other codes.
     Result<Slice> send(Request request) {
         KVILT_TRY(check_not_forked());
         const gpr_timespec begin = now();
@@ -164,7 +164,7 @@ private:
 
     static gpr_timespec now() { return gpr_now(GPR_CLOCK_MONOTONIC); }
     static gpr_timespec milliseconds(std::int64_t count) { return gpr_time_from_millis(count, GPR_TIMESPAN); }
-    gpr_timespec limit() const { return milliseconds(options_.call_time_max.count()); }
+    gpr_timespec limit() const { return milliseconds(options_.request_timeout.count()); }
 
     static gpr_timespec in_ms(std::int64_t count) { return gpr_time_add(now(), milliseconds(count)); }
 
@@ -248,7 +248,7 @@ private:
         const Result<Header> after = header_of(send_until(read, end));
         if (after && after->revision == before) return full;
         if (after) revision_.store(after->revision); // restoring a backup can lower the revision
-        return failure(Errc::unknown, request.operation,
+        return failure(Errc::outcome_unknown, request.operation,
                        "this write may have been executed, but " + full.error().subject);
     }
 
@@ -452,7 +452,7 @@ private:
 
     std::unexpected<Error> unavailable(const Request& request, const std::string& why) const {
         return failure(Errc::unavailable, request.operation,
-                       "within " + std::to_string(options_.call_time_max.count()) +
+                       "within " + std::to_string(options_.request_timeout.count()) +
                            " ms, no server in the cluster of " + options_.endpoints.front() +
                            " accepted the request (" + why + "), so it was not executed");
     }
@@ -465,7 +465,7 @@ private:
     const RpcLibrary library_; // declared first, because the other members need gRPC
     const Options options_;
     const ChannelCredentials credentials_;
-    const kvilt::detail::CreatorProcess creator_{};
+    const detail::CreatorProcess creator_{};
     std::atomic<std::uint64_t> cluster_ = 0;
     std::atomic<Revision> revision_ = 0; // a revision seen in some reply, usually the highest
 
@@ -490,4 +490,4 @@ private:
     std::atomic<std::uint64_t> time_us_ = 0;
 };
 
-} // namespace kvilt::remote::etcd
+} // namespace kvilt::inline KVILT_ABI::remote::etcd::detail

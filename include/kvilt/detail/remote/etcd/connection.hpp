@@ -4,7 +4,7 @@
 #include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/remote/endpoint.hpp>
 #include <kvilt/detail/remote/etcd/rpc.hpp>
-#include <kvilt/remote/etcd/options.hpp>
+#include <kvilt/remote/etcd_options.hpp>
 
 #include <array>
 #include <atomic>
@@ -18,7 +18,7 @@
 #include <grpc/credentials.h>
 #endif
 
-namespace kvilt::remote::etcd {
+namespace kvilt::inline KVILT_ABI::remote::etcd::detail {
 
 enum class Method : std::uint8_t {
     range,
@@ -85,7 +85,7 @@ inline Result<std::string> read_pem(const char* option, const std::string& path)
     std::FILE* const file = std::fopen(path.c_str(), "re");
     if (file == nullptr)
         return failure(Errc::invalid_option, "open store", std::string(option) + " " + path + " cannot be read",
-                       kvilt::detail::os::last_error());
+                       os::last_error());
     char part[4096];
     for (std::size_t count = 0; (count = std::fread(part, 1, sizeof part, file)) != 0;) text.append(part, count);
     std::fclose(file);
@@ -155,4 +155,4 @@ inline std::shared_ptr<Server> make_server(const std::string& endpoint, bool dis
     return server;
 }
 
-} // namespace kvilt::remote::etcd
+} // namespace kvilt::inline KVILT_ABI::remote::etcd::detail

@@ -1,13 +1,14 @@
 // Encodes a TTL deadline in an etcd lease ID. etcd removes a leased key a few seconds late, so readers need the exact
 // deadline to hide the key on time. A client may choose the ID of its lease, which provides a place to store it.
-// docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
+// docs/decisions/0039-talk-to-etcd-without-generated-code.md
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
+#include <kvilt/detail/remote/namespaces.hpp>
 
 #include <cstdint>
 
-namespace kvilt::remote::etcd {
+namespace kvilt::inline KVILT_ABI::remote::etcd::detail {
 
 // Bits 12 to 62 hold microseconds since 2020, which is enough until 2091. Bits 0 to 11 hold a checksum, to tell these
 // IDs from the random lease IDs of other clients.
@@ -34,4 +35,4 @@ constexpr Deadline deadline_of(std::int64_t lease) noexcept {
     return first_deadline + time;
 }
 
-} // namespace kvilt::remote::etcd
+} // namespace kvilt::inline KVILT_ABI::remote::etcd::detail

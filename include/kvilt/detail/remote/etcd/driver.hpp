@@ -1,5 +1,5 @@
-// The remote::Driver for etcd. Versions are mod_revisions, and deadlines are lease IDs.
-// docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
+// The kvilt::remote::ext::Driver for etcd. Versions are mod_revisions, and deadlines are lease IDs.
+// docs/decisions/0039-talk-to-etcd-without-generated-code.md
 #pragma once
 
 #include <kvilt/detail/remote/driver/backend.hpp>
@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::remote::etcd {
+namespace kvilt::inline KVILT_ABI::remote::etcd::detail {
 
 class Driver {
 public:
@@ -271,6 +271,6 @@ inline Result<std::unique_ptr<Driver>> Driver::open(const Options& options) {
     return driver;
 }
 
-static_assert(HasFeed<Driver> && ReadsStale<Driver> && kvilt::Backend<DriverBackend<Driver>>);
+static_assert(HasFeed<Driver> && ReadsStale<Driver> && kvilt::ext::Backend<DriverBackend<Driver>>);
 
-} // namespace kvilt::remote::etcd
+} // namespace kvilt::inline KVILT_ABI::remote::etcd::detail

@@ -1,15 +1,16 @@
 // Classifies etcd and gRPC errors: whether the request can be retried, and which error the caller gets.
-// docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
+// docs/decisions/0039-talk-to-etcd-without-generated-code.md
 #pragma once
 
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
+#include <kvilt/detail/remote/namespaces.hpp>
 
 #include <grpc/status.h>
 #include <string>
 #include <string_view>
 
-namespace kvilt::remote::etcd {
+namespace kvilt::inline KVILT_ABI::remote::etcd::detail {
 
 enum class Outcome : std::uint8_t {
     refused,      // rejected permanently
@@ -29,22 +30,21 @@ struct ServerError {
 
 // The errors that a client can cause or fix. The messages are part of etcd's API: its own clients match on them too.
 inline constexpr ServerError server_errors[] = {
-    {"invalid auth token", Outcome::needs_token, Errc::io, "the server rejected this user's token",
-     kvilt::detail::os::access_denied},
+    {"invalid auth token", Outcome::needs_token, Errc::io, "the server rejected this user's token", os::access_denied},
     {"revision of auth store is old", Outcome::needs_token, Errc::io, "user permissions are being changed",
-     kvilt::detail::os::access_denied},
+     os::access_denied},
     {"user name is empty", Outcome::needs_token, Errc::io,
-     "the servers require a user name and password: set .credentials", kvilt::detail::os::access_denied},
+     "the servers require a user name and password: set .credentials", os::access_denied},
     {"invalid user ID or password", Outcome::refused, Errc::io,
-     "the servers rejected the user name or password in .credentials", kvilt::detail::os::access_denied},
+     "the servers rejected the user name or password in .credentials", os::access_denied},
     {"permission denied", Outcome::refused, Errc::io,
      "this user lacks permission: grant its role access to the keys under .prefix (etcdctl role grant-permission)",
-     kvilt::detail::os::access_denied},
+     os::access_denied},
     {"authentication is not enabled", Outcome::refused, Errc::not_found, "authentication is disabled on the servers"},
-    {"required revision has been compacted", Outcome::refused, Errc::gap,
+    {"required revision has been compacted", Outcome::refused, Errc::history_unavailable,
      "etcd has compacted this revision: take a new snapshot, or have the servers retain revisions for longer "
      "(--auto-compaction-retention)"},
-    {"required revision is a future revision", Outcome::refused, Errc::gap,
+    {"required revision is a future revision", Outcome::refused, Errc::history_unavailable,
      "etcd does not have this revision, so it was probably restored from a backup: take a new snapshot"},
     {"request is too large", Outcome::refused, Errc::invalid_argument,
      "the request exceeds the servers' limit (1.5 MiB by default): split the value or the batch, or raise "
@@ -99,4 +99,4 @@ inline Outcome outcome_of(grpc_status_code status, std::string_view message) {
     return failure(Errc::io, operation, "the server rejected the request: " + std::string(message));
 }
 
-} // namespace kvilt::remote::etcd
+} // namespace kvilt::inline KVILT_ABI::remote::etcd::detail

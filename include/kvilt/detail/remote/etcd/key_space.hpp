@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::remote::etcd {
+namespace kvilt::inline KVILT_ABI::remote::etcd::detail {
 
 // Returns the smallest key greater than every key with this prefix.
 inline std::string end_of(Bytes prefix) { return kvilt::prefix(prefix).to.value_or(std::string(no_end)); }
@@ -199,4 +199,4 @@ private:
     std::unique_ptr<Client> client_;
 };
 
-} // namespace kvilt::remote::etcd
+} // namespace kvilt::inline KVILT_ABI::remote::etcd::detail

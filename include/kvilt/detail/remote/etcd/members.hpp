@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::remote::etcd {
+namespace kvilt::inline KVILT_ABI::remote::etcd::detail {
 
 inline bool is_loopback(Bytes host) noexcept {
     return host == "localhost" || host == "::1" || host.starts_with("127.");
@@ -49,4 +49,4 @@ inline bool are_twins(const MemberList& a, const MemberList& b) {
     return a.header.member == b.header.member && own_urls(a) != own_urls(b);
 }
 
-} // namespace kvilt::remote::etcd
+} // namespace kvilt::inline KVILT_ABI::remote::etcd::detail

@@ -1,10 +1,11 @@
 // Encodes and decodes the etcd messages that kvilt uses. Field numbers come from etcd's rpc.proto and kv.proto, and
 // have not changed since version 3.3.
-// docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
+// docs/decisions/0039-talk-to-etcd-without-generated-code.md
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/remote/namespaces.hpp>
 
 #include <cstdint>
 #include <optional>
@@ -14,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::remote::etcd {
+namespace kvilt::inline KVILT_ABI::remote::etcd::detail {
 
 using protozero::pbf_reader;
 using protozero::pbf_writer;
@@ -433,4 +434,4 @@ auto parse(Bytes message, Read&& read) -> Result<decltype(read(pbf_reader()))> {
     }
 }
 
-} // namespace kvilt::remote::etcd
+} // namespace kvilt::inline KVILT_ABI::remote::etcd::detail

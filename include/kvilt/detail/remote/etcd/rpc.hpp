@@ -1,6 +1,6 @@
 // A thin wrapper for unary gRPC calls. It uses gRPC's core library, which compiles in a tenth of the time of the C++
 // headers and treats messages as plain bytes.
-// docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
+// docs/decisions/0039-talk-to-etcd-without-generated-code.md
 #pragma once
 
 #include <kvilt/core/bytes.hpp>
@@ -9,6 +9,7 @@
 #include <kvilt/detail/core/process/process.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/env/os/process_events.hpp>
+#include <kvilt/detail/remote/namespaces.hpp>
 
 #include <array>
 #include <grpc/byte_buffer_reader.h>
@@ -17,7 +18,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::remote::etcd {
+namespace kvilt::inline KVILT_ABI::remote::etcd::detail {
 
 // Keeps gRPC initialized. gRPC functions may be called only while an RpcLibrary exists.
 //
@@ -29,12 +30,12 @@ public:
     // Fails with Errc::io and ENOTSUP if this process was forked while gRPC was running.
     static Result<RpcLibrary> start() {
         static const bool registered = register_fork_handlers();
-        if (!registered) kvilt::detail::throw_bad_alloc();
-        if (!kvilt::detail::Process::current().inherited_grpc) return RpcLibrary();
+        if (!registered) detail::throw_bad_alloc();
+        if (!detail::Process::current().inherited_grpc) return RpcLibrary();
         return failure(Errc::io, "open store",
                        "this process was forked while gRPC was running in its parent, and gRPC does not survive "
                        "fork(): fork before the first store on etcd is opened, or call exec() in the child",
-                       kvilt::detail::os::not_supported);
+                       os::not_supported);
     }
     RpcLibrary(const RpcLibrary&) : RpcLibrary() {}
     RpcLibrary& operator=(const RpcLibrary&) = default;
@@ -54,13 +55,13 @@ private:
         (void)grpc_is_initialized();
         const auto before = [] {
             mutex_.lock();
-            running_at_fork_ = kvilt::detail::Process::current().inherited_grpc || grpc_is_initialized() != 0;
+            running_at_fork_ = detail::Process::current().inherited_grpc || grpc_is_initialized() != 0;
         };
         const auto in_child = [] {
-            kvilt::detail::Process::current().inherited_grpc = running_at_fork_;
+            detail::Process::current().inherited_grpc = running_at_fork_;
             mutex_.unlock();
         };
-        return kvilt::detail::os::at_fork(before, [] { mutex_.unlock(); }, in_child);
+        return os::at_fork(before, [] { mutex_.unlock(); }, in_child);
     }
 
     static inline constinit std::mutex mutex_{}; // held across fork(), so that gRPC cannot start or stop
@@ -254,4 +255,4 @@ private:
     bool finished_ = false;
 };
 
-} // namespace kvilt::remote::etcd
+} // namespace kvilt::inline KVILT_ABI::remote::etcd::detail

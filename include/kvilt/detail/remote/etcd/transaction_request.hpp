@@ -1,5 +1,5 @@
 // Builds an etcd Txn request: a list of comparisons, and the operations to execute if they all hold.
-// docs/decisions/0039-the-client-of-etcd-has-no-generated-code.md
+// docs/decisions/0039-talk-to-etcd-without-generated-code.md
 #pragma once
 
 #include <kvilt/detail/core/row_key.hpp>
@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::remote::etcd {
+namespace kvilt::inline KVILT_ABI::remote::etcd::detail {
 
 // By default, etcd allows 128 comparisons and 128 operations per transaction. An operation may itself be a transaction,
 // though, as long as the sizes along each nesting path add up to at most 128. Three levels therefore fit 42 * 42 * 42.
@@ -102,4 +102,4 @@ private:
     Fields operations_{};
 };
 
-} // namespace kvilt::remote::etcd
+} // namespace kvilt::inline KVILT_ABI::remote::etcd::detail

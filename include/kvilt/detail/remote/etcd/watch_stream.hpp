@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::remote::etcd {
+namespace kvilt::inline KVILT_ABI::remote::etcd::detail {
 
 // Not thread-safe. The server ends the stream when it shuts down or loses its leader.
 class WatchStream {
@@ -103,4 +103,4 @@ private:
     bool receiving_ = false;
 };
 
-} // namespace kvilt::remote::etcd
+} // namespace kvilt::inline KVILT_ABI::remote::etcd::detail

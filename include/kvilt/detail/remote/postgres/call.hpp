@@ -14,13 +14,13 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::remote::postgres {
+namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
 // The state that all calls share. Thread-safe.
 struct Client {
     Connector connector;
     Pool pool;
-    const Timeout call_time_max;
+    const Timeout request_timeout;
     std::atomic<std::uint64_t> requests = 0;
     std::atomic<std::uint64_t> retries = 0;
     std::atomic<std::uint64_t> errors = 0;
@@ -32,12 +32,12 @@ struct Client {
 class Call {
 public:
     Call(Client& client, const char* operation)
-        : client_(client), operation_(operation), limit_(client.call_time_max) {}
+        : client_(client), operation_(operation), limit_(client.request_timeout) {}
 
     // Adds the call to the statistics.
     template <class T>
     Result<T> counted(Result<T> result) const {
-        const auto took = TimeLimit::Clock::now() - (limit_.end() - client_.call_time_max);
+        const auto took = TimeLimit::Clock::now() - (limit_.end() - client_.request_timeout);
         client_.requests.fetch_add(1, std::memory_order_relaxed);
         client_.time_us.fetch_add(to_us(Duration(took)), std::memory_order_relaxed);
         if (!result) client_.errors.fetch_add(1, std::memory_order_relaxed);
@@ -61,8 +61,8 @@ public:
                 break;
             }
             const Error& error = made.error();
-            const bool may_change = is_opening ? error.os_code == kvilt::detail::os::timed_out
-                                               : error == Errc::unavailable || error == Errc::read_only;
+            const bool may_change =
+                is_opening ? error.os_code == os::timed_out : error == Errc::unavailable || error == Errc::read_only;
             if (!may_change) return std::unexpected(error);
             KVILT_TRY(pause(error.subject));
             slot->connection = client_.pool.take_idle(); // the server may have no room for another one
@@ -107,8 +107,8 @@ private:
         const std::chrono::microseconds wait(pause_us_ / 2 + (pause_us_ == 0 ? 0 : random_id() % (pause_us_ / 2)));
         if (limit_.left() <= wait)
             return failure(Errc::unavailable, operation_,
-                           "no primary completed the request within " + std::to_string(client_.call_time_max.count()) +
-                               " ms: " + why);
+                           "no primary completed the request within " +
+                               std::to_string(client_.request_timeout.count()) + " ms: " + why);
         client_.retries.fetch_add(1, std::memory_order_relaxed);
         detail::os::pause_ns(static_cast<std::uint64_t>(wait.count()) * 1'000);
         pause_us_ = std::clamp<std::uint64_t>(2 * pause_us_, 1'000, 250'000);
@@ -121,4 +121,4 @@ private:
     std::uint64_t pause_us_ = 0;
 };
 
-} // namespace kvilt::remote::postgres
+} // namespace kvilt::inline KVILT_ABI::remote::postgres::detail

@@ -1,5 +1,5 @@
 // Applies a commit to PostgreSQL exactly once, as one pipeline.
-// docs/decisions/0099-commits-on-postgresql.md
+// docs/decisions/0099-commit-on-postgresql-with-locks.md
 //
 // Isolation. A commit runs at READ COMMITTED under strict two-phase locking. It takes its Gates, and then locks each
 // key that it guards or writes, in key order. An absent key is locked by inserting a row for it. Nothing that it has
@@ -28,7 +28,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::remote::postgres {
+namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
 // The upper bound of an unbounded range.
 inline const std::string& end_of(const Range& range, std::string& storage) {
@@ -135,7 +135,7 @@ public:
     Result<bool> commit(Call& call, const Guards& guards, const Mutations& writes, bool in_snapshot) {
         Session session = take_session();
         Result<bool> committed = commit_in(session, call, guards, writes, in_snapshot);
-        if (committed || committed.error() != Errc::unknown) {
+        if (committed || committed.error() != Errc::outcome_unknown) {
             const std::lock_guard lock(mutex_);
             idle_.push_back(session);
         }
@@ -207,4 +207,4 @@ private:
     std::vector<Session> idle_{};
 };
 
-} // namespace kvilt::remote::postgres
+} // namespace kvilt::inline KVILT_ABI::remote::postgres::detail

@@ -28,7 +28,7 @@
 #error "kvilt: remote::Postgres needs libpq 14 or later."
 #endif
 
-namespace kvilt::remote::postgres {
+namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
 struct Sql {
     std::string text{};
@@ -136,8 +136,7 @@ public:
             if (state == PGRES_POLLING_FAILED) return refusal();
             while (!wait(state == PGRES_POLLING_READING ? POLLIN : POLLOUT, limit.left_ms()))
                 if (limit.passed())
-                    return failure(Errc::unavailable, "connect", endpoint() + " did not answer",
-                                   kvilt::detail::os::timed_out);
+                    return failure(Errc::unavailable, "connect", endpoint() + " did not answer", os::timed_out);
         }
         PQsetErrorVerbosity(handle_, PQERRORS_DEFAULT);
         if (PQsetnonblocking(handle_, 1) != 0 || PQenterPipelineMode(handle_) != 1) return refusal();
@@ -183,7 +182,7 @@ private:
         const auto has = [&](const char* state) { return message.contains(std::string(" ") + state + ": "); };
         if (PQconnectionNeedsPassword(handle_) == 1 || has("28P01") || has("28000") || has("42501"))
             return failure(Errc::io, "connect", "check the user, the password and pg_hba.conf: " + message,
-                           kvilt::detail::os::access_denied);
+                           os::access_denied);
         if (has("3D000")) return failure(Errc::not_found, "connect", "create the database first: " + message);
         return failure(Errc::unavailable, "connect", message);
     }
@@ -268,4 +267,4 @@ private:
     bool unreplicated_ = false;
 };
 
-} // namespace kvilt::remote::postgres
+} // namespace kvilt::inline KVILT_ABI::remote::postgres::detail

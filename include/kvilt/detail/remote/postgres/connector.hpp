@@ -20,7 +20,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::remote::postgres {
+namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
 // Returns a positive int8.
 inline std::uint64_t random_id() { return detail::SystemRandom().next() >> 1 | 1; }
@@ -28,8 +28,8 @@ inline std::uint64_t random_id() { return detail::SystemRandom().next() >> 1 | 1
 // Thread-safe, once the first connect() has succeeded.
 class Connector {
 public:
-    Connector(Hosts hosts, Tables tables, Timeout call_time_max)
-        : hosts_(std::move(hosts)), tables_(std::move(tables)), call_time_max_(call_time_max) {}
+    Connector(Hosts hosts, Tables tables, Timeout request_timeout)
+        : hosts_(std::move(hosts)), tables_(std::move(tables)), request_timeout_(request_timeout) {}
 
     // Tries each host once, starting with the one that worked last. `patience` is the time for each but an only host.
     //
@@ -53,7 +53,7 @@ public:
             const Error& error = ready.error();
             if (error != Errc::unavailable && error != Errc::read_only && !refusal) refusal = error;
             if (error != Errc::read_only) all.code = Errc::unavailable;
-            if (part.passed()) all.os_code = kvilt::detail::os::timed_out;
+            if (part.passed()) all.os_code = os::timed_out;
             all.subject += (n == 0 ? "" : "; ") + error.subject;
         }
         return std::unexpected(refusal.value_or(all));
@@ -178,7 +178,7 @@ private:
 
     std::vector<Sql> settings_of(Dialect dialect) const {
         // The server gives up first, so that a commit that is stuck behind a lock has a known outcome.
-        const std::int64_t statement_ms = std::clamp<std::int64_t>(call_time_max_.count() / 4 * 3, 1, 2'000'000'000);
+        const std::int64_t statement_ms = std::clamp<std::int64_t>(request_timeout_.count() / 4 * 3, 1, 2'000'000'000);
         std::vector<Sql> settings{{"SET statement_timeout = " + std::to_string(statement_ms)}};
         if (dialect != Dialect::postgres) return settings;
         // Statistics of a small or new table would lead to plans that get slower as it grows. The keepalives release
@@ -195,10 +195,10 @@ private:
 
     const Hosts hosts_;
     const Tables tables_;
-    const Timeout call_time_max_;
+    const Timeout request_timeout_;
     std::optional<Statements> sql_{};
     mutable std::mutex mutex_{};
     std::pair<std::size_t, std::string> current_{}; // the host of the last connection, and its name
 };
 
-} // namespace kvilt::remote::postgres
+} // namespace kvilt::inline KVILT_ABI::remote::postgres::detail

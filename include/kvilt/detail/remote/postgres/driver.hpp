@@ -1,4 +1,4 @@
-// The remote::Driver for PostgreSQL.
+// The kvilt::remote::ext::Driver for PostgreSQL.
 // docs/guides/postgres.md
 #pragma once
 
@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::remote::postgres {
+namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
 class Driver {
 public:
@@ -33,9 +33,9 @@ public:
     };
 
     static Result<std::unique_ptr<Driver>> open(const Options& options) {
-        if (options.connections_max < 2 || options.call_time_max.count() <= 0)
+        if (options.connections_max < 2 || options.request_timeout.count() <= 0)
             return failure(Errc::invalid_option, "open store",
-                           ".connections_max must be at least 2, and .call_time_max must be positive");
+                           ".connections_max must be at least 2, and .request_timeout must be positive");
         KVILT_TRY_ASSIGN(hosts, Hosts::parse(options));
         KVILT_TRY_ASSIGN(tables, Tables::of(options.table));
         auto driver = std::make_unique<Driver>(options, std::move(hosts), std::move(tables));
@@ -48,8 +48,8 @@ public:
         return driver;
     }
     Driver(const Options& options, Hosts hosts, Tables tables)
-        : client_{Connector(std::move(hosts), std::move(tables), options.call_time_max), Pool(options.connections_max),
-                  options.call_time_max},
+        : client_{Connector(std::move(hosts), std::move(tables), options.request_timeout),
+                  Pool(options.connections_max), options.request_timeout},
           clock_(options.clock == nullptr ? conflict::Expiring::system_clock() : *options.clock), committer_(client_),
           sweeper_(client_, clock_, options.sweep_interval) {}
 
@@ -165,6 +165,6 @@ private:
     Sweeper sweeper_; // last, because its thread uses the other members
 };
 
-static_assert(remote::Driver<Driver>);
+static_assert(ext::Driver<Driver>);
 
-} // namespace kvilt::remote::postgres
+} // namespace kvilt::inline KVILT_ABI::remote::postgres::detail

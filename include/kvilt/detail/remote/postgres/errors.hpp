@@ -6,7 +6,7 @@
 
 #include <string>
 
-namespace kvilt::remote::postgres {
+namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
 // Whether the connection leads to a server that is gone, is shutting down or has become a standby.
 inline bool needs_new_connection(const Reply& reply) noexcept {
@@ -32,7 +32,7 @@ inline constexpr ServerError server_errors[] = {
     {"42501", Errc::io,
      "this user lacks a permission: GRANT it SELECT, INSERT, UPDATE and DELETE on the store's table and its $commits "
      "table, and CREATE on the schema for the first open()",
-     kvilt::detail::os::access_denied},
+     os::access_denied},
     {"3F000", Errc::invalid_option, "create the schema of .table first"},
     {"42P01", Errc::io, "the store's table was dropped or renamed"},
     {"26000", Errc::incompatible, pooler_advice},
@@ -41,7 +41,7 @@ inline constexpr ServerError server_errors[] = {
     {"53200", Errc::full, "the server is out of memory, or max_locks_per_transaction is too low"},
     {"54", Errc::invalid_argument, "the request exceeds a limit of the server"},
     {"57014", Errc::unavailable,
-     "the request was cancelled, or waited for a lock or ran for too long: raise .call_time_max, or erase smaller "
+     "the request was cancelled, or waited for a lock or ran for too long: raise .request_timeout, or erase smaller "
      "ranges"},
     {"XX001", Errc::corruption, "the server's data is damaged"},
     {"XX002", Errc::corruption, "an index on the server is damaged: REINDEX it"},
@@ -56,4 +56,4 @@ inline constexpr ServerError server_errors[] = {
     return failure(Errc::io, operation, "the server rejected the request: " + reply.message);
 }
 
-} // namespace kvilt::remote::postgres
+} // namespace kvilt::inline KVILT_ABI::remote::postgres::detail

@@ -24,7 +24,7 @@
 #include <map>
 #include <string>
 
-namespace kvilt::remote::postgres {
+namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
 class Gates {
 public:
@@ -92,4 +92,4 @@ private:
     std::map<std::uint32_t, bool> held_{};
 };
 
-} // namespace kvilt::remote::postgres
+} // namespace kvilt::inline KVILT_ABI::remote::postgres::detail

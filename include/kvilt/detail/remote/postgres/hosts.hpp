@@ -7,7 +7,7 @@
 #pragma once
 
 #include <kvilt/detail/remote/postgres/connection.hpp>
-#include <kvilt/remote/postgres/options.hpp>
+#include <kvilt/remote/postgres_options.hpp>
 
 #include <algorithm>
 #include <map>
@@ -15,7 +15,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::remote::postgres {
+namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
 class Hosts {
 public:
@@ -103,4 +103,4 @@ private:
     std::vector<Settings> settings_{};
 };
 
-} // namespace kvilt::remote::postgres
+} // namespace kvilt::inline KVILT_ABI::remote::postgres::detail

@@ -25,7 +25,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::remote::postgres {
+namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
 // Thread-safe. Must outlive its slots.
 class Pool {
@@ -137,4 +137,4 @@ private:
     std::vector<std::unique_ptr<Connection>> idle_{};
 };
 
-} // namespace kvilt::remote::postgres
+} // namespace kvilt::inline KVILT_ABI::remote::postgres::detail

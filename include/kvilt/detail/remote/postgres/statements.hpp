@@ -1,5 +1,5 @@
 // The SQL of a store on PostgreSQL.
-// docs/formats/remote.md, docs/decisions/0099-commits-on-postgresql.md
+// docs/formats/remote.md, docs/decisions/0099-commit-on-postgresql-with-locks.md
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::remote::postgres {
+namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
 // CockroachDB and YugabyteDB lack advisory locks, but their SERIALIZABLE level needs no help from gates.
 enum class Dialect : std::uint8_t { postgres, cockroach, yugabyte };
@@ -137,4 +137,4 @@ public:
                          " FOR UPDATE SKIP LOCKED)) RETURNING 1) SELECT count(*) FROM gone"};
 };
 
-} // namespace kvilt::remote::postgres
+} // namespace kvilt::inline KVILT_ABI::remote::postgres::detail

@@ -13,7 +13,7 @@
 #include <mutex>
 #include <optional>
 
-namespace kvilt::remote::postgres {
+namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
 class Sweeper {
 public:
@@ -37,7 +37,7 @@ public:
         if (thread_) return {};
         return failure(Errc::io, "start a background thread",
                        "raise the limit on threads (TasksMax, pids.max or ulimit -u), or set .sweep_interval to 0",
-                       kvilt::detail::os::try_again);
+                       os::try_again);
     }
 
 private:
@@ -54,7 +54,7 @@ private:
     // The time limit is short, because open() and close() wait for a sweep.
     bool sweep() {
         KVILT_TRY_BLOCK {
-            const TimeLimit limit = TimeLimit(client_.call_time_max).at_most(5s);
+            const TimeLimit limit = TimeLimit(client_.request_timeout).at_most(5s);
             auto slot = client_.pool.take(false, limit);
             if (!slot) return false;
             if (slot->connection == nullptr) {
@@ -84,4 +84,4 @@ private:
     std::optional<detail::Thread> thread_{};
 };
 
-} // namespace kvilt::remote::postgres
+} // namespace kvilt::inline KVILT_ABI::remote::postgres::detail

@@ -10,7 +10,7 @@
 #include <kvilt/detail/remote/redis/client.hpp>
 #include <kvilt/detail/remote/redis/key_list.hpp>
 #include <kvilt/detail/remote/redis/script.hpp>
-#include <kvilt/remote/redis/tagged_batch.hpp>
+#include <kvilt/remote/tagged_batch.hpp>
 
 #include <array>
 #include <memory>
@@ -19,9 +19,9 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::remote::redis {
+namespace kvilt::inline KVILT_ABI::remote::redis::detail {
 
-// A kvilt::Backend: see docs/design/backend.md. Thread-safe.
+// A kvilt::ext::Backend: see docs/design/backend.md. Thread-safe.
 class Backend {
 public:
     using PutOptions = ExpiringWriteOptions;
@@ -64,11 +64,11 @@ public:
     template <class Options = PutOptions>
     Result<void> write(Bytes key, std::optional<Bytes> value, Always, const Options& options) {
         if (!value) return erase(key, {.sync = options.sync});
-        return put(key, *value, kvilt::detail::as_put_options<PutOptions>(options));
+        return put(key, *value, detail::as_put_options<PutOptions>(options));
     }
     template <class Options = PutOptions>
     Result<bool> write(Bytes key, std::optional<Bytes> desired, const Equals& condition, const Options& options) {
-        return write_if_equal(key, condition.value, desired, kvilt::detail::as_put_options<PutOptions>(options));
+        return write_if_equal(key, condition.value, desired, detail::as_put_options<PutOptions>(options));
     }
 
     // A put for maps and tables that takes one round trip. Returns false, without writing, if it would replace a row
@@ -141,7 +141,7 @@ public:
         writes.for_each([&](const LogRecord& record) {
             if (valid) valid = check_write("copy", record.key(), record.value(), false);
             const Expiry expiry(options_of(record));
-            const bool puts = record.kind() == Kind::put && !expiry.passed();
+            const bool puts = record.kind() == RecordKind::put && !expiry.passed();
             Request& request = requests.emplace_back(
                 Request{.reply_type = puts ? ReplyType::ok : ReplyType::flag, .kind = Request::Kind::write});
             CommandWriter writer = begin(request, puts ? "SET" : "DEL", record.key(), puts ? 1 + expiry.arguments() : 0,
@@ -151,12 +151,12 @@ public:
         });
         KVILT_TRY(valid);
         return client_->call_many(requests, [&](std::size_t n, const Reply* reply) -> Result<void> {
-            if (reply == nullptr) return failure(Errc::unknown, "copy", "a server did not respond");
+            if (reply == nullptr) return failure(Errc::outcome_unknown, "copy", "a server did not respond");
             if (!reply->is_error() && replicas_min_ == 0) return {};
             // Repeat the write through put() or erase(), which follow redirections, retry, and wait for replicas.
             const LogRecord& record = *records[n];
-            return record.kind() == Kind::put ? put(record.key(), record.value(), options_of(record))
-                                              : erase(record.key(), {});
+            return record.kind() == RecordKind::put ? put(record.key(), record.value(), options_of(record))
+                                                    : erase(record.key(), {});
         });
     }
     template <class Use>
@@ -246,10 +246,10 @@ private:
     // Converts a PTTL reply.
     static std::optional<std::chrono::microseconds> time_of(std::int64_t milliseconds) noexcept {
         if (milliseconds == -2) return std::nullopt; // absent
-        return milliseconds == -1 ? Ttl(forever) : Ttl(std::chrono::milliseconds(milliseconds));
+        return milliseconds == -1 ? Duration(forever) : Duration(std::chrono::milliseconds(milliseconds));
     }
     static Deadline deadline_after(std::chrono::microseconds left) {
-        return kvilt::deadline_after(left, system_time());
+        return kvilt::detail::deadline_after(left, system_time());
     }
     static PutOptions options_of(const LogRecord& record) {
         PutOptions options;
@@ -355,7 +355,7 @@ private:
     Result<void> confirm(const char* operation, Lease& written, bool sync) const {
         if (sync) {
             std::string request;
-            const std::chrono::milliseconds time_max = client_->call_time_max();
+            const std::chrono::milliseconds time_max = client_->request_timeout();
             CommandWriter(request, 4).add("WAITAOF").add(1).add(0).add(std::uint64_t(time_max.count()));
             KVILT_TRY(wait(operation, written, request, ReplyType::two_counts, 1, time_max, "did not sync it in time"));
         }
@@ -369,9 +369,9 @@ private:
     // WAIT and WAITAOF cover the writes made on one connection, so they must be sent on the connection that wrote.
     Result<void> wait(const char* operation, Lease& written, Bytes request, ReplyType type, std::size_t wanted,
                       std::chrono::milliseconds time_max, const char* otherwise) const {
-        const TimeLimit until(time_max + client_->call_time_max());
+        const TimeLimit until(time_max + client_->request_timeout());
         if (written->exchange(request, until) != Delivery::answered)
-            return failure(Errc::unknown, operation,
+            return failure(Errc::outcome_unknown, operation,
                            "the server accepted the write, but the connection was lost before it was confirmed",
                            written->error());
         const Reply& reply = written->reply();
@@ -380,7 +380,7 @@ private:
             written->abandon();
         else if (static_cast<std::uint64_t>(count.integer) >= wanted)
             return {};
-        return failure(Errc::unknown, operation,
+        return failure(Errc::outcome_unknown, operation,
                        std::string("the primary has the write, but ")
                            .append(reply.is_error() ? "then reported: " + shown_text(reply) : otherwise));
     }
@@ -420,9 +420,9 @@ private:
     const std::unique_ptr<Client> client_;
     mutable std::atomic<bool> can_sync_{false};
     std::shared_ptr<void> collections_in_use_{};
-    kvilt::detail::CreatorProcess creator_{};
+    detail::CreatorProcess creator_{};
 };
 
-static_assert(kvilt::Backend<Backend>);
+static_assert(kvilt::ext::Backend<Backend>);
 
-} // namespace kvilt::remote::redis
+} // namespace kvilt::inline KVILT_ABI::remote::redis::detail

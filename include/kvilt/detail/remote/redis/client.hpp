@@ -1,5 +1,5 @@
 // Routes each command to the server that owns its key, follows redirections, and retries when that is safe.
-// docs/decisions/0040-what-a-redis-client-repeats.md
+// docs/decisions/0040-retry-only-redis-commands-that-cannot-have-run.md
 #pragma once
 
 #include <kvilt/detail/env/os/error_codes.hpp>
@@ -8,11 +8,11 @@
 #include <kvilt/detail/remote/redis/server_error.hpp>
 #include <kvilt/detail/remote/unknown_outcome.hpp>
 #include <kvilt/env/thread_executor.hpp>
-#include <kvilt/remote/redis/options.hpp>
+#include <kvilt/remote/redis_options.hpp>
 
 #include <span>
 
-namespace kvilt::remote::redis {
+namespace kvilt::inline KVILT_ABI::remote::redis::detail {
 
 struct Request {
     enum class Kind : std::uint8_t { read, replica_read, write };
@@ -28,12 +28,12 @@ struct Request {
 //
 // Redis has no request IDs, so a client cannot tell whether an unanswered command was executed. Each attempt goes to
 // the server that the slot map names, and server_error.hpp decides how to react to an error reply. Retries use
-// exponential backoff with jitter and stop at Options::call_time_max.
+// exponential backoff with jitter and stop at Options::request_timeout.
 //
 // Invariants:
 //   1. A write is retried only if it certainly was not executed: it was not completely sent, or the server answered
 //      with an error such as MOVED, ASK, TRYAGAIN or LOADING. It therefore takes effect at most once.
-//   2. A write that was sent but got no reply, or a reply of the wrong type, fails with Errc::unknown.
+//   2. A write that was sent but got no reply, or a reply of the wrong type, fails with Errc::outcome_unknown.
 //      Errc::unavailable means that nothing was written.
 //   3. A read may also be retried after a lost reply. Each attempt gets half of the remaining time, to leave time for
 //      another server.
@@ -45,9 +45,9 @@ class Client {
 public:
     static Result<std::unique_ptr<Client>> open(const Options& options) {
         // Both the OS and Redis treat a timeout of 0 as infinite.
-        if (options.call_time_max.count() <= 0 || options.replicas_time_max.count() <= 0)
+        if (options.request_timeout.count() <= 0 || options.replicas_time_max.count() <= 0)
             return failure(Errc::invalid_option, "open store",
-                           "call_time_max and replicas_time_max must be at least a millisecond");
+                           "request_timeout and replicas_time_max must be at least a millisecond");
         if (options.endpoints.empty() || options.refresh_interval.count() < 0)
             return failure(Errc::invalid_option, "open store",
                            ".endpoints must not be empty, and .refresh_interval must not be negative");
@@ -57,14 +57,14 @@ public:
             endpoints.push_back(std::move(endpoint));
         }
         Access access{.credentials = options.credentials,
-                      .timeout = TimeLimit::Clock::duration(options.call_time_max) / 3,
+                      .timeout = TimeLimit::Clock::duration(options.request_timeout) / 3,
                       .reply_bytes_max = std::max(options.value_bytes_max, ReplyReader::default_text_bytes_max)};
         if (options.tls.enabled) {
             KVILT_TRY_ASSIGN(tls, TlsContext::make(options.tls));
             access.tls.emplace(std::move(tls));
         }
         std::unique_ptr<Client> made(new Client(options, std::move(endpoints), std::move(access)));
-        const TimeLimit until(options.call_time_max);
+        const TimeLimit until(options.request_timeout);
         for (unsigned tries = 0;; ++tries) {
             Result<void> found = made->cluster_.refresh(made->cluster_.version(), until);
             if (found) break;
@@ -78,12 +78,12 @@ public:
     }
 
     // Returns the connection that holds the reply. The reply has the request's type, or is NOSCRIPT if the request
-    // names a script. Fails with Errc::unavailable or Errc::unknown (invariant 2), or with Errc::corruption if a read
-    // got a reply of the wrong type.
+    // names a script. Fails with Errc::unavailable or Errc::outcome_unknown (invariant 2), or with Errc::corruption if
+    // a read got a reply of the wrong type.
     Result<Lease> call(const char* operation, const Request& request) {
-        const TimeLimit until(call_time_max_);
+        const TimeLimit until(request_timeout_);
         Result<Lease> answer = try_until(operation, request, until);
-        const auto passed = std::chrono::duration_cast<std::chrono::microseconds>(call_time_max_ - until.left());
+        const auto passed = std::chrono::duration_cast<std::chrono::microseconds>(request_timeout_ - until.left());
         requests_.fetch_add(1, std::memory_order_relaxed);
         time_us_.fetch_add(static_cast<std::uint64_t>(passed.count()), std::memory_order_relaxed);
         if (!answer) errors_.fetch_add(1, std::memory_order_relaxed);
@@ -108,7 +108,7 @@ public:
             ++batch.count;
             batch_of.push_back(&batch);
         }
-        const TimeLimit until(call_time_max_);
+        const TimeLimit until(request_timeout_);
         for (auto& [server, batch] : batches) {
             Result<Lease> connected = server == nullptr ? Lease() : cluster_.connect(*server, false, until);
             if (!connected || !*connected) {
@@ -134,7 +134,7 @@ public:
     }
 
     Cluster& cluster() noexcept { return cluster_; }
-    std::chrono::milliseconds call_time_max() const noexcept { return call_time_max_; }
+    std::chrono::milliseconds request_timeout() const noexcept { return request_timeout_; }
     Stats stats() {
         return {.requests = requests_.load(),
                 .retries = retries_.load(),
@@ -153,7 +153,7 @@ private:
     };
 
     Client(const Options& options, std::vector<Endpoint> endpoints, Access access)
-        : call_time_max_(options.call_time_max), cluster_(std::move(endpoints), std::move(access), options) {}
+        : request_timeout_(options.request_timeout), cluster_(std::move(endpoints), std::move(access), options) {}
 
     Result<void> start_refreshing(std::chrono::milliseconds interval) {
         refresher_ = ThreadExecutor().start([this] {
@@ -163,7 +163,7 @@ private:
         if (refresher_ == nullptr) {
             return failure(Errc::io, "open store",
                            "cannot start the thread that refreshes the slot map: set .refresh_interval to 0",
-                           kvilt::detail::os::try_again);
+                           os::try_again);
         }
         refresher_->tick_every(interval);
         return {};
@@ -212,7 +212,8 @@ private:
     }
 
     // Makes one attempt, and returns a connection whose reply is an error or has the right type. Fails with
-    // Errc::unavailable if a retry is safe, and with Errc::unknown if a write got no reply or one of the wrong type.
+    // Errc::unavailable if a retry is safe, and with Errc::outcome_unknown if a write got no reply or one of the wrong
+    // type.
     Result<Lease> send(const char* operation, const Request& request, const Target& target, const TimeLimit& until) {
         const bool writes = request.kind == Request::Kind::write;
         // A read gets only half of the remaining time, so that it can be retried (invariant 3).
@@ -239,7 +240,7 @@ private:
         out_of_date_.store(true, std::memory_order_relaxed);
         const std::string server = target.server->endpoint().text();
         if (delivery == Delivery::answered)
-            return failure(writes ? Errc::unknown : Errc::corruption, operation,
+            return failure(writes ? Errc::outcome_unknown : Errc::corruption, operation,
                            server + " sent a reply of the wrong type: check the server and any proxy in front of it");
         if (delivery == Delivery::lost && writes)
             return unknown_outcome(operation, server + " did not respond", connection->error());
@@ -269,13 +270,13 @@ private:
         const auto longest = std::min(5u << std::min(tries, 6u), 250u);
         const auto chosen = TimeLimit::Clock::now().time_since_epoch().count() / 1000 % longest + longest / 2;
         const int wait = std::min(until.left_ms(), static_cast<int>(chosen));
-        kvilt::detail::os::pause_ns(static_cast<std::uint64_t>(wait) * 1'000'000);
+        os::pause_ns(static_cast<std::uint64_t>(wait) * 1'000'000);
         return !until.passed();
     }
 
     static constexpr TimeLimit::Clock::duration least_wait = std::chrono::milliseconds(10);
 
-    const std::chrono::milliseconds call_time_max_;
+    const std::chrono::milliseconds request_timeout_;
     Cluster cluster_;
     // Set when a server fails to respond, because a failover may then change the slot map.
     std::atomic<bool> out_of_date_{false};
@@ -287,4 +288,4 @@ private:
     std::unique_ptr<Worker> refresher_{}; // declared last, because its thread uses cluster_
 };
 
-} // namespace kvilt::remote::redis
+} // namespace kvilt::inline KVILT_ABI::remote::redis::detail

@@ -17,7 +17,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::remote::redis {
+namespace kvilt::inline KVILT_ABI::remote::redis::detail {
 
 // Thread-safe. Servers are never forgotten, so pointers to them stay valid.
 //
@@ -135,7 +135,7 @@ public:
             if (!error || asked.error() != Errc::unavailable) error = std::move(asked).error();
         }
         if (error) return std::unexpected(std::move(*error));
-        return failure(Errc::unavailable, "fetch slot map", "no server responded", kvilt::detail::os::timed_out);
+        return failure(Errc::unavailable, "fetch slot map", "no server responded", os::timed_out);
     }
 
     std::uint64_t connections() {
@@ -240,4 +240,4 @@ private:
     std::size_t turn_ = 0;
 };
 
-} // namespace kvilt::remote::redis
+} // namespace kvilt::inline KVILT_ABI::remote::redis::detail

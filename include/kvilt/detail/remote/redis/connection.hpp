@@ -10,7 +10,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::remote::redis {
+namespace kvilt::inline KVILT_ABI::remote::redis::detail {
 
 // Settings shared by all of a store's connections.
 struct Access {
@@ -171,4 +171,4 @@ private:
     bool verified_ = false;
 };
 
-} // namespace kvilt::remote::redis
+} // namespace kvilt::inline KVILT_ABI::remote::redis::detail

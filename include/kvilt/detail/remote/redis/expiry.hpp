@@ -6,7 +6,7 @@
 
 #include <string>
 
-namespace kvilt::remote::redis {
+namespace kvilt::inline KVILT_ABI::remote::redis::detail {
 
 // The PX or PXAT option of a SET command. Redis counts in milliseconds, so times are rounded up.
 class Expiry {
@@ -41,4 +41,4 @@ private:
     std::string count_text_{};
 };
 
-} // namespace kvilt::remote::redis
+} // namespace kvilt::inline KVILT_ABI::remote::redis::detail

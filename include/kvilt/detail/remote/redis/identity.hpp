@@ -1,17 +1,17 @@
 // Identifies a server, so that the client notices when an unrelated server has taken over an address.
-// docs/decisions/0057-clients-verify-their-servers.md
+// docs/decisions/0057-verify-server-identity.md
 #pragma once
 
 #include <kvilt/detail/remote/redis/connection.hpp>
 #include <kvilt/detail/remote/redis/reply_type.hpp>
-#include <kvilt/remote/redis/options.hpp>
+#include <kvilt/remote/redis_options.hpp>
 
 #include <algorithm>
 #include <initializer_list>
 #include <string>
 #include <vector>
 
-namespace kvilt::remote::redis {
+namespace kvilt::inline KVILT_ABI::remote::redis::detail {
 
 // The facts that identify a Redis deployment. Redis has no ID for a whole cluster or for a data set.
 struct Identity {
@@ -140,4 +140,4 @@ private:
     const TimeLimit& until_;
 };
 
-} // namespace kvilt::remote::redis
+} // namespace kvilt::inline KVILT_ABI::remote::redis::detail

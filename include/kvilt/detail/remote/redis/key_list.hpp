@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::remote::redis {
+namespace kvilt::inline KVILT_ABI::remote::redis::detail {
 
 // Finds every key that exists throughout the listing, even if its slot migrates in the meantime.
 class KeyList {
@@ -132,4 +132,4 @@ private:
     Bytes prefix_;
 };
 
-} // namespace kvilt::remote::redis
+} // namespace kvilt::inline KVILT_ABI::remote::redis::detail

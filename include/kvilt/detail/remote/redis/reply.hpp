@@ -3,6 +3,7 @@
 
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/remote/namespaces.hpp>
 
 #include <charconv>
 #include <cstddef>
@@ -13,7 +14,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::remote::redis {
+namespace kvilt::inline KVILT_ABI::remote::redis::detail {
 
 struct Reply {
     enum class Type : std::uint8_t { nil, text, status, error, integer, array };
@@ -44,7 +45,7 @@ public:
 
     explicit ReplyReader(std::size_t text_bytes_max = default_text_bytes_max)
         : reader_(::redisReaderCreateWithFunctions(&functions())), text_bytes_max_(text_bytes_max) {
-        if (reader_ == nullptr) kvilt::detail::throw_bad_alloc();
+        if (reader_ == nullptr) detail::throw_bad_alloc();
         reader_->privdata = this;
     }
     ReplyReader(const ReplyReader&) = delete;
@@ -159,4 +160,4 @@ private:
     Reply reply_{};
 };
 
-} // namespace kvilt::remote::redis
+} // namespace kvilt::inline KVILT_ABI::remote::redis::detail

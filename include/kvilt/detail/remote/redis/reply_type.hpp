@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::remote::redis {
+namespace kvilt::inline KVILT_ABI::remote::redis::detail {
 
 // The form of a successful reply to a command.
 enum class ReplyType : std::uint8_t {
@@ -151,4 +151,4 @@ inline Bytes field_of(const Reply& reply, Bytes name) noexcept {
     return {};
 }
 
-} // namespace kvilt::remote::redis
+} // namespace kvilt::inline KVILT_ABI::remote::redis::detail

@@ -3,6 +3,7 @@
 
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/remote/namespaces.hpp>
 #include <kvilt/partition/redis_slots.hpp>
 
 #include <charconv>
@@ -10,7 +11,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::remote::redis {
+namespace kvilt::inline KVILT_ABI::remote::redis::detail {
 
 inline constexpr std::size_t slot_count = partition::RedisSlots::slots;
 
@@ -91,4 +92,4 @@ private:
     std::string& to_;
 };
 
-} // namespace kvilt::remote::redis
+} // namespace kvilt::inline KVILT_ABI::remote::redis::detail

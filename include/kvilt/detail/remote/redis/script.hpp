@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::remote::redis {
+namespace kvilt::inline KVILT_ABI::remote::redis::detail {
 
 class Script {
 public:
@@ -81,4 +81,4 @@ inline const Script& batch_script() {
     return script;
 }
 
-} // namespace kvilt::remote::redis
+} // namespace kvilt::inline KVILT_ABI::remote::redis::detail

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::remote::redis {
+namespace kvilt::inline KVILT_ABI::remote::redis::detail {
 
 class Server;
 
@@ -89,4 +89,4 @@ inline Lease::~Lease() {
     if (connection_ != nullptr) server_->give_back(replica_reads_, std::move(connection_));
 }
 
-} // namespace kvilt::remote::redis
+} // namespace kvilt::inline KVILT_ABI::remote::redis::detail

@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::remote::redis {
+namespace kvilt::inline KVILT_ABI::remote::redis::detail {
 
 // How to react to a reply. Every value except `none` implies that the server did not execute the command.
 enum class RetryAction : std::uint8_t {
@@ -40,7 +40,7 @@ inline std::string shown_text(const Reply& reply) {
 inline Errc errc_of(const Reply& reply) noexcept {
     // Search the whole message, so that errors raised inside a script are recognized too.
     const auto says = [&](Bytes text) { return reply.text.find(text) != std::string::npos; };
-    if (reply.is_error("PARTIAL")) return Errc::unknown; // see batch_script()
+    if (reply.is_error("PARTIAL")) return Errc::outcome_unknown; // see batch_script()
     if (says("OOM ")) return Errc::full;
     if (says("WRONGTYPE ")) return Errc::incompatible;
     if (says("invalid bulk length") || says("exceeds maximum allowed size")) return Errc::invalid_argument;
@@ -49,9 +49,8 @@ inline Errc errc_of(const Reply& reply) noexcept {
 
 inline std::unexpected<Error> server_failure(const char* operation, const Reply& reply) {
     for (const Bytes word : {"NOAUTH", "NOPERM", "WRONGPASS", "DENIED"})
-        if (reply.is_error(word))
-            return failure(Errc::io, operation, shown_text(reply), kvilt::detail::os::access_denied);
+        if (reply.is_error(word)) return failure(Errc::io, operation, shown_text(reply), os::access_denied);
     return failure(errc_of(reply), operation, shown_text(reply));
 }
 
-} // namespace kvilt::remote::redis
+} // namespace kvilt::inline KVILT_ABI::remote::redis::detail

@@ -11,7 +11,7 @@
 #include <openssl/x509v3.h>
 #include <string>
 
-namespace kvilt::remote::redis {
+namespace kvilt::inline KVILT_ABI::remote::redis::detail {
 
 // The TLS configuration shared by all of a store's connections. Thread-safe after construction.
 class TlsContext {
@@ -21,7 +21,7 @@ public:
         TlsContext made;
         made.server_name_ = options.server_name;
         SSL_CTX* const context = ::SSL_CTX_new(::TLS_client_method());
-        if (context == nullptr) kvilt::detail::throw_bad_alloc();
+        if (context == nullptr) detail::throw_bad_alloc();
         made.context_.reset(context, ::SSL_CTX_free);
         ::SSL_CTX_set_min_proto_version(context, TLS1_2_VERSION);
         ::SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nullptr);
@@ -68,7 +68,7 @@ public:
                                      const TimeLimit& until) {
         TlsStream made(::SSL_new(context.get()));
         BIO* const through = ::BIO_new(method());
-        if (made.ssl_ == nullptr || through == nullptr) kvilt::detail::throw_bad_alloc();
+        if (made.ssl_ == nullptr || through == nullptr) detail::throw_bad_alloc();
         ::BIO_set_data(through, &socket);
         ::BIO_set_init(through, 1);
         SSL* const ssl = made.ssl_.get();
@@ -77,7 +77,7 @@ public:
         // An IP address is matched against a different certificate field than a host name, and is not sent as SNI.
         if (::X509_VERIFY_PARAM_set1_ip_asc(::SSL_get0_param(ssl), name.c_str()) != 1) {
             ::ERR_clear_error();
-            if (::SSL_set1_host(ssl, name.c_str()) != 1) kvilt::detail::throw_bad_alloc();
+            if (::SSL_set1_host(ssl, name.c_str()) != 1) detail::throw_bad_alloc();
             ::SSL_set_tlsext_host_name(ssl, name.c_str());
         }
         for (;;) {
@@ -132,7 +132,7 @@ private:
     static const BIO_METHOD* method() {
         static const BIO_METHOD* const made = [] {
             BIO_METHOD* const fresh = ::BIO_meth_new(::BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "kvilt socket");
-            if (fresh == nullptr) kvilt::detail::throw_bad_alloc();
+            if (fresh == nullptr) detail::throw_bad_alloc();
             ::BIO_meth_set_write(fresh, [](BIO* bio, const char* bytes, int size) {
                 return finish(bio, socket_of(bio).send({bytes, static_cast<std::size_t>(size)}), BIO_FLAGS_WRITE);
             });
@@ -157,4 +157,4 @@ private:
     std::unique_ptr<SSL, Free> ssl_;
 };
 
-} // namespace kvilt::remote::redis
+} // namespace kvilt::inline KVILT_ABI::remote::redis::detail

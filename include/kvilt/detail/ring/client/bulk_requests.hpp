@@ -1,5 +1,5 @@
 // The requests with which the library lists, clears and fills a ring.
-// docs/decisions/0090-a-copy-is-one-writer.md
+// docs/decisions/0090-let-a-copy-stamp-its-own-writes.md
 #pragma once
 
 #include <kvilt/detail/core/assert.hpp>
@@ -14,7 +14,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A copy must replace its own earlier writes, including those that failed and survive on a replica that is down. No
 // read can provide a context for these. With vector clocks, the copy therefore stamps its writes itself, as one writer.
@@ -55,7 +55,7 @@ public:
 
     // Calls visit() on each key of `range`, with or without siblings, until it returns false. Holds one page at a time.
     Result<void> for_each(const Range& range, ConsistencyLevel level, KeySpace keys,
-                          kvilt::detail::FunctionRef<Result<bool>(const Scan&)> visit) const {
+                          detail::FunctionRef<Result<bool>(const Scan&)> visit) const {
         for (std::size_t part = 0; part < cluster_.shard_count(); ++part) {
             Scan rows(cluster_.front_coordinator(), cluster_.nodes(), range, level, keys, static_cast<ShardId>(part));
             rows.keep_siblings();
@@ -71,7 +71,7 @@ public:
     // Calls erase() on each key of `range`, possibly twice. Asks every replica while all are healthy, because a value
     // that has reached only one of them would reappear later. The rows were written at level `written` or above.
     Result<void> erase_each(const Range& range, ConsistencyLevel written,
-                            kvilt::detail::FunctionRef<Result<void>(const Scan&)> erase) const {
+                            detail::FunctionRef<Result<void>(const Scan&)> erase) const {
         KVILT_TRY(read_barrier("erase rows", written));
         const auto visit = [&](const Scan& row) -> Result<bool> {
             KVILT_TRY(erase(row));
@@ -118,7 +118,8 @@ public:
     // Replaces whatever the copy has written to `key` with `values`, or erases the key if there are none.
     Result<void> overwrite(Bytes key, std::span<const Bytes> values, Deadline deadline, bool sync = false) const {
         KVILT_ASSERT(keeps_siblings || values.size() <= 1);
-        WriteRequest request{.key = key, .kind = values.empty() ? Kind::tombstone : Kind::put, .deadline = deadline};
+        WriteRequest request{
+            .key = key, .kind = values.empty() ? RecordKind::tombstone : RecordKind::put, .deadline = deadline};
         request.sync = sync && Ring::P::durable;
         if (values.empty())
             cluster_.upkeep().has_tombstones.store(true, std::memory_order_relaxed);
@@ -161,7 +162,7 @@ private:
     }
 
     // With two replicas, a quorum needs both, so the ring's default level has to do while one of them is down.
-    Result<WriteSummary> write_safely(kvilt::detail::FunctionRef<Result<WriteSummary>(ConsistencyLevel)> write) const {
+    Result<WriteSummary> write_safely(detail::FunctionRef<Result<WriteSummary>(ConsistencyLevel)> write) const {
         const ConsistencyLevel level = write_level();
         Result<WriteSummary> written = write(level);
         if (written || R::replication_factor > 2 || level == ConsistencyLevel::standard) return written;
@@ -179,4 +180,4 @@ private:
     Cluster& cluster_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -6,7 +6,7 @@
 
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Returns a client that uses the store's front end, which reaches every node. The overload returns `client` itself.
 template <class S>
@@ -29,4 +29,4 @@ struct RingOfClient<RingClient<Ring>> {
 template <class S>
 using RingOf = typename RingOfClient<decltype(detail::client_of(std::declval<const S&>()))>::type;
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // A ring whose conflict policy is conflict::Crdt.
 template <class Ring>
@@ -32,7 +32,8 @@ public:
         KVILT_TRY(requests_.cluster.check());
         KVILT_TRY(check_no_context(options));
         KVILT_TRY_ASSIGN(bytes, key_of(key));
-        return requests_.cluster->write({bytes, Kind::put, operation, {}, options.level, options.sync}, requests_.via);
+        return requests_.cluster->write({bytes, RecordKind::put, operation, {}, options.level, options.sync},
+                                        requests_.via);
     }
 
     // Takes the place of write() if the operation would change nothing.
@@ -61,7 +62,7 @@ public:
     Result<std::uint64_t> fence_epoch() const {
         KVILT_TRY(requests_.cluster.check());
         auto& cluster = *requests_.cluster;
-        const typename kvilt::cluster::Cluster<Ring>::Gate::Pass pass(cluster.nodes().gate()); // blocks joins
+        const typename ring::Cluster<Ring>::Gate::Pass pass(cluster.nodes().gate()); // blocks joins
         std::uint64_t last = cluster.front_coordinator().fence_epoch();
         if (cluster.known(requests_.via))
             cluster.node_slot(requests_.via).with([&last](auto& member) {
@@ -87,4 +88,4 @@ private:
     std::string prefix_;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -1,5 +1,5 @@
 // Runs sync(), flush() and compact() on the engines of a ring, and decides whether enough of them have taken part.
-// docs/decisions/0088-clients-make-no-blocking-system-calls.md
+// docs/decisions/0088-keep-clients-out-of-blocking-system-calls.md
 //
 // Such a call succeeds if both of these hold for every shard:
 // 1. A write quorum of its replicas has completed the call.
@@ -12,13 +12,13 @@
 
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Serves one call.
 template <class Ring>
 class EngineCalls {
 public:
-    using Act = kvilt::detail::FunctionRef<Result<void>(engine::EngineOf<typename Ring::P>&)>;
+    using Act = detail::FunctionRef<Result<void>(engine::EngineOf<typename Ring::P>&)>;
 
     // `plan` describes a write at the standard level. No write has been acknowledged by fewer than `acks_min` nodes.
     EngineCalls(const RingNodes<Ring>& nodes, Executor* executor, const WritePlan& plan, std::size_t acks_min)
@@ -31,7 +31,7 @@ public:
 
     // Calls act() concurrently. Waits for suspects only if the other nodes may lack a write.
     Result<void> run(const char* operation, Act act) {
-        const Supervisor::Impatience impatience(nodes_.supervisor());
+        const Supervisor::ScopedTimeout short_timeout(nodes_.supervisor());
         call_nodes(act, false);
         if (!every_shard([&](const Tally& tally) { return tally.current >= plan_.needed; })) call_nodes(act, true);
         if (every_shard([&](const Tally& tally) { return tally.done >= plan_.needed && is_covered(tally); })) return {};
@@ -85,7 +85,7 @@ private:
         const Pass pass(nodes_.gate());
         return part.slot->with([&](const Member<Ring>& node) {
             const NodeRecord record = part.slot->record();
-            part.is_current = record.doubts <= std::max(record.settled_doubts, record.inherited_doubts) &&
+            part.is_current = record.dirty_epoch <= std::max(record.settled_epoch, record.inherited_epoch) &&
                               node.failed_writes() == record.settled_failed_writes &&
                               (Ring::has_leader || !record.may_lack_unsynced_writes);
             if constexpr (Ring::has_leader) part.groups_behind = node.groups_behind();
@@ -116,11 +116,11 @@ private:
             });
             return result;
         };
-        for (Result<void>& result : cluster::in_parallel(executor_, parts_.size(), call_node))
+        for (Result<void>& result : ring::in_parallel(executor_, parts_.size(), call_node))
             if (first_error_) first_error_ = std::move(result);
     }
 
-    bool every_shard(kvilt::detail::FunctionRef<bool(const Tally&)> holds) const {
+    bool every_shard(detail::FunctionRef<bool(const Tally&)> holds) const {
         const auto count = [](const Part& part, Tally& tally) {
             tally.done += part.is_done;
             tally.unsynced += !part.is_done && part.slot != nullptr && part.slot->may_have_unsynced_writes();
@@ -164,4 +164,4 @@ private:
     Result<void> first_error_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,11 +1,11 @@
 // The consistency levels at which a ring reads and writes its catalogue, whatever its default level is.
-// docs/decisions/0087-no-disk-is-special.md
+// docs/decisions/0087-treat-a-rings-own-directory-as-a-cache.md
 #pragma once
 
 #include <kvilt/core/consistency_level.hpp>
 #include <kvilt/replication/concept.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A stale row harms one reader, but a stale catalogue entry that is written back makes rows unreadable for good.
 struct MetadataLevels {
@@ -44,4 +44,4 @@ struct MetadataLevels {
     }
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

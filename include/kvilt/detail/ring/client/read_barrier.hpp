@@ -1,5 +1,5 @@
 // Makes the reads of a ring whose quorums do not overlap see every write that has been acknowledged so far.
-// docs/decisions/0090-a-copy-is-one-writer.md
+// docs/decisions/0090-let-a-copy-stamp-its-own-writes.md
 //
 // The nodes that are present hold all acknowledged writes of a shard if either of these is true:
 // 1. One of its present replicas has missed no write: see NodeRecord::complete_in.
@@ -18,7 +18,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Serves one call.
 template <class Cluster>
@@ -81,17 +81,18 @@ private:
             for (NodeId node{0}; node.number < cluster_.placement().nodes(); ++node.number)
                 nodes_.push_back({.slot = cluster_.known(node) ? &cluster_.node_slot(node) : nullptr});
         }
-        const Supervisor::Impatience impatience(includes_suspects ? cluster_.nodes().supervisor() : nullptr);
+        const Supervisor::ScopedTimeout short_timeout(includes_suspects ? cluster_.nodes().supervisor() : nullptr);
         for (NodeState& node : nodes_) {
             if (node.slot == nullptr) continue;
             if constexpr (isolates_disks<Ring>)
                 if (IsolatedNode* const isolated = node.slot->isolated())
-                    if (!isolated->drain(includes_suspects) || isolated->is_fenced()) continue;
+                    if (!isolated->drain(includes_suspects) || isolated->is_quarantined()) continue;
             if (!includes_suspects && node.slot->is_failing()) continue;
             const Pass pass(cluster_.nodes().gate());
             node.is_present = node.slot->with([&](const Member<Ring>& member) {
                 const NodeRecord record = node.slot->record();
-                if (record.doubts == record.settled_doubts && member.failed_writes() == record.settled_failed_writes)
+                if (record.dirty_epoch == record.settled_epoch &&
+                    member.failed_writes() == record.settled_failed_writes)
                     node.complete_in = record.complete_in;
                 if constexpr (Ring::has_leader) node.groups_behind = member.groups_behind();
                 if constexpr (members_can_change<Ring>) node.is_receiving = member.receives_shards();
@@ -172,4 +173,4 @@ private:
     std::string obstacle_{}; // why the latest attempt failed
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

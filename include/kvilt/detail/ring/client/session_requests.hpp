@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::detail {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Remembers the stamps of the cells that it reads and writes. If a read result does not cover a remembered stamp, the
 // read is retried on more replicas.
@@ -37,11 +37,11 @@ public:
         if constexpr (!Conflict::total_order)
             if (context.empty())
                 KVILT_TRY(read(key, options.level, [&](const std::optional<Cell>& cell, const auto&) {
-                    if (cell) context = cluster::context_of<Conflict>(key, *cell);
+                    if (cell) context = ring::context_of<Conflict>(key, *cell);
                 }));
         requests_.cluster->upkeep().has_tombstones.store(true);
-        return requests_.cluster->write({key, Kind::tombstone, {}, context, options.level, options.sync}, requests_.via,
-                                        write_observer(key));
+        return requests_.cluster->write({key, RecordKind::tombstone, {}, context, options.level, options.sync},
+                                        requests_.via, write_observer(key));
     }
 
     template <class Use>
@@ -105,7 +105,7 @@ private:
     }
 
     // The stamp identifies the write, so comparisons do not need the value.
-    static Cell without_value(const std::string& stamp) noexcept { return {Kind::put, stamp, {}}; }
+    static Cell without_value(const std::string& stamp) noexcept { return {RecordKind::put, stamp, {}}; }
 
     static bool has_all(const Seen& seen, const std::optional<Cell>& cell) {
         if (!cell) return seen.erased; // a purge may have removed the tombstone
@@ -117,7 +117,7 @@ private:
     // and no fence succeeds while a node is down or holds hints, so a read from all replicas is then complete.
     bool was_purged(const Seen& seen) const {
         auto& cluster = *requests_.cluster;
-        const typename kvilt::cluster::Cluster<Ring>::Gate::Pass pass(cluster.nodes().gate()); // blocks leaves
+        const typename ring::Cluster<Ring>::Gate::Pass pass(cluster.nodes().gate()); // blocks leaves
         bool complete = fence_epoch() > seen.fence_epoch;
         for (std::uint32_t node = 0; complete && node < cluster.placement().nodes(); ++node) {
             complete = !cluster.known(NodeId{node}); // it has left the ring
@@ -168,4 +168,4 @@ private:
     std::size_t keys_max_;
 };
 
-} // namespace kvilt::detail
+} // namespace kvilt::inline KVILT_ABI::detail

@@ -9,7 +9,7 @@
 #include <array>
 #include <memory>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // All pins stand for the same position, so any of them can serve a read, and the snapshot survives the loss of a node.
 // Reads go straight to a node's engine, because they need no agreement. Thread-safe once it has been taken.
@@ -17,7 +17,7 @@ template <class Ring>
 class GroupSnapshot {
 public:
     using Store = ReplicaStore<typename Ring::P>;
-    using Read = kvilt::detail::FunctionRef<Result<void>(const Store&, const typename Store::Snapshot&)>;
+    using Read = detail::FunctionRef<Result<void>(const Store&, const typename Store::Snapshot&)>;
 
     // Returns null if the node does not lead the shard's group, or is waiting for its disk. The result includes every
     // acknowledged write, and no write that can still be lost, only once a majority has confirmed position(). The
@@ -34,7 +34,7 @@ public:
                         group.pin_at(at, std::shared_ptr<Pin>(taken, &pin));
                     });
         };
-        const kvilt::detail::NoWait no_wait(false);
+        const detail::NoWait no_wait(false);
         taken->with_next_pin(nodes.slot(leader), shard,
                              [&](auto& group, Pin& pin) { group.pin_as_leader(pin, pin_followers); });
         return taken->replicas_.front().pin.is_set() ? std::move(taken) : nullptr;
@@ -73,7 +73,7 @@ private:
         Pin pin{};
     };
 
-    // As a client's request, the read has a hung disk fenced instead of waiting for it.
+    // As a client's request, the read has a hung disk quarantined instead of waiting for it.
     class ReplicaRead final : public Operation {
     public:
         ReplicaRead(const Replica& replica, Read read) : Operation(0), replica_(replica), read_(read) {}
@@ -117,4 +117,4 @@ private:
     std::size_t used_ = 0;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

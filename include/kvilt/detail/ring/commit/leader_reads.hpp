@@ -7,7 +7,7 @@
 
 #include <memory>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 template <class Ring>
 class Cluster;
@@ -31,7 +31,7 @@ public:
         nodes_.slot(leader->node).with([&](Member<Ring>& member) {
             const auto* const participant = member.serving_group(shard);
             if (participant == nullptr || participant->leading_term() != leader->term) return;
-            const kvilt::detail::NoWait no_wait(false);
+            const detail::NoWait no_wait(false);
             is_read =
                 member.replica_store().read(shard, key, [&](const Cell& cell) { found.assign(cell); }).has_value();
         });
@@ -113,4 +113,4 @@ private:
     typename Ring::Coordinator& front_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

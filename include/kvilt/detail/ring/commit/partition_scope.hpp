@@ -9,7 +9,7 @@
 
 #include <optional>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The check looks only at the keys, so its result does not depend on which of them happen to share a node. The keys
 // must outlive this object.
@@ -22,8 +22,8 @@ public:
             is_spanning_ = is_spanning_ || partition_of(key) != partition_of(*first_);
     }
 
-    // Call after adding the writes. The catalogue is exempt, because the fences of the writes stand in for it. A range
-    // must belong to a query of one partition, which has also put a key of that partition into the read set.
+    // Call after adding the writes. The catalogue is exempt, because the schema checks of the writes stand in for it. A
+    // range must belong to a query of one partition, which has also put a key of that partition into the read set.
     void add(const engine::ReadSet& reads) {
         if constexpr (!Ring::commits_any_keys) {
             for (const Bytes key : reads.keys())
@@ -66,4 +66,4 @@ private:
     bool is_spanning_ = false;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

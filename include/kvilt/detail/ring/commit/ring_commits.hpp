@@ -5,7 +5,7 @@
 #include <kvilt/core/batch.hpp>
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/backend/work_timer.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/ring/client/metadata_levels.hpp>
 #include <kvilt/detail/ring/commit/leader_reads.hpp>
 #include <kvilt/detail/ring/commit/partition_scope.hpp>
@@ -16,7 +16,7 @@
 #include <algorithm>
 #include <optional>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A view of the cluster, with the same thread safety.
 template <class Ring>
@@ -50,21 +50,22 @@ public:
     // becomes part of the condition.
     Result<bool> compare_and_set(Bytes key, std::optional<Bytes> value, const Equals& expected,
                                  std::optional<Deadline> deadline, const RingWriteOptions& options,
-                                 Batch&& fenced) const {
+                                 Batch&& checked) const {
         KVILT_TRY(check_sizes(key.size(), value.value_or(Bytes()).size()));
-        KVILT_TRY(check(fenced, options));
+        KVILT_TRY(check(checked, options));
         const ExpectedValue values[] = {{key, expected.value}};
-        for (;; fenced.clear_records()) {
-            kvilt::detail::Comparison found{expected.value};
+        for (;; checked.clear_records()) {
+            detail::Comparison found{expected.value};
             if (expected.value && cluster_.ttl_state().in_use()) {
                 KVILT_TRY(found.read(cluster_, key));
                 if (!found.equal) return unwritten(false, options);
             }
             const DeadlineStamp stamp(deadline.value_or(found.deadline));
-            fenced.add({.key = key,
-                        .cell = value ? Cell{.stamp = stamp.bytes(), .value = *value} : Cell{.kind = Kind::tombstone}});
+            checked.add(
+                {.key = key,
+                 .cell = value ? Cell{.stamp = stamp.bytes(), .value = *value} : Cell{.kind = RecordKind::tombstone}});
             const AllEqual condition{values, found.deadline};
-            KVILT_TRY_ASSIGN(written, commit(fenced, &condition, options, StoreCall::compare_and_set));
+            KVILT_TRY_ASSIGN(written, commit(checked, &condition, options, StoreCall::compare_and_set));
             if (written || !expected.value || !cluster_.ttl_state().in_use()) return written;
         }
     }
@@ -78,7 +79,7 @@ public:
 
     Result<void> check(const Batch& batch, const RingWriteOptions& options) const {
         KVILT_TRY(batch.check());
-        KVILT_TRY(batch.check_fences());
+        KVILT_TRY(batch.check_schemas());
         KVILT_TRY(Cluster<Ring>::Engine::check_sync({.sync = options.sync}));
         KVILT_TRY(Ring::Replication::write_plan(options.level, cluster_.options().replication));
         if (!options.context.empty()) return unchecked_context();
@@ -91,15 +92,15 @@ public:
         WriteRequest request{.key = key, .level = options.level, .sync = options.sync, .commit = &commit};
         bool changes_catalogue = false;
         batch.for_each([&](const LogRecord& record) {
-            if (record.kind() == Kind::tombstone)
+            if (record.kind() == RecordKind::tombstone)
                 cluster_.upkeep().has_tombstones.store(true, std::memory_order_relaxed);
             request.deadline = std::min(request.deadline, DeadlineStamp::read(record.cell()));
             changes_catalogue = changes_catalogue || is_definition_key(record.key());
         });
         if (changes_catalogue) protect_catalogue(request);
-        kvilt::detail::LeanVector<const kvilt::detail::Fence*> fences;
-        for (const auto& fence : batch.fences()) fences.push_back(fence.get());
-        request.fences = {fences.begin(), fences.size()};
+        detail::LeanVector<const detail::SchemaCheck*> schema_checks;
+        for (const auto& schema_check : batch.schema_checks()) schema_checks.push_back(schema_check.get());
+        request.schema_checks = {schema_checks.begin(), schema_checks.size()};
         const Result<WriteSummary> sent = cluster_.replicate(request, cluster_.front());
         if (request.deadline != no_deadline) cluster_.ttl_state().note_deadline(request.deadline);
         if (!sent) return std::unexpected(sent.error());
@@ -129,17 +130,17 @@ private:
                                                        [[maybe_unused]] const AllEqual* condition,
                                                        [[maybe_unused]] const RingWriteOptions& options) const {
         if constexpr (Ring::commits_any_keys) {
-            for (kvilt::detail::LeaseClock::duration longest{};;) {
-                const kvilt::detail::WorkTimer timer;
-                kvilt::detail::TransactionBackend<Cluster<Ring>> attempt(cluster_);
+            for (detail::LeaseClock::duration longest{};;) {
+                const detail::WorkTimer timer;
+                detail::TransactionBackend<Cluster<Ring>> attempt(cluster_);
                 if (longest.count() != 0) attempt.hold_back_writers(longest);
-                KVILT_TRY_ASSIGN(holds, condition ? kvilt::detail::all_equal(attempt, *condition) : Result<bool>(true));
+                KVILT_TRY_ASSIGN(holds, condition ? detail::all_equal(attempt, *condition) : Result<bool>(true));
                 if (!holds) return unwritten(false, options);
                 KVILT_TRY(replay(batch, attempt));
-                longest = std::max({longest, timer.elapsed(), kvilt::detail::LeaseClock::duration(1)});
+                longest = std::max({longest, timer.elapsed(), detail::LeaseClock::duration(1)});
                 KVILT_TRY_ASSIGN(committed, attempt.try_commit({.sync = options.sync}));
                 if (committed) return true;
-                KVILT_TRY(batch.check_fences());
+                KVILT_TRY(batch.check_schemas());
             }
         } else {
             return failure(Errc::invalid_argument, "commit",
@@ -150,7 +151,7 @@ private:
     template <class Transaction>
     static Result<void> replay(const Batch& batch, Transaction& attempt) {
         Batch one;
-        for (const auto& fence : batch.fences()) one.require(*fence);
+        for (const auto& schema_check : batch.schema_checks()) one.require(*schema_check);
         Result<void> done;
         batch.for_each([&](const LogRecord& record) {
             if (!done) return;
@@ -164,4 +165,4 @@ private:
     Cluster<Ring>& cluster_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -9,7 +9,7 @@
 
 #include <optional>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The counterpart of engine::OptimisticCommit. The leader validates the read set against its recent writes. If it no
 // longer has them all, the transaction is revalidated by value, the second time with other writers blocked. Not
@@ -33,7 +33,7 @@ public:
         return at_;
     }
 
-    void hold_back_writers([[maybe_unused]] kvilt::detail::LeaseClock::duration expected) {
+    void hold_back_writers([[maybe_unused]] detail::LeaseClock::duration expected) {
         admit_writers();
         held_since_snapshot_ = at_.snapshot == nullptr;
         if constexpr (Ring::Threads::many) turn_ = cluster_.writer_gate().close(4 * expected + lease_min);
@@ -57,7 +57,7 @@ public:
         KVILT_TRY(commits.check(batch, options));
         if (at_.snapshot != nullptr) KVILT_TRY(at_.snapshot->status());
         reads.sort();
-        kvilt::detail::LeaseClock::duration revalidation_took{};
+        detail::LeaseClock::duration revalidation_took{};
         for (int revalidations = 0;;) {
             const std::optional<CommitCondition> condition = condition_of(key, reads, read_until);
             Commit commit{.condition = condition ? condition->bytes() : Bytes(), .call = StoreCall::transaction};
@@ -65,7 +65,7 @@ public:
             if (commit.verdict != Verdict::too_old) return commit.verdict == Verdict::committed;
             if (++revalidations > 2) return false;
             if (revalidations == 2) hold_back_writers(revalidation_took);
-            const kvilt::detail::WorkTimer timer;
+            const detail::WorkTimer timer;
             if (!revalidate(reads)) return false;
             revalidation_took = timer.elapsed();
         }
@@ -104,7 +104,7 @@ private:
     ReadPoint at_{};
     std::optional<typename WriterGate<typename Ring::Threads>::Turn> turn_{};
     bool held_since_snapshot_ = false;
-    kvilt::detail::CreatorProcess creator_{};
+    detail::CreatorProcess creator_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A ring with a single shard takes its snapshot at once, and any thread may then read it. On a partitioned ring, each
 // group is added by its first read, so the groups are not consistent with each other. Only a query or a transaction
@@ -124,4 +124,4 @@ struct RingReadPoint {
     Deadline* first_deadline = nullptr; // in a transaction, the earliest deadline that its scans have seen
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,5 +1,5 @@
 // Lets a transaction that keeps failing with conflicts block the other writers of a ring for a limited time.
-// docs/decisions/0051-a-starving-transaction-holds-back-writers.md
+// docs/decisions/0051-prevent-transaction-starvation-with-a-leased-write-gate.md
 #pragma once
 
 #include <kvilt/detail/engine/write/write_gate.hpp>
@@ -7,7 +7,7 @@
 
 #include <cstddef>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // An engine::WriteGate for requests, which have no writer lock and are counted instead. Thread-safe under
 // threads::Many. A thread must not wait here while it holds a pass of the RequestGate.
@@ -15,7 +15,7 @@ template <ThreadsTag Threads>
 class WriterGate {
 public:
     using Turn = typename engine::WriteGate<Threads>::Turn;
-    using Duration = kvilt::detail::LeaseClock::duration;
+    using Duration = detail::LeaseClock::duration;
 
     class [[nodiscard]] Pass {
     public:
@@ -36,9 +36,8 @@ public:
     // Also waits for the writes in flight, but not beyond the lease.
     Turn close(Duration lease) {
         const Turn turn = gate_.close(lease);
-        const auto end = kvilt::detail::LeaseClock::now() + lease;
-        for (unsigned polls = 0; writers_.load() != 0 && kvilt::detail::LeaseClock::now() < end;)
-            pause_between_polls(polls);
+        const auto end = detail::LeaseClock::now() + lease;
+        for (unsigned polls = 0; writers_.load() != 0 && detail::LeaseClock::now() < end;) pause_between_polls(polls);
         return turn;
     }
     void open(Turn turn) noexcept { gate_.open(turn); }
@@ -49,4 +48,4 @@ private:
     typename Threads::template Atomic<std::size_t> writers_{0};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 enum class GossipKind : std::uint8_t {
     ping,            // requests an ack
@@ -76,8 +76,6 @@ struct GossipPacket {
     KVILT_DECL bool lists_members() const noexcept;
 };
 
-namespace detail {
-
 // Returns false if the state has an unknown status or an impossible incarnation.
 KVILT_DECL bool read_state(coding::Reader& reader, PeerState& state) noexcept;
 
@@ -87,12 +85,10 @@ KVILT_DECL bool read_members(coding::Reader& reader, GossipPacket& packet);
 
 KVILT_DECL bool read_updates(coding::Reader& reader, GossipPacket& packet);
 
-} // namespace detail
-
 // Returns nullopt if the packet is corrupt or is not addressed to `self` in this ring.
 KVILT_DECL std::optional<GossipPacket> read_gossip_packet(Bytes bytes, std::uint64_t ring, NodeId self);
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/ring/gossip/gossip_packet.ipp>

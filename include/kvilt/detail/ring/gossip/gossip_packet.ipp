@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/ring/gossip/gossip_packet.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL GossipWriter::GossipWriter(const GossipHeader& header, std::size_t bytes_max)
     : bytes_max_(std::max(bytes_max, bytes_min)) {
@@ -53,9 +53,9 @@ KVILT_DECL bool GossipPacket::lists_members() const noexcept {
     return header.kind == GossipKind::members || header.kind == GossipKind::members_request;
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
-namespace kvilt::cluster::detail {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL bool read_state(coding::Reader& reader, PeerState& state) noexcept {
     const std::uint64_t bits = reader.varint();
@@ -93,9 +93,9 @@ KVILT_DECL bool read_updates(coding::Reader& reader, GossipPacket& packet) {
     return reader.done();
 }
 
-} // namespace kvilt::cluster::detail
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL std::optional<GossipPacket> read_gossip_packet(Bytes bytes, std::uint64_t ring, NodeId self) {
     coding::Reader reader(bytes);
@@ -105,15 +105,15 @@ KVILT_DECL std::optional<GossipPacket> read_gossip_packet(Bytes bytes, std::uint
     const auto kind = reader.fixed<std::uint8_t>();
     packet.header.kind = static_cast<GossipKind>(kind & 0x0f);
     if ((kind & 0xf0) != GossipWriter::format || packet.header.kind > GossipKind::members_request) return std::nullopt;
-    if (!detail::read_node(reader, packet.header.from)) return std::nullopt;
+    if (!ring::read_node(reader, packet.header.from)) return std::nullopt;
     packet.header.data_version = reader.varint();
     if (packet.header.kind <= GossipKind::compare) packet.header.number = reader.varint();
-    if (packet.header.kind == GossipKind::ping_request && !detail::read_node(reader, packet.header.target))
+    if (packet.header.kind == GossipKind::ping_request && !ring::read_node(reader, packet.header.target))
         return std::nullopt;
     const bool complete =
-        packet.lists_members() ? detail::read_members(reader, packet) : detail::read_updates(reader, packet);
+        packet.lists_members() ? ring::read_members(reader, packet) : ring::read_updates(reader, packet);
     if (!complete) return std::nullopt;
     return packet;
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A random number generator whose nth number depends only on the seed and n.
 class GossipRandom {
@@ -210,7 +210,7 @@ private:
     std::vector<Suspicion> suspicions_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/ring/gossip/membership.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/ring/gossip/membership.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL Membership::Membership(NodeId self, const SwimOptions& options) : options_(options), self_(self) {
     member(self) = {0, PeerStatus::alive};
@@ -104,4 +104,4 @@ KVILT_DECL bool Membership::refute(const PeerState& claim) {
     return claim.status != PeerStatus::alive;
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -6,7 +6,7 @@
 #include <compare>
 #include <cstdint>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 enum class PeerStatus : std::uint8_t {
     unknown, // never heard of
@@ -34,4 +34,4 @@ struct PeerUpdate {
     NodeId by{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

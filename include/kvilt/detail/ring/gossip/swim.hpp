@@ -7,7 +7,7 @@
 
 #include <mutex>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Each node sends a small, constant number of packets per interval, regardless of cluster size. Thread-safe under
 // threads::Many; no call waits for the network.
@@ -38,4 +38,4 @@ private:
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable typename Threads::Mutex mutex_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -8,7 +8,7 @@
 #include <cstddef>
 #include <cstdint>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Returns 1,000 * log10(number), rounded. Uses integer arithmetic so that the result is the same on every machine.
 constexpr std::uint64_t log10_thousandths(std::uint64_t number) noexcept {
@@ -70,4 +70,4 @@ struct SwimOptions {
     }
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

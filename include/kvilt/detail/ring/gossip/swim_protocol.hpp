@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Packets to send and membership changes observed. Calls append to it.
 struct SwimOutput {
@@ -164,7 +164,7 @@ private:
     std::uint64_t refused_ = 0;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/ring/gossip/swim_protocol.ipp>

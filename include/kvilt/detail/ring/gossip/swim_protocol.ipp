@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/ring/gossip/swim_protocol.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL void SwimProtocol::join(std::span<const NodeId> contacts, std::uint64_t now_us) {
     for (const NodeId contact : contacts)
@@ -214,4 +214,4 @@ KVILT_DECL void SwimProtocol::send_members(GossipKind kind, NodeId to, SwimOutpu
     }
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,12 +1,12 @@
 // Runs the operation behind a client's call until it has its quorum or times out.
-// docs/decisions/0075-requests-finish-at-their-quorum.md
+// docs/decisions/0075-finish-requests-at-their-quorum.md
 #pragma once
 
 #include <kvilt/detail/core/process/process.hpp>
 #include <kvilt/detail/ring/isolation/mailbox.hpp>
 #include <kvilt/detail/ring/protocol/operation.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The timers that all requests of a ring share. Thread-safe.
 class RequestTimers {
@@ -40,16 +40,16 @@ public:
 
     [[KVILT_ALWAYS_INLINE]] ClientRequest(Operation& operation, Kind kind, RequestTimers& timers) noexcept
         : operation_(operation), timers_(timers), kind_(kind) {
-        kvilt::detail::ThreadState::current().client_request = this;
+        detail::ThreadState::current().client_request = this;
     }
     ClientRequest(const ClientRequest&) = delete;
     ClientRequest& operator=(const ClientRequest&) = delete;
     [[KVILT_ALWAYS_INLINE]] ~ClientRequest() {
-        kvilt::detail::ThreadState::current().client_request = nullptr;
+        detail::ThreadState::current().client_request = nullptr;
         if (mailbox_ != nullptr) mailbox_->close();
     }
 
-    static ClientRequest* current() noexcept { return kvilt::detail::ThreadState::current().client_request; }
+    static ClientRequest* current() noexcept { return detail::ThreadState::current().client_request; }
 
     // Call this after starting the operation, unless it is done already.
     [[KVILT_NOINLINE]] void wait() {
@@ -95,4 +95,4 @@ private:
     std::shared_ptr<Mailbox> mailbox_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,12 +1,14 @@
 // Decides whether a node's disk is slow, by comparing it with the disks of the other nodes.
-// docs/decisions/0075-requests-finish-at-their-quorum.md
+// docs/decisions/0075-finish-requests-at-their-quorum.md
 #pragma once
+
+#include <kvilt/detail/core/namespaces.hpp>
 
 #include <algorithm>
 #include <cstdint>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Returns the latency that a disk is compared with: the upper median of the others. If most disks are slow, none is an
 // outlier, because routing around all of them is impossible.
@@ -68,4 +70,4 @@ private:
     std::uint64_t forgotten_at_us_ = 0; // until then, becoming slow again is a relapse
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

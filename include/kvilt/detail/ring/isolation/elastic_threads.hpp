@@ -6,7 +6,7 @@
 
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Idle threads end once the pool has not been fully busy for a second. A timeout for each thread would never expire
 // under light traffic, which wakes the threads in rotation. One thread stays, so that the pool keeps working when the
@@ -22,7 +22,7 @@ public:
     bool start(Work work) noexcept {
         KVILT_TRY_BLOCK {
             threads_.reserve(threads_.size() + 2); // so that release() does not allocate
-            const auto thread = kvilt::detail::Thread::start(std::move(work));
+            const auto thread = detail::Thread::start(std::move(work));
             if (!thread) return false;
             threads_.push_back(*thread);
         }
@@ -45,7 +45,7 @@ public:
     }
 
     // Returns the threads that the caller must join or detach, after it has released the lock.
-    std::vector<kvilt::detail::Thread> release() noexcept {
+    std::vector<detail::Thread> release() noexcept {
         if (retired_) threads_.push_back(*std::exchange(retired_, std::nullopt));
         return std::exchange(threads_, {});
     }
@@ -62,10 +62,10 @@ private:
         threads_.erase(self);
     }
 
-    std::vector<kvilt::detail::Thread> threads_{};
-    std::optional<kvilt::detail::Thread> retired_{};
+    std::vector<detail::Thread> threads_{};
+    std::optional<detail::Thread> retired_{};
     std::size_t idle_ = 0;
     std::uint64_t all_busy_us_ = 0;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

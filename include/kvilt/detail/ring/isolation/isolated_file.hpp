@@ -7,7 +7,7 @@
 #include <cstring>
 #include <new>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Copies all data that it hands to an I/O thread, because the caller may stop waiting and reuse its buffer. Only
 // read_cached_at(), which never blocks, runs on the calling thread.
@@ -18,9 +18,9 @@ public:
     ~IsolatedFile() override { disk_->dispose(std::move(file_)); }
 
     Result<std::size_t> read_at(std::uint64_t offset, char* to, std::size_t count) const override {
-        if (disk_->is_fenced()) return disk_->fenced_error();
+        if (disk_->is_quarantined()) return disk_->quarantine_error();
         std::size_t done = file_->read_cached_at(offset, to, count);
-        if (done < count && kvilt::detail::NoWait::is_active()) return kvilt::detail::would_wait();
+        if (done < count && detail::NoWait::is_active()) return detail::would_wait();
         while (done < count) {
             const std::size_t wanted = std::min(count - done, chunk_bytes);
             const Buffer buffer = allocate(wanted);
@@ -34,11 +34,11 @@ public:
         return done;
     }
     std::size_t read_cached_at(std::uint64_t offset, char* to, std::size_t count) const noexcept override {
-        return disk_->is_fenced() ? 0 : file_->read_cached_at(offset, to, count);
+        return disk_->is_quarantined() ? 0 : file_->read_cached_at(offset, to, count);
     }
 
     Result<void> write_at(std::uint64_t offset, Bytes bytes) override {
-        if (kvilt::detail::NoWait::is_active())
+        if (detail::NoWait::is_active())
             if (auto written = disk_->write_for_client(file_, offset, bytes)) return std::move(*written);
         return write_in_chunks(Kind::buffered, &File::write_at, offset, bytes);
     }
@@ -74,7 +74,7 @@ public:
     }
     Result<std::unique_ptr<Mapping>> map(MapMode mode) override {
         auto mapping = disk_->run(Kind::buffered, [file = file_, mode] { return file->map(mode); });
-        if (kvilt::detail::os::sync_covers_mappings || mode != MapMode::write || !mapping) return mapping;
+        if (os::sync_covers_mappings || mode != MapMode::write || !mapping) return mapping;
         return std::make_unique<IsolatedMapping>(disk_, std::move(*mapping));
     }
     Result<void> close() override {
@@ -133,7 +133,7 @@ private:
     // A hint can wait for the device too, so a client's thread skips it.
     template <class Give>
     void hint(Give give) const noexcept {
-        if (kvilt::detail::NoWait::is_active()) return;
+        if (detail::NoWait::is_active()) return;
         KVILT_TRY_BLOCK {
             (void)disk_->run(Kind::buffered, [file = file_, give] { return give(*file), Result<void>(); });
         }
@@ -144,4 +144,4 @@ private:
     std::shared_ptr<File> file_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/ring/isolation/isolated_file.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Passes calls on paths outside the node's directory straight through, so that a slow backup target is not mistaken for
 // a slow node.
@@ -101,4 +101,4 @@ private:
     std::shared_ptr<FileSystem> files_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

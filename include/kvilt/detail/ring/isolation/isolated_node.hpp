@@ -5,7 +5,7 @@
 #include <kvilt/detail/ring/isolation/node_disk.hpp>
 #include <kvilt/detail/ring/isolation/node_queue.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Lives as long as the node's slot, across restarts. Thread-safe.
 class IsolatedNode {
@@ -73,9 +73,9 @@ public:
         assign({});
     }
     void end_run() { begin_run(nullptr); }
-    bool is_fenced() const {
+    bool is_quarantined() const {
         const Run run = current_run();
-        return run.disk != nullptr && run.disk->is_fenced();
+        return run.disk != nullptr && run.disk->is_quarantined();
     }
 
     struct Assessment {
@@ -117,4 +117,4 @@ private:
     NodeQueue queue_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

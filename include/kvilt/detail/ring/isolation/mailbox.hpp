@@ -9,7 +9,7 @@
 #include <deque>
 #include <memory>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Shared by a client's request and its queued messages, which may outlive it. Thread-safe.
 class Mailbox {
@@ -62,4 +62,4 @@ private:
     std::atomic<bool> open_{true};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

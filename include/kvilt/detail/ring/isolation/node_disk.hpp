@@ -1,11 +1,11 @@
 // Runs the calls to one node's disk on threads of their own, so that a caller can stop waiting for them.
-// docs/decisions/0075-requests-finish-at-their-quorum.md
+// docs/decisions/0075-finish-requests-at-their-quorum.md
 //
 // A thread that is stuck in the kernel cannot be cancelled, and keeps every lock that it holds. The I/O threads of this
-// class hold no locks and use no memory of the engine. A hung disk can therefore be *fenced*: all calls fail at once,
-// and the engine unwinds as it does after any I/O error.
+// class hold no locks and use no memory of the engine. A hung disk can therefore be *quarantined*: all calls fail at
+// once, and the engine unwinds as it does after any I/O error.
 //
-// 1. A fence is permanent. To the files, it looks like a process crash with some system calls still in progress.
+// 1. A quarantine is permanent. To the files, it looks like a process crash with some system calls still in progress.
 // 2. A call owns everything that it uses, because it may outlive its caller, the engine and the ring.
 // 3. The lock on the directory is released only after the last call has returned, so that no late write can reach the
 //    files of the next engine.
@@ -29,7 +29,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The time in microseconds that a failure drill adds to each call that reaches the device.
 using InjectedDelay = std::atomic<std::uint64_t>;
@@ -43,8 +43,8 @@ public:
         other,
     };
 
-    // The supervisor fences a disk that holds up a client's thread for this long while the others respond. If they do
-    // not, the client fences it at its request timeout.
+    // The supervisor quarantines a disk that holds up a client's thread for this long while the others respond. If they
+    // do not, the client quarantines it at its request timeout.
     static constexpr std::uint64_t client_patience_us = 1'000'000;
 
     NodeDisk(std::string directory, std::shared_ptr<const InjectedDelay> delay_us, std::shared_ptr<WriteLanes> lanes,
@@ -55,14 +55,15 @@ public:
 
     const std::string& directory() const noexcept { return directory_; }
 
-    // Calls act(), which returns a Result, on an I/O thread. Fails with fenced_error() if the disk is fenced first.
+    // Calls act(), which returns a Result, on an I/O thread. Fails with quarantine_error() if the disk is quarantined
+    // first.
     template <class Act>
     auto run(CallKind kind, Act act) -> decltype(act()) {
-        if (is_fenced()) return fenced_error();
+        if (is_quarantined()) return quarantine_error();
         const auto call = std::make_shared<CallOf<Act>>(kind, std::move(act));
-        if (!submit_and_wait(call)) return fenced_error();
+        if (!submit_and_wait(call)) return quarantine_error();
         if (call->thrown) std::rethrow_exception(call->thrown);
-        if (!call->result) return fenced_error();
+        if (!call->result) return quarantine_error();
         return std::move(*call->result);
     }
 
@@ -79,16 +80,16 @@ public:
 
     // The fast path for a write on a client's thread. Returns nothing if the caller must use run() instead.
     std::optional<Result<void>> write_for_client(const std::shared_ptr<File>& file, std::uint64_t offset, Bytes bytes) {
-        if (writes_inline_ && !kvilt::detail::NoWait::is_durable())
+        if (writes_inline_ && !detail::NoWait::is_durable())
             return run_inline([&] { return file->write_at(offset, bytes); });
-        WriteLane* const lane = is_fenced() ? nullptr : lanes_->post(*file, offset, bytes);
+        WriteLane* const lane = is_quarantined() ? nullptr : lanes_->post(*file, offset, bytes);
         if (lane == nullptr) return std::nullopt;
         if (lane->spin_for_result() || lane->sleep_for_result(client_poll_us) || wait_for_lane(*lane, file))
             return lane->take_result();
-        return Result<void>(fenced_error());
+        return Result<void>(quarantine_error());
     }
 
-    // Destroys `file` on an I/O thread, even after a fence, because closing a file can wait for the device.
+    // Destroys `file` on an I/O thread, even after a quarantine, because closing a file can wait for the device.
     void dispose(std::shared_ptr<void> file) noexcept {
         if (file == nullptr) return;
         KVILT_TRY_BLOCK {
@@ -98,10 +99,10 @@ public:
         KVILT_CATCH(...) {} // unwinding has closed the file
     }
 
-    // Calls act() on this thread. If that gets stuck, the stall is measured, but a fence cannot end it.
+    // Calls act() on this thread. If that gets stuck, the stall is measured, but a quarantine cannot end it.
     template <class Act>
     Result<void> run_inline(Act act) {
-        if (is_fenced()) return fenced_error();
+        if (is_quarantined()) return quarantine_error();
         struct Counted {
             ~Counted() { disk.inline_ended_.fetch_add(1); }
             NodeDisk& disk;
@@ -121,12 +122,13 @@ public:
     // consume an error that the engine must see.
     void probe(std::uint64_t interval_us) {
         std::unique_lock lock(mutex_);
-        if (probe_target_ == nullptr || is_fenced() || !probe_.expired() || steady_us() < last_sync_us_ + interval_us)
+        if (probe_target_ == nullptr || is_quarantined() || !probe_.expired() ||
+            steady_us() < last_sync_us_ + interval_us)
             return;
         const auto write_and_sync = [files = probe_target_,
-                                     name = kvilt::detail::join_path(directory_, "latency-probe")]() -> Result<void> {
+                                     name = detail::join_path(directory_, "latency-probe")]() -> Result<void> {
             std::string path = name;
-            KVILT_TRY_ASSIGN(file, kvilt::detail::create_temporary(*files, path));
+            KVILT_TRY_ASSIGN(file, detail::create_temporary(*files, path));
             if (file->write_at(0, "kvilt")) (void)file->sync();
             file.reset();
             return files->remove(path);
@@ -136,11 +138,12 @@ public:
         (void)submit(call);
     }
 
-    // Waits for the calls in progress, and releases `lock`. After a fence, the last of those calls releases it instead.
+    // Waits for the calls in progress, and releases `lock`. After a quarantine, the last of those calls releases it
+    // instead.
     void unlock_directory(std::shared_ptr<DirectoryLock> directory_lock) noexcept {
         std::unique_lock lock(mutex_);
         std::shared_ptr<FileSystem> probed = std::move(probe_target_);
-        idle_.wait(lock, [this] { return calls_.empty() || is_fenced(); });
+        idle_.wait(lock, [this] { return calls_.empty() || is_quarantined(); });
         if (!calls_.empty()) parked_lock_ = std::move(directory_lock);
         lock.unlock();
         dispose(std::move(probed));
@@ -175,38 +178,38 @@ public:
         return {now_us - since_us, std::max(now_us - since_us, sorted[sorted.size() / 2]), now_us - client_since_us};
     }
 
-    void fence() noexcept {
+    void quarantine() noexcept {
         const std::lock_guard lock(mutex_);
-        fenced_.store(true);
+        quarantined_.store(true);
         for (const auto& call : calls_) call->ended.notify_one();
         idle_.notify_all();
     }
-    bool is_fenced() const noexcept { return fenced_.load(); }
-    // Whether calls from before the fence are still in progress.
+    bool is_quarantined() const noexcept { return quarantined_.load(); }
+    // Whether calls from before the quarantine are still in progress.
     bool is_hung() const {
         const std::lock_guard lock(mutex_);
-        return is_fenced() && (!calls_.empty() || has_inline_call());
+        return is_quarantined() && (!calls_.empty() || has_inline_call());
     }
     bool has_inline_call() const noexcept {
         const std::uint64_t ended = inline_ended_.load();
         return inline_begun_.load() != ended;
     }
-    std::unexpected<Error> fenced_error() const {
-        return std::unexpected(Error{Errc::io, kvilt::detail::os::timed_out, "wait for the disk", directory_});
+    std::unexpected<Error> quarantine_error() const {
+        return std::unexpected(Error{Errc::io, os::timed_out, "wait for the disk", directory_});
     }
 
     // Ends the I/O threads. If one is stuck, they are detached instead, and end when their calls have returned.
     void shut_down() noexcept {
         std::unique_lock lock(mutex_);
-        idle_.wait(lock, [this] { return calls_.empty() || is_fenced(); });
+        idle_.wait(lock, [this] { return calls_.empty() || is_quarantined(); });
         const bool is_stuck = !calls_.empty();
         stopping_ = true;
         probe_target_.reset();
-        std::vector<kvilt::detail::Thread> threads = threads_.release();
+        std::vector<detail::Thread> threads = threads_.release();
         lock.unlock();
         lanes_.reset();
         work_.notify_all();
-        for (kvilt::detail::Thread& thread : threads) is_stuck ? thread.detach() : thread.join();
+        for (detail::Thread& thread : threads) is_stuck ? thread.detach() : thread.join();
     }
 
 private:
@@ -223,7 +226,7 @@ private:
         CallKind kind;
         std::uint64_t began_us = steady_us();
         PolledStopwatch age{began_us}; // polled by measure()
-        bool is_for_client = kvilt::detail::NoWait::is_active() || ClientRequest::current() != nullptr;
+        bool is_for_client = detail::NoWait::is_active() || ClientRequest::current() != nullptr;
         bool has_ended = false;
         std::condition_variable ended{};
     };
@@ -254,7 +257,7 @@ private:
         return true;
     }
 
-    // Returns false if the disk was fenced before the call ended.
+    // Returns false if the disk was quarantined before the call ended.
     bool submit_and_wait(const std::shared_ptr<Call>& call) {
         std::unique_lock lock(mutex_);
         if (!submit(call)) {
@@ -263,17 +266,17 @@ private:
             return true;
         }
         if (!call->is_for_client) {
-            call->ended.wait(lock, [&] { return call->has_ended || is_fenced(); });
+            call->ended.wait(lock, [&] { return call->has_ended || is_quarantined(); });
             return call->has_ended;
         }
         PolledStopwatch waited = begin_client_wait();
-        while (!call->has_ended && !is_fenced()) {
+        while (!call->has_ended && !is_quarantined()) {
             if (const std::uint64_t now_us = steady_us(); waited.elapsed_us(now_us) < request_timeout_us_) {
                 wait_until(call->ended, lock, now_us + client_poll_us);
                 continue;
             }
             lock.unlock();
-            fence();
+            quarantine();
             return false;
         }
         return call->has_ended;
@@ -285,7 +288,7 @@ private:
         return PolledStopwatch(steady_us());
     }
 
-    // Waits for a write that is slow, and lets measure() see it. Returns false if the disk was fenced first.
+    // Waits for a write that is slow, and lets measure() see it. Returns false if the disk was quarantined first.
     [[KVILT_NOINLINE]] bool wait_for_lane(WriteLane& lane, const std::shared_ptr<File>& file) {
         std::shared_ptr<Call> call;
         std::function<void()> on_return;
@@ -305,9 +308,9 @@ private:
             return true;
         }
         PolledStopwatch waited = begin_client_wait();
-        while (!is_fenced() && !lane.sleep_for_result(client_poll_us))
-            if (waited.elapsed_us(steady_us()) >= request_timeout_us_) fence();
-        if (is_fenced() && lane.abandon(std::move(on_return))) return false;
+        while (!is_quarantined() && !lane.sleep_for_result(client_poll_us))
+            if (waited.elapsed_us(steady_us()) >= request_timeout_us_) quarantine();
+        if (is_quarantined() && lane.abandon(std::move(on_return))) return false;
         std::unique_lock lock(mutex_);
         finish(call, lock);
         return true;
@@ -322,7 +325,7 @@ private:
             if (call->kind != CallKind::buffered) delay(*call);
             call->execute();
             lock.lock();
-            if (is_fenced()) { // the caller may have left, and the result may be a file whose closing hangs
+            if (is_quarantined()) { // the caller may have left, and the result may be a file whose closing hangs
                 lock.unlock();
                 call->drop_result();
                 lock.lock();
@@ -364,7 +367,7 @@ private:
     const std::uint64_t request_timeout_us_;
     const bool writes_inline_;
     std::shared_ptr<WriteLanes> lanes_; // null after shut_down()
-    std::atomic<bool> fenced_{false};
+    std::atomic<bool> quarantined_{false};
     std::atomic<std::uint64_t> inline_begun_{0};
     std::atomic<std::uint64_t> inline_ended_{0};
 
@@ -385,4 +388,4 @@ private:
     PolledStopwatch inline_stall_{steady_us()};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

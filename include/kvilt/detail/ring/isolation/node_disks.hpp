@@ -6,7 +6,7 @@
 
 #include <map>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Thread-safe.
 class NodeDisks {
@@ -36,7 +36,7 @@ public:
     // Fails while a call of an earlier engine may still change the files in `directory`.
     Result<void> check_not_hung(const std::string& directory) const {
         for (const auto& disk : all())
-            if (disk->directory() == directory && disk->is_hung()) return disk->fenced_error();
+            if (disk->directory() == directory && disk->is_hung()) return disk->quarantine_error();
         return {};
     }
 
@@ -62,9 +62,9 @@ public:
         files_ = std::move(files);
     }
 
-    void fence(const std::string& directory) const {
+    void quarantine(const std::string& directory) const {
         for (const auto& disk : all())
-            if (disk->directory() == directory) disk->fence();
+            if (disk->directory() == directory) disk->quarantine();
     }
 
     // The delay stays with the directory when its node restarts.
@@ -86,4 +86,4 @@ private:
     std::map<std::string, std::shared_ptr<InjectedDelay>> delays_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

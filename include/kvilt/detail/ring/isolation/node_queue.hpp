@@ -1,5 +1,5 @@
 // The bounded queue of requests for one node, and the threads that serve it.
-// docs/decisions/0075-requests-finish-at-their-quorum.md
+// docs/decisions/0075-finish-requests-at-their-quorum.md
 //
 // 1. Requests are applied in the order in which they were queued. One thread at a time has the *turn*, so a read sees
 //    the writes before it, and a follower receives its leader's writes in order.
@@ -19,7 +19,7 @@
 #include <deque>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Whether a request leaves the node's data unchanged.
 constexpr bool only_reads(MessageKind kind) noexcept {
@@ -29,7 +29,7 @@ constexpr bool only_reads(MessageKind kind) noexcept {
 // Thread-safe. Threads are started on demand, and end when they are idle.
 class NodeQueue {
 public:
-    using KeepWaiting = kvilt::detail::FunctionRef<bool()>; // polled every few milliseconds
+    using KeepWaiting = detail::FunctionRef<bool()>; // polled every few milliseconds
 
     NodeQueue(Endpoint& node, std::size_t bytes_max) : node_(node), bytes_max_(bytes_max) {
         running_.reserve(threads_max);
@@ -43,7 +43,7 @@ public:
         const auto threads = threads_.release();
         lock.unlock();
         work_.notify_all();
-        for (const kvilt::detail::Thread& thread : threads) thread.join();
+        for (const detail::Thread& thread : threads) thread.join();
     }
 
     // Whether a direct call could overtake a request that has not been applied yet.
@@ -120,7 +120,7 @@ private:
     };
 
     // One job on its thread.
-    struct Execution final : ReplySink, kvilt::detail::SyncObserver {
+    struct Execution final : ReplySink, detail::SyncObserver {
         Execution(NodeQueue& of, bool wanted) : queue(of), wants_reply(wanted) {}
 
         void reply(const Message& message) override {
@@ -212,4 +212,4 @@ private:
     ElasticThreads threads_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

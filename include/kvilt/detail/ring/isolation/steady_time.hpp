@@ -8,7 +8,7 @@
 #include <cstdint>
 #include <mutex>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Microseconds since an arbitrary point in the past.
 inline std::uint64_t steady_us() noexcept {
@@ -40,4 +40,4 @@ inline void wait_until(std::condition_variable& changed, std::unique_lock<std::m
         changed.wait_for(lock, std::chrono::microseconds(std::min(until_us - now_us, wait_us_max)));
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,12 +1,13 @@
 // Watches the disks of a ring in one process, and runs the gossip between its nodes.
-// docs/decisions/0075-requests-finish-at-their-quorum.md
+// docs/decisions/0075-finish-requests-at-their-quorum.md
 //
 // On each tick, the supervisor measures every disk, updates each node's DiskHealth, and runs each node's SWIM instance.
 // A node whose disk is slow or rejects writes reports itself as suspect. Requests avoid the nodes that most other nodes
 // suspect.
 //
 // 1. The supervisor never waits for a disk, an engine or the request gate, so it keeps working while they are stuck.
-// 2. It fences a disk only if that disk is an outlier or its node is being stopped. If all disks stall together, as on
+// 2. It quarantines a disk only if that disk is an outlier or its node is being stopped. If all disks stall together,
+// as on
 //    a shared device, crashing their nodes would gain nothing.
 #pragma once
 
@@ -21,7 +22,7 @@
 #include <functional>
 #include <list>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Thread-safe. The nodes, the disks and the network must outlive it.
 class Supervisor {
@@ -32,12 +33,11 @@ class Supervisor {
     };
 
 public:
-    Supervisor(NodeDisks& disks, const kvilt::detail::InProcessNetwork& network,
-               const replication::SlowDiskOptions& options)
+    Supervisor(NodeDisks& disks, const detail::InProcessNetwork& network, const replication::SlowDiskOptions& options)
         : disks_(disks), network_(network), options_(options) {}
 
     Result<void> start(Executor& executor) {
-        KVILT_TRY(kvilt::detail::start_worker(worker_, executor, [this] { tick(); }));
+        KVILT_TRY(detail::start_worker(worker_, executor, [this] { tick(); }));
         worker_->tick_every(tick_interval);
         return {};
     }
@@ -58,23 +58,24 @@ public:
         return liveness_of(status);
     }
 
-    static constexpr std::uint64_t impatient_timeout_us = 2'000'000;
+    static constexpr std::uint64_t short_timeout_us = 2'000'000;
 
     // Marks work that holds up an operator or the clients while it waits for a disk. Does nothing without a supervisor.
-    class [[nodiscard]] Impatience {
+    class [[nodiscard]] ScopedTimeout {
     public:
-        // Shortens the disk timeout of all running nodes to impatient_timeout_us.
-        explicit Impatience(Supervisor* supervisor) : Impatience(supervisor, {}, impatient_timeout_us) {}
-        // For a node that is being stopped: fences its disk after `timeout_us`, even if that is no outlier. If the disk
-        // is found to be slow in the meantime, impatient_timeout_us applies instead.
-        Impatience(Supervisor* supervisor, std::string directory, std::uint64_t timeout_us) : supervisor_(supervisor) {
+        // Shortens the disk timeout of all running nodes to short_timeout_us.
+        explicit ScopedTimeout(Supervisor* supervisor) : ScopedTimeout(supervisor, {}, short_timeout_us) {}
+        // For a node that is being stopped: quarantines its disk after `timeout_us`, even if that is no outlier. If the
+        // disk is found to be slow in the meantime, short_timeout_us applies instead.
+        ScopedTimeout(Supervisor* supervisor, std::string directory, std::uint64_t timeout_us)
+            : supervisor_(supervisor) {
             if (supervisor_ == nullptr) return;
             const std::lock_guard lock(supervisor_->mutex_);
             waiter_ = supervisor_->waiters_.insert(supervisor_->waiters_.end(), {std::move(directory), timeout_us});
         }
-        Impatience(const Impatience&) = delete;
-        Impatience& operator=(const Impatience&) = delete;
-        ~Impatience() {
+        ScopedTimeout(const ScopedTimeout&) = delete;
+        ScopedTimeout& operator=(const ScopedTimeout&) = delete;
+        ~ScopedTimeout() {
             if (supervisor_ == nullptr) return;
             const std::lock_guard lock(supervisor_->mutex_);
             supervisor_->waiters_.erase(waiter_);
@@ -89,7 +90,7 @@ private:
     static constexpr Duration tick_interval = 25ms;
     static constexpr std::uint64_t probe_interval_us = 250'000;
     // A waiter that is younger than this is probably not waiting for the stalled disk.
-    static constexpr std::uint64_t impatient_after_ticks = 20;
+    static constexpr std::uint64_t shorten_after_ticks = 20;
     // The time that a restarted node has to refute the news of its death.
     static constexpr std::uint64_t grace_us = 1'000'000;
 
@@ -115,12 +116,12 @@ private:
         time_queued_updates();
         for (Waiter& waiter : waiters_) ++waiter.ticks;
         for (const auto& disk : disks_.all())
-            if (!disk->is_fenced() && must_fence(*disk)) disk->fence();
+            if (!disk->is_quarantined() && must_quarantine(*disk)) disk->quarantine();
         gossip(now_us);
         for (std::uint32_t number = 0; number < nodes_.size(); ++number) {
             const Watched& each = nodes_[number];
             if (!each.swim) continue;
-            const bool is_slow = each.health.is_slow() || each.run.disk->is_fenced();
+            const bool is_slow = each.health.is_slow() || each.run.disk->is_quarantined();
             const bool is_suspect = (is_slow || now_us - each.started_us > grace_us) && most_suspect(NodeId{number});
             each.node->assess(each.run, {is_suspect, is_slow, each.measured.latency_us});
         }
@@ -163,7 +164,8 @@ private:
             if (!each.swim) continue;
             each.health.observe(now_us, each.measured.latency_us, typical_beside(*each.run.disk),
                                 each.node->queue().has_backlog());
-            each.swim->set_healthy(!each.health.is_slow() && !each.run.disk->is_fenced() && !each.is_failing(), now_us);
+            each.swim->set_healthy(!each.health.is_slow() && !each.run.disk->is_quarantined() && !each.is_failing(),
+                                   now_us);
             is_any_in_doubt = is_any_in_doubt || each.health.is_outlier() || each.health.is_slow();
         }
         for (Watched& each : nodes_)
@@ -180,7 +182,7 @@ private:
 
     std::ptrdiff_t count_working_beside(const NodeDisk& disk) const {
         return std::count_if(nodes_.begin(), nodes_.end(), [&](const Watched& each) {
-            return each.swim && each.run.disk.get() != &disk && !each.run.disk->is_fenced() && !each.is_failing();
+            return each.swim && each.run.disk.get() != &disk && !each.run.disk->is_quarantined() && !each.is_failing();
         });
     }
 
@@ -194,13 +196,13 @@ private:
             is_alone = is_alone && other->measure().stalled_us < stalled_us / 4;
         }
         const auto is_healthy_peer = [&](const Waiter& waiter) {
-            return waiter.directory != disk.directory() && waiter.timeout_us > impatient_timeout_us;
+            return waiter.directory != disk.directory() && waiter.timeout_us > short_timeout_us;
         };
-        return is_alone && stalled_us >= std::max(impatient_timeout_us, to_us(options_.latency_min)) &&
+        return is_alone && stalled_us >= std::max(short_timeout_us, to_us(options_.latency_min)) &&
                (count_working_beside(disk) != 0 || std::any_of(waiters_.begin(), waiters_.end(), is_healthy_peer));
     }
 
-    bool must_fence(NodeDisk& disk) const {
+    bool must_quarantine(NodeDisk& disk) const {
         const NodeDisk::Measurement measured = disk.measure();
         const std::uint64_t stalled_us = measured.stalled_us;
         if (stalled_us == 0) return false;
@@ -214,7 +216,7 @@ private:
         const bool is_running = node != nodes_.end();
         if (is_running && is_dispensable && std::min(node->update_wait_us, stalled_us) >= NodeDisk::client_patience_us)
             return true;
-        const bool is_known_hung = is_running && node->health.is_slow() && stalled_us >= impatient_timeout_us;
+        const bool is_known_hung = is_running && node->health.is_slow() && stalled_us >= short_timeout_us;
         // Maintenance probes and reads the directory of a running node through a NodeDisk of its own.
         const bool has_running_node = std::any_of(nodes_.begin(), nodes_.end(), [&](const Watched& each) {
             return each.run.disk != nullptr && each.run.disk->directory() == disk.directory();
@@ -223,7 +225,7 @@ private:
             if (waiter.directory == disk.directory())
                 return is_known_hung || stalled_us >= waiter.timeout_us || hangs_alone(disk, stalled_us);
             return waiter.directory.empty() && has_running_node && is_outlier && stalled_us >= waiter.timeout_us &&
-                   waiter.ticks > impatient_after_ticks;
+                   waiter.ticks > shorten_after_ticks;
         });
     }
 
@@ -256,7 +258,7 @@ private:
     }
 
     NodeDisks& disks_;
-    const kvilt::detail::InProcessNetwork& network_;
+    const detail::InProcessNetwork& network_;
     const replication::SlowDiskOptions options_;
     mutable std::mutex mutex_{};
     std::deque<Watched> nodes_{};
@@ -264,4 +266,4 @@ private:
     std::unique_ptr<Worker> worker_; // declared last, because it uses the other fields
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

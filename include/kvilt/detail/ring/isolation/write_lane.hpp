@@ -1,5 +1,5 @@
 // Hands a client's WAL append to another thread, without allocating and usually without a context switch.
-// docs/decisions/0088-clients-make-no-blocking-system-calls.md
+// docs/decisions/0088-keep-clients-out-of-blocking-system-calls.md
 //
 // Waking a thread takes much longer than a write to the page cache, so both sides spin briefly before they sleep. The
 // disks of a ring share their lanes, so that one spinning thread serves all replicas of a write.
@@ -18,7 +18,7 @@
 #include <exception>
 #include <memory>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Thread-safe. Must be owned by a shared_ptr.
 class WriteLane : public std::enable_shared_from_this<WriteLane> {
@@ -107,7 +107,7 @@ private:
         if (!is_posted_.load()) return true; // the thread made the write before it ended
         if (thread_) std::exchange(thread_, std::nullopt)->join();
         KVILT_TRY_BLOCK {
-            thread_ = kvilt::detail::Thread::start([self = shared_from_this()] { self->work(); });
+            thread_ = detail::Thread::start([self = shared_from_this()] { self->work(); });
         }
         KVILT_CATCH(...) {}
         thread_runs_ = thread_.has_value();
@@ -152,7 +152,7 @@ private:
     std::condition_variable posted_{};
     std::condition_variable ended_{};
     std::function<void()> on_return_{};
-    std::optional<kvilt::detail::Thread> thread_{};
+    std::optional<detail::Thread> thread_{};
     bool thread_runs_ = false;
     bool stopping_ = false;
 
@@ -195,4 +195,4 @@ private:
     std::array<std::shared_ptr<WriteLane>, 8> lanes_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,6 +1,6 @@
 // Messages of follower catch-up. The coordinating operation fetches the missing writes from the leader and forwards
 // them to the follower.
-// docs/decisions/0011-leader-and-followers.md
+// docs/decisions/0011-apply-rafts-rules-to-the-replicas.md
 #pragma once
 
 #include <kvilt/detail/ring/leader/position.hpp>
@@ -8,7 +8,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Progress of a scan over a group's shards. `shard` is an index into the group; one past the last shard means that the
 // scan is finished.
@@ -61,7 +61,7 @@ struct CatchUpChunk {
     KVILT_DECL static std::optional<CatchUpChunk> decode(Bytes encoded);
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/ring/leader/catch_up_chunk.ipp>

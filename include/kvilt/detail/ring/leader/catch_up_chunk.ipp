@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/ring/leader/catch_up_chunk.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL void Cursor::append_to(std::string& to) const {
     coding::append(to, shard);
@@ -68,4 +68,4 @@ KVILT_DECL std::optional<CatchUpChunk> CatchUpChunk::decode(Bytes encoded) {
     return chunk;
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -15,7 +15,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Nothing is written unless the verdict is `committed`.
 enum class Verdict : std::uint8_t {
@@ -42,7 +42,8 @@ bool for_each_write(Bytes records, Visit visit) {
     if (reinterpret_cast<std::uintptr_t>(records.data()) % alignof(LogRecord) != 0) return records.empty();
     while (records.size() >= sizeof(LogRecord)) {
         const auto& record = *reinterpret_cast<const LogRecord*>(records.data());
-        if (record.bytes() > records.size() || (record.kind() != Kind::put && record.kind() != Kind::tombstone))
+        if (record.bytes() > records.size() ||
+            (record.kind() != RecordKind::put && record.kind() != RecordKind::tombstone))
             return false;
         visit(record);
         records.remove_prefix(record.bytes());
@@ -106,4 +107,4 @@ private:
     std::string bytes_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -2,7 +2,7 @@
 // docs/design/ring_commits.md
 #pragma once
 
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/ring/leader/commit.hpp>
 #include <kvilt/detail/ring/leader/expiry_check.hpp>
 #include <kvilt/detail/ring/leader/group_state.hpp>
@@ -11,7 +11,7 @@
 
 #include <algorithm>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 template <class P>
 using ExpiryCheckOf = ExpiryCheck<typename P::Threads, typename P::Conflict>;
@@ -58,7 +58,7 @@ private:
         if (read_until <= has_expired_.now()) return Verdict::conflict;
         if (!state_.history().contains(snapshot, state_.position()) || !recent_.contains_all_after(snapshot.sequence))
             return Verdict::too_old;
-        const kvilt::detail::LeanVector<Bytes> written = recent_.sorted_keys_after(snapshot.sequence);
+        const detail::LeanVector<Bytes> written = recent_.sorted_keys_after(snapshot.sequence);
         while (!written.empty() && terms.ok() && !terms.rest().empty()) {
             const CommitCondition::Term read = CommitCondition::read_term(terms);
             const Bytes* const first = std::lower_bound(written.begin(), written.end(), read.key);
@@ -75,4 +75,4 @@ private:
     const ExpiryCheckOf<P>& has_expired_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -8,7 +8,7 @@
 
 #include <algorithm>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A row and its index entries are erased one by one after they have expired. If the wall clock then steps back, the
 // rest must not reappear. So once a deadline has been seen to pass, it stays passed for all cells that the group had at
@@ -40,4 +40,4 @@ private:
     typename LeaderLeases<Threads>::Expired earlier_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

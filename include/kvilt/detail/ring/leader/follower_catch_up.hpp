@@ -1,5 +1,5 @@
 // Catches followers up with their leader.
-// docs/decisions/0011-leader-and-followers.md
+// docs/decisions/0011-apply-rafts-rules-to-the-replicas.md
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 struct FollowerProgress {
     NodeId node{};
@@ -280,4 +280,4 @@ private:
     bool syncs_ = false;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 struct TombstoneSweep {
     NodeId follower;
@@ -311,4 +311,4 @@ private:
     Result<void> result_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

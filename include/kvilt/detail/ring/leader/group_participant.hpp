@@ -1,8 +1,8 @@
 // One node's role in a replica group: voter, leader or follower.
-// docs/decisions/0011-leader-and-followers.md
+// docs/decisions/0011-apply-rafts-rules-to-the-replicas.md
 #pragma once
 
-#include <kvilt/detail/core/fence.hpp>
+#include <kvilt/detail/core/schema_check.hpp>
 #include <kvilt/detail/ring/leader/catch_up_chunk.hpp>
 #include <kvilt/detail/ring/leader/commit_validator.hpp>
 #include <kvilt/detail/ring/leader/group_state.hpp>
@@ -22,7 +22,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Progress of a paged catch-up on the follower: see CatchUpChunk.
 struct CatchUpSession {
@@ -202,7 +202,7 @@ public:
     // If the value of `key` has expired, erases it with the group's next write. Sets `current` to the key's
     // cell, which a concurrent write may have replaced. Does nothing if this node does not lead.
     Result<void> expire(ShardId shard, Bytes key, const ExpiryCheckOf<P>& has_expired, CellBuffer& current) {
-        if (kvilt::detail::NoWait::is_active()) return kvilt::detail::would_wait(); // a read must not block on a write
+        if (detail::NoWait::is_active()) return detail::would_wait(); // a read must not block on a write
         const std::lock_guard lock(mutex_);
         KVILT_TRY(state_.reload_after_failure());
         if (leading_term() == 0) return {};
@@ -210,7 +210,7 @@ public:
                          replica_store_.read_cold(shard, key, [&](const Cell& cell) { current.assign(cell); }));
         if (!present || !has_expired(*current.cell())) return {};
         std::string scratch;
-        current.assign(C::make(next_position(), Kind::tombstone, {}, scratch));
+        current.assign(C::make(next_position(), RecordKind::tombstone, {}, scratch));
         return write_as_leader(shard, key, *current.cell());
     }
 
@@ -231,7 +231,7 @@ public:
     // ---- snapshots. Call these in a NoWait scope, in which they give up rather than wait for the disk.
 
     // If this node leads, sets the pin and calls pin_followers() with its position, before any later write is ordered.
-    bool pin_as_leader(Pin& pin, kvilt::detail::FunctionRef<void(Position)> pin_followers) {
+    bool pin_as_leader(Pin& pin, detail::FunctionRef<void(Position)> pin_followers) {
         const auto lock = lock_for_client();
         if (!lock || leading_term() == 0 || !state_.reload_after_failure()) return false;
         pin.set(replica_store_.engine());
@@ -339,7 +339,7 @@ private:
 
     // For calls that may run on a client's thread. The owner of the lock may be waiting for the disk.
     Result<std::unique_lock<typename P::Threads::Mutex>> lock_for_client() const {
-        if (!kvilt::detail::lock_unless_stuck(mutex_)) return kvilt::detail::would_wait();
+        if (!detail::lock_unless_stuck(mutex_)) return detail::would_wait();
         return std::unique_lock(mutex_, std::adopt_lock);
     }
 
@@ -363,7 +363,7 @@ private:
     void step_down() noexcept { leading_term_.store(0, std::memory_order_release); }
 
     Result<void> grant_vote(const Leader& leader) {
-        if (kvilt::detail::NoWait::is_active()) return kvilt::detail::would_wait();
+        if (detail::NoWait::is_active()) return detail::would_wait();
         step_down();
         session_.reset();
         return state_.set_voted_for(leader);
@@ -380,14 +380,15 @@ private:
 
     Position next_position() const noexcept { return {leading_term(), state_.position().sequence + 1}; }
 
-    // Returns whether this node leads. Fails if a fence of the request is broken; the check is atomic with the write.
+    // Returns whether this node leads. Fails if a schema check of the request is broken; the check is atomic with the
+    // write.
     Result<bool> may_order(const Message& request) {
         KVILT_TRY(state_.reload_after_failure());
         // A leader that has recovered from a failure has probably been replaced without being able to record that.
         if (replica_store_.engine().failures() != failures_at_election_ && replica_store_.engine().healthy())
             step_down();
         if (leading_term() == 0) return false;
-        for (const kvilt::detail::Fence* const fence : request.fences) KVILT_TRY(fence->check());
+        for (const detail::SchemaCheck* const schema_check : request.schema_checks) KVILT_TRY(schema_check->check());
         return true;
     }
 
@@ -498,7 +499,7 @@ private:
                         return false;
                     }
                     if (C::position(cell) <= position) return true;
-                    const Kind kind = C::values(cell) == 0 ? Kind::tombstone : Kind::put;
+                    const RecordKind kind = C::values(cell) == 0 ? RecordKind::tombstone : RecordKind::put;
                     records.add(replica_store_.stored(shard, key),
                                 C::make({term, ++last}, kind, cell.value, scratch, C::deadline(cell)));
                     keys.emplace_back(key);
@@ -632,4 +633,4 @@ private:
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable typename P::Threads::Mutex mutex_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

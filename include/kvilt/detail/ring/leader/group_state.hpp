@@ -1,5 +1,5 @@
 // A node's persistent state for one group: its vote, its position and the term history.
-// docs/decisions/0011-leader-and-followers.md
+// docs/decisions/0011-apply-rafts-rules-to-the-replicas.md
 #pragma once
 
 #include <kvilt/detail/ring/leader/position.hpp>
@@ -11,7 +11,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Records, for group G:
 // - vote/G: u64, term << 16 | node. The latest vote; the node rejects leaders of earlier terms.
@@ -118,7 +118,7 @@ private:
     // Calls use(Bytes) with the record, unless it is empty.
     template <class Use>
     Result<void> read(const std::string& name, Use use) const {
-        KVILT_TRY(kvilt::detail::view_value(replica_store_.engine(), StoredKey::own(name), {}, [&](Bytes value) {
+        KVILT_TRY(detail::view_value(replica_store_.engine(), StoredKey::own(name), {}, [&](Bytes value) {
             if (!value.empty()) use(value);
         }));
         return {};
@@ -169,4 +169,4 @@ private:
     bool loaded_ = false;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

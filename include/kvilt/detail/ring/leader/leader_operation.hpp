@@ -1,5 +1,5 @@
 // Base class for operations that need a group's leader: leader discovery and leader election.
-// docs/decisions/0011-leader-and-followers.md
+// docs/decisions/0011-apply-rafts-rules-to-the-replicas.md
 #pragma once
 
 #include <kvilt/detail/ring/leader/parallel_operation.hpp>
@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 struct PollReply {
     NodeId node;
@@ -351,4 +351,4 @@ private:
     std::vector<NodeId> granted_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

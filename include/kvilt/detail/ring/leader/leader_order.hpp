@@ -9,7 +9,7 @@
 
 #include <string>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Replaces the store's conflict policy C in the engines of such a ring. A single node orders the writes to a key, so
 // there are no concurrent writes to merge. C determines only whether a write must name the version that it replaces,
@@ -24,7 +24,7 @@ struct LeaderOrder {
     static constexpr std::string_view name = C::name;
     static constexpr std::string_view format = "leader_order/1";
     static constexpr Capabilities provides = C::provides | Capabilities{Capability::expires};
-    static constexpr Capabilities needs = C::needs;
+    static constexpr Capabilities needs = detail::needs_of<C>;
     static constexpr bool total_order = true;
     static constexpr std::size_t stamp_bytes = Position::bytes + 1;
     static constexpr bool compares = C::total_order && requires { requires C::needs_current_value; };
@@ -57,7 +57,7 @@ struct LeaderOrder {
     }
 
     static bool well_formed(const Cell& cell) noexcept {
-        if (cell.kind != Kind::put) return false;
+        if (cell.kind != RecordKind::put) return false;
         if (cell.stamp.size() != stamp_bytes && (deadline(cell) == no_deadline || erased(cell))) return false;
         if (position(cell).term == 0 || position(cell).sequence == 0) return false;
         const auto flags = static_cast<std::uint8_t>(cell.stamp.back());
@@ -85,17 +85,17 @@ struct LeaderOrder {
         }
     }
 
-    static Cell make(Position at, Kind kind, Bytes value, std::string& scratch, Deadline deadline = no_deadline) {
-        const bool erases = kind == Kind::tombstone;
+    static Cell make(Position at, RecordKind kind, Bytes value, std::string& scratch, Deadline deadline = no_deadline) {
+        const bool erases = kind == RecordKind::tombstone;
         scratch.clear();
         at.append_to(scratch);
         if (!erases && deadline != no_deadline) coding::append(scratch, deadline);
         scratch.push_back(erases ? '\1' : '\0');
-        return {Kind::put, scratch, erases ? Bytes() : value};
+        return {RecordKind::put, scratch, erases ? Bytes() : value};
     }
 
     // Creates the cell that the leader of term `by.incarnation` would write after sequence number `by.time`.
-    static Result<Cell> write(const Cell* current, Bytes context, const WriteStamp& by, Kind kind, Bytes value,
+    static Result<Cell> write(const Cell* current, Bytes context, const WriteStamp& by, RecordKind kind, Bytes value,
                               std::string& scratch) {
         KVILT_TRY(check(current, context));
         return make({by.incarnation, by.time + 1}, kind, value, scratch, by.deadline);
@@ -113,19 +113,17 @@ private:
     }
 };
 
-namespace detail {
 template <ConflictPolicy C, ReplicationKind kind>
-struct StoredConflictPolicy {
+struct StoredConflictPolicyOf {
     using type = C;
 };
 template <ConflictPolicy C>
-struct StoredConflictPolicy<C, ReplicationKind::leader> {
+struct StoredConflictPolicyOf<C, ReplicationKind::leader> {
     using type = LeaderOrder<C>;
 };
-} // namespace detail
 
 // The conflict policy with which a store's engines keep their records: C, or LeaderOrder<C> in a ring with leaders.
 template <ConflictPolicy C, ReplicationPolicy R>
-using StoredConflictPolicy = typename detail::StoredConflictPolicy<C, R::kind>::type;
+using StoredConflictPolicy = typename StoredConflictPolicyOf<C, R::kind>::type;
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Asks the leader for the data and, in parallel, asks the followers to confirm that they still accept its term. As many
 // replicas as the plan requires must confirm the term and must have all writes up to the one returned; the operation
@@ -292,4 +292,4 @@ private:
     bool more_ = false;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

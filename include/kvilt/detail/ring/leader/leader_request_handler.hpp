@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Forwards requests that do not involve leaders to the common RequestHandler, but rejects any that would bypass the
 // leader's write order. Thread-safe under threads::Many.
@@ -470,4 +470,4 @@ private:
     std::vector<std::unique_ptr<Group>> groups_{}; // null for groups that this node is not in
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -12,7 +12,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The leader creates the cell, which fixes its position in the write order, and the coordinator replicates it to the
 // followers. If the leader rejects the write, nothing was written. If its reply is lost, or too few replicas
@@ -36,7 +36,7 @@ public:
         if (!sent_)
             return this->fail(Errc::unavailable, "write",
                               "the key's leader is not responding; nothing was written: try again");
-        this->fail(Errc::unknown, "write",
+        this->fail(Errc::outcome_unknown, "write",
                    std::to_string(written_.replicas) + " of " + std::to_string(needed_) +
                        " required nodes responded; the write may have taken effect or may still do so: repeat it only "
                        "if it is idempotent");
@@ -77,7 +77,7 @@ private:
         update.payload = request_.value;
         update.deadline = request_.deadline;
         update.sync = request_.sync;
-        update.fences = request_.fences;
+        update.schema_checks = request_.schema_checks;
         if (const Commit* const commit = request_.commit) {
             update.is_commit = true;
             update.context = commit->condition;
@@ -184,4 +184,4 @@ private:
     WriteSummary written_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

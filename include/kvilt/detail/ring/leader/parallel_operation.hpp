@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 enum class Purpose : std::uint8_t {
     poll_voters, // who leads, and which replica has the latest position?
@@ -240,4 +240,4 @@ private:
     std::unique_lock<typename Coordinator::Mutex> session_turn_{}; // locked before turn_
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

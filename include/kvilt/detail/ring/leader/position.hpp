@@ -1,5 +1,5 @@
 // A replica's position in its group's write order (Raft's term and log index), and the history of terms.
-// docs/decisions/0011-leader-and-followers.md
+// docs/decisions/0011-apply-rafts-rules-to-the-replicas.md
 #pragma once
 
 #include <kvilt/detail/core/coding.hpp>
@@ -10,7 +10,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A group's writes are numbered without gaps, and a term has at most one leader. A position therefore identifies one
 // write and all writes before it.
@@ -146,4 +146,4 @@ struct GroupStatus {
     }
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -12,7 +12,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Holds all writes after the sequence number `floor`. Drops the oldest when the count or byte limit is exceeded. The
 // keys of a commit share a sequence number, and count as one write.
@@ -71,8 +71,8 @@ public:
     }
 
     // The views are valid until the next change.
-    kvilt::detail::LeanVector<Bytes> sorted_keys_after(std::uint64_t sequence) const {
-        kvilt::detail::LeanVector<Bytes> keys;
+    detail::LeanVector<Bytes> sorted_keys_after(std::uint64_t sequence) const {
+        detail::LeanVector<Bytes> keys;
         for (auto write = writes_.rbegin(); write != writes_.rend() && write->sequence > sequence; ++write)
             keys.push_back(write->key);
         std::sort(keys.begin(), keys.end());
@@ -96,4 +96,4 @@ private:
     std::uint64_t floor_ = 0;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

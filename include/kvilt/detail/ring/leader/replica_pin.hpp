@@ -9,7 +9,7 @@
 #include <mutex>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 template <class Engine>
 class ReplicaPin;
@@ -79,7 +79,7 @@ private:
     ReplicaPin* previous_ = nullptr;
     ReplicaPin* next_ = nullptr;
     std::atomic<bool> is_set_{false};
-    kvilt::detail::CreatorProcess creator_{};
+    detail::CreatorProcess creator_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

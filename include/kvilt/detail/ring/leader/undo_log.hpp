@@ -8,7 +8,7 @@
 #include <set>
 #include <span>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // An undo record holds the key's previous cell, or has no stamp if there was none. The records count only while
 // GroupState::fallback() is set. They are written atomically with the first change to their key. Not thread-safe.
@@ -22,7 +22,7 @@ public:
     // needless, because the key already has the cell `next`.
     Result<bool> save(EngineBatch& records, ShardId shard, Bytes key, const Cell* next) const {
         const StoredKey undo_key = replica_store_.undo_key(shard, key);
-        KVILT_TRY_ASSIGN(is_saved, kvilt::detail::view_value(replica_store_.engine(), undo_key, {}, [](Bytes) {}));
+        KVILT_TRY_ASSIGN(is_saved, detail::view_value(replica_store_.engine(), undo_key, {}, [](Bytes) {}));
         if (is_saved) return true;
         bool differs = true;
         KVILT_TRY_ASSIGN(exists, replica_store_.read_cold(shard, key, [&](const Cell& cell) {
@@ -64,4 +64,4 @@ private:
     std::span<const ShardId> shards_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

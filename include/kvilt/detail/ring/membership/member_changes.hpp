@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Drives MemberTableOperation for a ring in one process. Client requests do not fail during a change: they wait at the
 // gate while a fence is in progress, and a read that needs a replica waits until its shard has arrived.
@@ -56,7 +56,7 @@ public:
         KVILT_TRY(check_member(node));
         MemberChange change{.kind = MemberChange::Kind::remove, .node = node};
         {
-            const auto impatience = cluster_.lifecycle().before_stopping(node, NodeFiles::abandoned);
+            const auto short_timeout = cluster_.lifecycle().before_stopping(node, NodeFiles::abandoned);
             const Lock lock(cluster_);
             KVILT_TRY(cluster_.nodes().check_none_congested(node));
             KVILT_TRY_ASSIGN(lost, prepare_removal(change));
@@ -74,7 +74,7 @@ public:
     Result<RebuildReport> replace(NodeId node, NodeSpec spec) {
         KVILT_TRY(check_member(node));
         KVILT_TRY(check_capacity(spec.capacity));
-        const auto impatience = cluster_.lifecycle().before_stopping(node, NodeFiles::abandoned);
+        const auto short_timeout = cluster_.lifecycle().before_stopping(node, NodeFiles::abandoned);
         const Lock lock(cluster_);
         cluster_.opener().keep_path(spec);
         if (cluster_.opener().is_in(node, spec))
@@ -157,9 +157,9 @@ private:
 
     struct Lock {
         explicit Lock(Cluster<Ring>& cluster)
-            : impatience(cluster.nodes().supervisor()), maintenance(cluster.upkeep().members_mutex),
+            : short_timeout(cluster.nodes().supervisor()), maintenance(cluster.upkeep().members_mutex),
               others(cluster.operator_mutex()), reserve(cluster.opener().use_reserve()) {}
-        Supervisor::Impatience impatience; // clients wait for a change, so it must not wait long for a hung disk
+        Supervisor::ScopedTimeout short_timeout; // clients wait for a change, so it must not wait long for a hung disk
         std::lock_guard<typename Ring::Threads::Mutex> maintenance, others;
         engine::ReserveAccess reserve;
     };
@@ -188,7 +188,7 @@ private:
         return failure(Errc::invalid_argument, "look up node", "there is no " + name_of(node) + " in this ring");
     }
     static Result<void> check_capacity(double capacity) {
-        if (!kvilt::detail::is_nan(capacity) && capacity >= 1e-9 && capacity <= 1e9) return {};
+        if (!detail::is_nan(capacity) && capacity >= 1e-9 && capacity <= 1e9) return {};
         return failure(Errc::invalid_argument, "set capacity", "the capacity must be between 1e-9 and 1e9");
     }
     // Every node except `dead` must be running, because each has to store the new member table.
@@ -320,7 +320,7 @@ private:
         Clock& clock = *cluster_.upkeep().environment.clock;
         MoveReport report{.node = change.node};
         const ActiveChange active(cluster_);
-        const kvilt::detail::RunningCallback running(&cluster_);
+        const detail::RunningCallback running(&cluster_);
         for (bool settled = false; !settled;) {
             std::uint64_t began_us = 0;
             {
@@ -425,4 +425,4 @@ struct NoMemberChanges {
     static Result<RebuildReport> replace(const auto&...) { return RebuildReport(); }
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

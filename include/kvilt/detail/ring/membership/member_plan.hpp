@@ -1,5 +1,5 @@
 // Decides which shards move when the members of a ring change.
-// docs/decisions/0042-a-shard-moves-by-a-fence.md
+// docs/decisions/0042-move-shards-with-a-versioned-member-table-and-a-fence.md
 #pragma once
 
 #include <kvilt/core/result.hpp>
@@ -12,7 +12,7 @@
 #include <tuple>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A change requested by an operator.
 struct MemberChange {
@@ -31,7 +31,7 @@ struct MemberChange {
     NodeId node = no_node;
     NodeSpec spec{}; // for join, specify and replace
     std::vector<std::string> keys{};
-    std::vector<ShardSplit> splits{};
+    std::vector<shards::ShardSplit> splits{};
     std::vector<ShardMove> moves{};
     std::size_t copies = 0;
 };
@@ -116,8 +116,6 @@ KVILT_DECL void end_moves(MemberTable& table);
 // again, and its shard is moved later.
 KVILT_DECL void undo_moves(MemberTable& table, NodeId node);
 
-namespace detail {
-
 // Reverses the moves to a dead node. The original source becomes the receiver, since it lacks the writes made since the
 // move began.
 KVILT_DECL void reverse_moves_to(MemberTable& table, NodeId dead);
@@ -135,8 +133,6 @@ KVILT_DECL void drop_replicas(MemberTable& table, std::size_t copies);
 // Raises the replication factor. The new replicas are assigned to dead placeholder nodes, so the ordinary replacement
 // of dead nodes moves them to live ones.
 KVILT_DECL void add_replicas(MemberTable& table, std::size_t copies, NodeId fresh);
-
-} // namespace detail
 
 // Returns whether the table reflects all of a change that apply() has started.
 KVILT_DECL bool is_complete(const MemberChange& change, const MemberTable& table) noexcept;
@@ -160,7 +156,7 @@ std::uint64_t remaining_moves(const Placement& placement) {
     }
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/ring/membership/member_plan.ipp>

@@ -4,7 +4,7 @@
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/ring/membership/member_plan.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL Neighbours neighbours(const MemberTable& table, std::span<const NodeId> replicas, NodeId from, NodeId node) {
     Neighbours neighbours;
@@ -136,7 +136,7 @@ KVILT_DECL bool MovePlan::is_better(ShardId shard, NodeId from, NodeId a, NodeId
 }
 
 KVILT_DECL Neighbours MovePlan::neighbours(ShardId shard, NodeId from, NodeId node) const {
-    return cluster::neighbours(table_, table_.replicas_of(shard), from, node);
+    return ring::neighbours(table_, table_.replicas_of(shard), from, node);
 }
 
 KVILT_DECL void list_move(MemberTable& table, const ShardMove& move) {
@@ -179,9 +179,9 @@ KVILT_DECL void undo_moves(MemberTable& table, NodeId node) {
     });
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
-namespace kvilt::cluster::detail {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL void reverse_moves_to(MemberTable& table, NodeId dead) {
     std::erase_if(table.moves, [&](ShardMove& move) {
@@ -198,11 +198,11 @@ KVILT_DECL void reverse_moves_to(MemberTable& table, NodeId dead) {
 }
 
 KVILT_DECL Result<void> split(const MemberChange& change, MemberTable& table) {
-    if (table.shards() + change.splits.size() > shards_max)
+    if (table.shards() + change.splits.size() > shards::shards_max)
         return failure(Errc::invalid_argument, "split shard",
-                       "a ring can have at most " + std::to_string(shards_max) + " shards, and this one already has " +
-                           std::to_string(table.shards()));
-    for (const ShardSplit& split : change.splits) {
+                       "a ring can have at most " + std::to_string(shards::shards_max) +
+                           " shards, and this one already has " + std::to_string(table.shards()));
+    for (const shards::ShardSplit& split : change.splits) {
         table.splits.push_back(split);
         for (std::size_t copy = 0; copy < table.copies; ++copy)
             table.replicas.push_back(table.replicas[split.shard * table.copies + copy]);
@@ -269,9 +269,9 @@ KVILT_DECL void add_replicas(MemberTable& table, std::size_t copies, NodeId fres
     table.copies = copies;
 }
 
-} // namespace kvilt::cluster::detail
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL bool is_complete(const MemberChange& change, const MemberTable& table) noexcept {
     return std::none_of(change.moves.begin(), change.moves.end(), [&](const ShardMove& move) {
@@ -285,8 +285,8 @@ KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table, bo
         return failure(Errc::invalid_argument, "change members", std::move(why));
     };
     if (change.kind == Kind::none) return {};
-    if (change.kind == Kind::split) return detail::split(change, table);
-    if (change.kind == Kind::move) return detail::move_next(change, table);
+    if (change.kind == Kind::split) return ring::split(change, table);
+    if (change.kind == Kind::move) return ring::move_next(change, table);
     if (change.kind == Kind::copies) {
         std::size_t nodes = 0;
         for (const MemberTable::Member& member : table.members) nodes += member.state == MemberState::present;
@@ -294,8 +294,8 @@ KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table, bo
             return refuse(std::to_string(change.copies) +
                           " replicas per key require at least that many nodes, but the ring has " +
                           std::to_string(nodes) + ": add nodes with join() first");
-        if (change.copies < table.copies) detail::drop_replicas(table, change.copies);
-        if (change.copies > table.copies) detail::add_replicas(table, change.copies, change.node);
+        if (change.copies < table.copies) ring::drop_replicas(table, change.copies);
+        if (change.copies > table.copies) ring::add_replicas(table, change.copies, change.node);
         return {};
     }
     const std::uint32_t number = change.node.number;
@@ -332,8 +332,8 @@ KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table, bo
                       " the ring would have only " + std::to_string(others) +
                       " nodes: replace() the node, or join() another one first");
     member.state = change.kind == Kind::leave ? MemberState::leaving : MemberState::dead;
-    if (change.kind == Kind::remove) detail::reverse_moves_to(table, change.node);
+    if (change.kind == Kind::remove) ring::reverse_moves_to(table, change.node);
     return {};
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

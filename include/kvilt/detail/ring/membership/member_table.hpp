@@ -1,6 +1,6 @@
 // The member table of a ring whose membership has changed: every node that it ever had, the replicas of each shard, and
 // the moves in progress.
-// docs/decisions/0042-a-shard-moves-by-a-fence.md
+// docs/decisions/0042-move-shards-with-a-versioned-member-table-and-a-fence.md
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 enum class MemberState : std::uint8_t {
     present,
@@ -45,10 +45,10 @@ struct MemberTable {
     std::uint64_t version = 0;       // the fence epoch that began with this table; 0: there is no table
     std::uint64_t moves_version = 0; // the version that first listed the current moves
     std::size_t copies = 1;
-    std::vector<Member> members{};    // indexed by node number; numbers are never reused
-    std::vector<NodeId> replicas{};   // `copies` entries per shard
-    std::vector<ShardMove> moves{};   // at most one per shard, ascending
-    std::vector<ShardSplit> splits{}; // oldest first
+    std::vector<Member> members{};            // indexed by node number; numbers are never reused
+    std::vector<NodeId> replicas{};           // `copies` entries per shard
+    std::vector<ShardMove> moves{};           // at most one per shard, ascending
+    std::vector<shards::ShardSplit> splits{}; // oldest first
 
     std::size_t shards() const noexcept { return replicas.size() / copies; }
     std::span<const NodeId> replicas_of(ShardId shard) const noexcept {
@@ -102,7 +102,7 @@ private:
     }
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/ring/membership/member_table.ipp>

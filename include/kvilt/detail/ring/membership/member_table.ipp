@@ -4,7 +4,7 @@
 #include <kvilt/detail/core/floats.hpp>
 #include <kvilt/detail/ring/membership/member_table.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL std::string MemberTable::encode() const {
     std::string encoded;
@@ -29,7 +29,7 @@ KVILT_DECL std::string MemberTable::encode() const {
         coding::append_varint(encoded, move.to.number);
     }
     coding::append_varint(encoded, splits.size());
-    for (const ShardSplit& split : splits) {
+    for (const shards::ShardSplit& split : splits) {
         coding::append_varint(encoded, split.shard);
         coding::append_length_prefixed(encoded, split.key);
     }
@@ -52,8 +52,7 @@ KVILT_DECL std::optional<MemberTable> MemberTable::decode(Bytes encoded) {
         if (state > static_cast<std::uint8_t>(MemberState::unused)) return {};
         member.state = static_cast<MemberState>(state);
         member.spec.capacity = std::bit_cast<double>(reader.fixed<std::uint64_t>());
-        if (kvilt::detail::is_nan(member.spec.capacity) || member.spec.capacity <= 0 ||
-            member.spec.capacity >= capacity_max)
+        if (detail::is_nan(member.spec.capacity) || member.spec.capacity <= 0 || member.spec.capacity >= capacity_max)
             return {};
         member.spec.directory = reader.length_prefixed();
         member.spec.rack = reader.length_prefixed();
@@ -101,4 +100,4 @@ KVILT_DECL bool MemberTable::is_consistent() const noexcept {
     return true;
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,5 +1,5 @@
 // Changes a ring's membership and moves shards accordingly, a few at a time.
-// docs/decisions/0042-a-shard-moves-by-a-fence.md
+// docs/decisions/0042-move-shards-with-a-versioned-member-table-and-a-fence.md
 #pragma once
 
 #include <kvilt/detail/ring/membership/member_plan.hpp>
@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // To change a ring, run this operation with the change until applied(), and then without a change until settled().
 // After each run, every node for which Member::receives() is true runs Member::receive_shards() and, if that succeeds,
@@ -27,7 +27,7 @@ namespace kvilt::cluster {
 // one that is being removed or replaced, and those in `lost`, which have also lost their disks.
 //
 // In a ring with leaders, a receiver does not count as a replica until the next table commits its move:
-// docs/decisions/0045-groups-only-split.md
+// docs/decisions/0045-never-merge-replica-groups.md
 template <class Coordinator>
 class MemberTableOperation final : public SequentialOperation<Coordinator> {
 public:
@@ -222,4 +222,4 @@ private:
     std::string times_{};         // must stay valid until the message is sent
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

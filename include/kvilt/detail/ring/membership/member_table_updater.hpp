@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 template <class Ring>
 class Cluster;
@@ -61,7 +61,7 @@ public:
     Result<void> receive_shards(See see) {
         return nodes_.each([&](NodeId node, auto& member) -> Result<void> {
             if (!member.receives_shards()) return {};
-            if constexpr (!Ring::has_leader) inherit_doubts(node, member);
+            if constexpr (!Ring::has_leader) inherit_dirtiness(node, member);
             const std::size_t moves = member.received_moves();
             auto operation = member.receive_shards();
             const Result<void>& done = operation.run();
@@ -164,7 +164,7 @@ private:
                 receivers.insert(move.to);
         for (const NodeId node : receivers)
             if (!tries_now || !cluster_.scheduler().repairer().catch_up_follower(node))
-                nodes_.slot(node).change_record([](NodeRecord& record) { ++record.doubts; });
+                nodes_.slot(node).change_record([](NodeRecord& record) { ++record.dirty_epoch; });
     }
 
     // Returns the member that is down or cannot write, or no_node unless there is exactly one.
@@ -181,18 +181,18 @@ private:
 
     // A receiver may lack whatever its sources had missed when the moves began. From then on, it gets the writes
     // itself.
-    void inherit_doubts(NodeId receiver, const Member<Ring>& member) {
+    void inherit_dirtiness(NodeId receiver, const Member<Ring>& member) {
         auto& slot = nodes_.slot(receiver);
-        if (slot.record().doubted_moves == member.moves_version()) return;
+        if (slot.record().dirtied_by_moves == member.moves_version()) return;
         const DirtyReplicas dirty(cluster_);
         for (const auto& [source, shards] : member.shards_by_source()) {
             const NodeRecord from = nodes_.slot(source).record();
             const bool is_dirty = dirty.may_lack_writes(source);
             slot.change_record([&](NodeRecord& record) {
-                record.doubts += is_dirty;
+                record.dirty_epoch += is_dirty;
                 record.is_unconfirmed |= from.is_unconfirmed;
                 record.may_lack_unsynced_writes |= from.may_lack_unsynced_writes;
-                record.doubted_moves = member.moves_version();
+                record.dirtied_by_moves = member.moves_version();
             });
         }
     }
@@ -201,4 +201,4 @@ private:
     RingNodes<Ring>& nodes_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -14,7 +14,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Each table is written to a new file whose name ends in its version. The previous file is removed once the new one is
 // durable.
@@ -28,9 +28,7 @@ public:
     // with the store's path, so it is invalid for a store elsewhere.
     KVILT_DECL static MembersFile for_departed_node(FileSystem& files, const std::string& directory,
                                                     const std::string& store);
-    static bool matches_file_name(const std::string& name) noexcept {
-        return kvilt::detail::is_numbered(name, prefix, 1);
-    }
+    static bool matches_file_name(const std::string& name) noexcept { return detail::is_numbered(name, prefix, 1); }
 
     // Returns the latest readable table, if there is one.
     KVILT_DECL Result<std::optional<MemberTable>> read() const;
@@ -52,7 +50,7 @@ private:
     std::uint64_t seed_; // checksum seed
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/ring/membership/members_file.ipp>

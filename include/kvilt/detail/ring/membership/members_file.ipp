@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/ring/membership/members_file.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL MembersFile MembersFile::for_departed_node(FileSystem& files, const std::string& directory,
                                                       const std::string& store) {
@@ -15,7 +15,7 @@ KVILT_DECL Result<std::optional<MemberTable>> MembersFile::read() const {
     KVILT_TRY_ASSIGN(names, files_.list(directory_));
     for (const std::string& name : names) {
         if (!matches_file_name(name)) continue;
-        auto table = read(kvilt::detail::join_path(directory_, name)); // a crash may have left a partial file
+        auto table = read(detail::join_path(directory_, name)); // a crash may have left a partial file
         if (table && (!latest || table->version > latest->version)) latest = std::move(table);
     }
     return latest;
@@ -23,18 +23,18 @@ KVILT_DECL Result<std::optional<MemberTable>> MembersFile::read() const {
 
 KVILT_DECL Result<void> MembersFile::write(const MemberTable& table) const {
     const std::string name = name_of(table);
-    const std::string path = kvilt::detail::join_path(directory_, name);
+    const std::string path = detail::join_path(directory_, name);
     KVILT_TRY_ASSIGN(names, files_.list(directory_));
     const bool there = std::find(names.begin(), names.end(), name) != names.end(); // left by a failed attempt
     const bool complete = there && read(path);
-    KVILT_TRY_ASSIGN(file, complete ? files_.open(path, OpenMode::write) : kvilt::detail::recreate(files_, path));
+    KVILT_TRY_ASSIGN(file, complete ? files_.open(path, OpenMode::write) : detail::recreate(files_, path));
     if (!complete) KVILT_TRY(file->write_at(0, encode(table, seed_)));
     KVILT_TRY(file->sync());
     KVILT_TRY(file->close());
     KVILT_TRY(files_.sync_directory(directory_));
     for (const std::string& previous : names)
         if (matches_file_name(previous) && previous != name)
-            KVILT_TRY(kvilt::detail::remove_own(files_, kvilt::detail::join_path(directory_, previous)));
+            KVILT_TRY(detail::remove_own(files_, detail::join_path(directory_, previous)));
     return {};
 }
 
@@ -56,4 +56,4 @@ KVILT_DECL std::optional<MemberTable> MembersFile::read(const std::string& path)
     return MemberTable::decode(table);
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,5 +1,5 @@
 // A node's view of the ring's membership, and the shards that it is still receiving.
-// docs/decisions/0042-a-shard-moves-by-a-fence.md
+// docs/decisions/0042-move-shards-with-a-versioned-member-table-and-a-fence.md
 #pragma once
 
 #include <kvilt/detail/ring/node/group_records.hpp>
@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Returns the member table that the node has recorded, if any, or Errc::corruption if it is malformed.
 template <class P>
@@ -46,7 +46,7 @@ private:
 // - "received": the MemberTable::moves_version of the last moves whose data it has received completely.
 //
 // In a ring with leaders, a node that has received a shard continues to reject all requests for it until it records the
-// next table: docs/decisions/0045-groups-only-split.md.
+// next table: docs/decisions/0045-never-merge-replica-groups.md.
 //
 // `placement` may be private to this node or shared by all nodes of the process. open() and adopt() require exclusive
 // access to the ring; the other functions are thread-safe under threads::Many.
@@ -247,4 +247,4 @@ private:
     std::set<std::uint32_t> copied_sources_{}; // in the moves of moves_version_
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

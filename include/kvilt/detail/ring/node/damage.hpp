@@ -4,11 +4,11 @@
 #include <kvilt/core/error.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A file is corrupt, or the device reported an I/O error.
 inline bool is_damage(const Error& error) noexcept {
-    return error == Errc::corruption || error.os_code == kvilt::detail::os::device_error;
+    return error == Errc::corruption || error.os_code == os::device_error;
 }
 
 // The node was unable to read or store something, so another replica may succeed. Other errors mean that it rejected
@@ -28,4 +28,4 @@ inline std::string without_engine_advice(std::string text) {
     return text;
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Each shard has several leaves. A leaf's digest is the sum of mix(key hash, cell digest) over its records, so it does
 // not depend on their order. A write only marks its leaf dirty; anti-entropy first rebuilds dirty leaves from the
@@ -205,4 +205,4 @@ private:
     std::size_t levels_ = 1;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -5,7 +5,7 @@
 
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Like Batch, but for stored keys, which are longer than user keys. Copies its arguments.
 class EngineBatch {
@@ -15,10 +15,10 @@ public:
         append(stored_key, cell);
     }
     void reserve(std::size_t bytes) { bytes_.reserve(bytes); }
-    void remove(Bytes stored_key) { append(stored_key, {.kind = Kind::tombstone}); }
+    void remove(Bytes stored_key) { append(stored_key, {.kind = RecordKind::tombstone}); }
     // See Engine::put_metadata.
     void put_metadata(Bytes stored_key, Bytes value) {
-        append(stored_key, {.kind = Kind::put, .value = value});
+        append(stored_key, {.kind = RecordKind::put, .value = value});
         ++metadata_count_;
     }
 
@@ -54,4 +54,4 @@ Result<void> write_batch(engine::Engine<P>& engine, const EngineBatch& records) 
     return engine.commit_unsynced(body, records.count(), records.grows(), records.is_metadata());
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

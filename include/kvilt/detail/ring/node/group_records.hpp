@@ -1,5 +1,5 @@
 // Updates a node's per-group records when the groups of a ring with leaders change.
-// docs/decisions/0045-groups-only-split.md
+// docs/decisions/0045-never-merge-replica-groups.md
 #pragma once
 
 #include <kvilt/detail/ring/node/engine_batch.hpp>
@@ -10,7 +10,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Names of a node's per-group records: see GroupState. An empty record is equivalent to a missing one.
 inline std::string vote_record(GroupId group) { return "vote/" + std::to_string(group); }
@@ -64,4 +64,4 @@ private:
     std::map<std::string, std::string> changed_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 struct HintKey {
     NodeId node{};
@@ -25,7 +25,7 @@ struct Hint {
     std::string key{};
     std::string stamp{};
     std::string value{};
-    Cell cell() const noexcept { return {Kind::put, stamp, value}; }
+    Cell cell() const noexcept { return {RecordKind::put, stamp, value}; }
 };
 
 // Stores one joined cell per target node and key, with the original stamps. A hint may be the only copy of an
@@ -60,7 +60,7 @@ public:
                    sync_by);
     }
 
-    using MakeCell = kvilt::detail::FunctionRef<Result<Cell>(const Cell* current, std::string& scratch)>;
+    using MakeCell = detail::FunctionRef<Result<Cell>(const Cell* current, std::string& scratch)>;
 
     // Stores the cell that make() returns, like ReplicaStore::update.
     Result<void> update(const HintKey& hint_key, MakeCell make, std::uint64_t now_us, bool sync, CellBuffer& result) {
@@ -104,7 +104,7 @@ public:
             if (digest_of(existing) != digest_of(hint.cell())) return false;
             bytes = stored_bytes(stored, existing);
             metadata_.end_fallback_incarnation();
-            made = Cell{.kind = Kind::tombstone};
+            made = Cell{.kind = RecordKind::tombstone};
             return true;
         };
         // Not synced: after a power loss, the hint is simply delivered again.
@@ -114,8 +114,8 @@ public:
     }
 
     // Calls take() for each hint for which is_misaddressed() is true, and removes the hint.
-    Result<void> take_misaddressed(kvilt::detail::FunctionRef<bool(NodeId, ShardId, Bytes key)> is_misaddressed,
-                                   kvilt::detail::FunctionRef<Result<void>(NodeId, const Hint&)> take) {
+    Result<void> take_misaddressed(detail::FunctionRef<bool(NodeId, ShardId, Bytes key)> is_misaddressed,
+                                   detail::FunctionRef<Result<void>(NodeId, const Hint&)> take) {
         for (std::vector<std::pair<NodeId, Hint>> found;; found.clear()) {
             KVILT_TRY(walk(prefix(StoredKey::all_hints()), [&](Bytes stored, const Cell& cell) {
                 const NodeId node = StoredKey::node_of_hint(stored);
@@ -159,7 +159,7 @@ private:
         };
     }
 
-    using Choose = kvilt::detail::FunctionRef<engine::Decision(const Cell* existing, Cell& kept)>;
+    using Choose = detail::FunctionRef<engine::Decision(const Cell* existing, Cell& kept)>;
 
     Result<void> put(const HintKey& hint_key, std::uint64_t now_us, bool sync, std::size_t estimated_bytes,
                      Choose choose, std::size_t bytes_max, engine::SyncBy sync_by = engine::SyncBy::commit) {
@@ -206,11 +206,11 @@ private:
         scratch.append(cell.stamp);
         const std::size_t stamp = scratch.size();
         scratch.append(cell.value);
-        return {Kind::put, Bytes(scratch).substr(0, stamp), Bytes(scratch).substr(stamp)};
+        return {RecordKind::put, Bytes(scratch).substr(0, stamp), Bytes(scratch).substr(stamp)};
     }
     static TimedCell unpack(const Cell& cell) noexcept {
         if (cell.stamp.size() < 8) return {cell, 0};
-        return {{Kind::put, cell.stamp.substr(8), cell.value}, coding::load<std::uint64_t>(cell.stamp.data())};
+        return {{RecordKind::put, cell.stamp.substr(8), cell.value}, coding::load<std::uint64_t>(cell.stamp.data())};
     }
 
     static std::size_t stored_bytes(Bytes stored, const Cell& cell) noexcept {
@@ -245,4 +245,4 @@ private:
     Atomic<std::uint64_t> dropped_{0};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -5,7 +5,7 @@
 
 #include <cstddef>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Returns whether the stamp of `cell` must be pruned now rather than at the next repair().
 template <class C>
@@ -17,4 +17,4 @@ bool has_long_stamp(const Cell& cell) {
         return false;
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The records, by name:
 //   incarnation   identifies the current run, because a power loss may have destroyed the stamps of an earlier one
@@ -162,7 +162,7 @@ public:
         if (fallback_incarnation_max_.load() - fallback_incarnation_.load() > fallback_incarnations_reserved / 2)
             [[likely]]
             return {};
-        if (kvilt::detail::NoWait::is_active()) return kvilt::detail::would_wait();
+        if (detail::NoWait::is_active()) return detail::would_wait();
         const std::lock_guard lock(mutex_);
         const std::uint64_t more = fallback_incarnation_.load() + fallback_incarnations_reserved;
         KVILT_TRY(write_durably("borrowed", more));
@@ -184,7 +184,7 @@ public:
     }
     void end_fallback_incarnation() noexcept { fallback_incarnation_ended_ = true; }
 
-    using UseValue = kvilt::detail::FunctionRef<void(Bytes)>;
+    using UseValue = detail::FunctionRef<void(Bytes)>;
 
     // Calls use() with the named record. Returns false if there is none.
     Result<bool> view(Bytes name, UseValue use) const { return view_stored(StoredKey::own(name), use); }
@@ -238,11 +238,11 @@ public:
 
 private:
     Result<bool> view_stored(Bytes stored_key, UseValue use) const {
-        return kvilt::detail::view_value(engine_, stored_key, {}, use);
+        return detail::view_value(engine_, stored_key, {}, use);
     }
 
     [[KVILT_NOINLINE]] Result<void> step_to(std::uint64_t time, std::uint64_t step) {
-        if (!kvilt::detail::lock_unless_stuck(mutex_)) return kvilt::detail::would_wait();
+        if (!detail::lock_unless_stuck(mutex_)) return detail::would_wait();
         const std::lock_guard lock(mutex_, std::adopt_lock);
         if (time <= time_.load()) return {};
         KVILT_TRY(write("time", time + step));
@@ -270,4 +270,4 @@ private:
 template <class P>
 using NodeMetadata = BasicNodeMetadata<typename P::Storage>;
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -11,7 +11,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 inline Result<void> malformed_message() { return failure(Errc::corruption, "exchange", "the message is malformed"); }
 
@@ -213,4 +213,4 @@ private:
     Coordinator& coordinator_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Both nodes use this class, so they build the same tree over their shared shards. Thread-safe under threads::Many.
 template <class P>
@@ -61,4 +61,4 @@ private:
     [[KVILT_NO_UNIQUE_ADDRESS]] typename P::Threads::Mutex mutex_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

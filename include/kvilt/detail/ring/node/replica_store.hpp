@@ -16,11 +16,11 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
-using UseCell = kvilt::detail::FunctionRef<void(const Cell&)>;
+using UseCell = detail::FunctionRef<void(const Cell&)>;
 // Receives a key and its cell, and returns whether to continue.
-using VisitCell = kvilt::detail::FunctionRef<bool(Bytes, const Cell&)>;
+using VisitCell = detail::FunctionRef<bool(Bytes, const Cell&)>;
 
 // Every write is joined with the stored cell under the engine's writer lock. The newest record of a key is therefore
 // the join of every write that this node has received for it, and neither reads nor compactions need to merge.
@@ -36,7 +36,7 @@ public:
           newest_(metadata.time()) {}
 
     // Applies the splits that are not applied yet. Requires exclusive access.
-    void follow(const std::vector<ShardSplit>& splits) {
+    void follow(const std::vector<shards::ShardSplit>& splits) {
         for (; splits_ < splits.size(); ++splits_) {
             shards_.split(splits[splits_]);
             tree_.split(splits[splits_].shard);
@@ -135,7 +135,7 @@ public:
     }
 
     // Runs write_many(), which calls write_cold() with SyncBy::caller, and then syncs once as `sync` requires.
-    Result<void> write_and_sync(bool sync, kvilt::detail::FunctionRef<Result<void>()> write_many) {
+    Result<void> write_and_sync(bool sync, detail::FunctionRef<Result<void>()> write_many) {
         const bool syncs = P::durable && engine_.syncs({.sync = sync});
         if (syncs) unsynced_.begin(Unsynced::every_slot);
         Result<void> written = write_many();
@@ -179,7 +179,7 @@ public:
         std::string scratch;
         const auto decide = [&](const Record* current, Cell& made) -> engine::Decision {
             if (current == nullptr || digest_of(current->cell) != digest) return false;
-            made = Cell{.kind = Kind::tombstone};
+            made = Cell{.kind = RecordKind::tombstone};
             if constexpr (prunes<C>)
                 if (C::values(current->cell) != 0) made = pruned(current->cell, fence_epoch, scratch);
             return true;
@@ -193,7 +193,7 @@ public:
     Result<void> erase_shard(ShardId shard) {
         constexpr std::size_t keys_per_batch = 1'000;
         const auto erase = [](const Record* current, Cell& made) -> engine::Decision {
-            made = Cell{.kind = Kind::tombstone};
+            made = Cell{.kind = RecordKind::tombstone};
             return current != nullptr;
         };
         for (std::vector<std::string> keys;; keys.clear()) {
@@ -215,7 +215,7 @@ public:
     }
 
     // Calls add(EngineBatch&, stored key, cell) for each record in `range`, and writes the results in small batches.
-    Result<void> rewrite(Range range, kvilt::detail::FunctionRef<void(EngineBatch&, Bytes, const Cell&)> add) {
+    Result<void> rewrite(Range range, detail::FunctionRef<void(EngineBatch&, Bytes, const Cell&)> add) {
         for (;;) {
             EngineBatch records;
             {
@@ -350,8 +350,8 @@ private:
                             [[maybe_unused]] Verified& verified) const {
         if (range.empty()) return {};
         auto scan = engine_.cursor(std::move(range), at, KeySpace::all);
-        const auto direction = reverse ? kvilt::detail::Direction::backward : kvilt::detail::Direction::forward;
-        while (kvilt::detail::step(scan, direction)) {
+        const auto direction = reverse ? detail::Direction::backward : detail::Direction::forward;
+        while (detail::step(scan, direction)) {
             if constexpr (purpose == WalkFor::copy) KVILT_TRY(scan.verify_current(verified));
             if (!visit(StoredKey::key_of_data(scan.key()), scan.cell())) return {};
         }
@@ -393,7 +393,7 @@ private:
     engine::EngineOf<P>& engine_;
     engine::Updater<typename P::Storage> updater_;
     NodeMetadata<P>& metadata_;
-    StoredShards shards_;
+    shards::StoredShards shards_;
     std::size_t splits_ = 0; // number of splits applied to shards_
     Tree tree_;
     Unsynced unsynced_{};
@@ -402,4 +402,4 @@ private:
     std::uint64_t newest_; // upper bound on all stored timestamps; guarded by the engine's writer lock
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -12,7 +12,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // `Members_` is NodeMembers or FixedMembers. Thread-safe under threads::Many.
 template <class P, class Members_>
@@ -69,7 +69,7 @@ public:
 
     void refuse(Message& reply, const Error& error, ReplySink& sink) {
         if constexpr (P::Threads::many)
-            if (kvilt::detail::NoWait::absorb(error)) return;
+            if (detail::NoWait::absorb(error)) return;
         if (is_damage(error)) corruption_errors_.fetch_add(1);
         const std::string why = error.reason(); // the coordinator adds the operation name and error code
         const std::string time = coordinator_.encode_latest_time();
@@ -185,8 +185,8 @@ private:
     // Creates the new cell on this node. A fallback node uses a fallback incarnation, because it forgets hints once it
     // has delivered them.
     //
-    // Every error except Errc::unknown guarantees that the cell exists nowhere. If the cell may have reached the WAL, a
-    // replica therefore returns it as not yet durable, and the other replicas can still form a quorum.
+    // Every error except Errc::outcome_unknown guarantees that the cell exists nowhere. If the cell may have reached
+    // the WAL, a replica therefore returns it as not yet durable, and the other replicas can still form a quorum.
     Result<void> update(const Message& request, Message& reply, ReplySink& sink) {
         if (lacks_data(request)) [[unlikely]]
             return still_receiving_error();
@@ -240,7 +240,7 @@ private:
         auto stored = hints_.update({request.hinted_for, request.shard, request.key, request.fence_epoch}, make,
                                     coordinator_.wall_us(), P::durable && request.sync, result);
         if (stored || replica_store_.engine().failures() == failures) return stored;
-        return failure(Errc::unknown, "write", stored.error().reason() + "; the write may have taken effect");
+        return failure(Errc::outcome_unknown, "write", stored.error().reason() + "; the write may have taken effect");
     }
 
     Result<void> page(const Message& request, Message& reply, ReplySink& sink) {
@@ -316,4 +316,4 @@ template <class P, class Coordinator>
 using MembersOf =
     std::conditional_t<Coordinator::has_member_table, NodeMembers<P, typename Coordinator::Placement>, FixedMembers>;
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

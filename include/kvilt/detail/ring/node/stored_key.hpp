@@ -10,7 +10,7 @@
 #include <cstring>
 #include <memory>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // All kinds of records share one engine, and therefore one WAL that is synced as a whole. Part of the on-disk format.
 // - Node metadata: 0 | name. See NodeMetadata.
@@ -80,4 +80,4 @@ private:
     char short_[128];
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

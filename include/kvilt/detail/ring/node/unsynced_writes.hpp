@@ -7,7 +7,7 @@
 #include <cstddef>
 #include <cstdint>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Keys are hashed to slots. A writer increments its slot before the write becomes visible, and decrements it once the
 // write is durable, but not after a failed sync. A reader that sees the write and then checks the slot therefore finds
@@ -40,4 +40,4 @@ private:
     std::array<Atomic<std::uint32_t>, every_slot + 1> slots_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

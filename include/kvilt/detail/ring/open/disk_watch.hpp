@@ -1,22 +1,22 @@
 // Bounds the time for which open() waits for one disk, and for which a ring waits for its own directory.
-// docs/decisions/0087-no-disk-is-special.md
+// docs/decisions/0087-treat-a-rings-own-directory-as-a-cache.md
 #pragma once
 
 #include <kvilt/detail/ring/isolation/node_disks.hpp>
 
 #include <map>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
-// Adds up the time that each directory spends in slow calls, and fences its disk once that is too long. A long recovery
-// consists of computation and fast calls, so it does not count. Time is counted in ticks, which do not pass while the
-// whole process is stalled. Thread-safe.
+// Adds up the time that each directory spends in slow calls, and quarantines its disk once that is too long. A long
+// recovery consists of computation and fast calls, so it does not count. Time is counted in ticks, which do not pass
+// while the whole process is stalled. Thread-safe.
 class DiskWatch {
 public:
     static constexpr std::size_t indispensable = ~std::size_t{0};
 
-    // A disk is fenced early only if `others_needed` other disks are much faster. Otherwise, a single call must take
-    // `timeout`. Does nothing if no thread can be started.
+    // A disk is quarantined early only if `others_needed` other disks are much faster. Otherwise, a single call must
+    // take `timeout`. Does nothing if no thread can be started.
     KVILT_DECL DiskWatch(std::shared_ptr<NodeDisks> disks, Executor& executor, std::size_t others_needed,
                          Duration timeout);
 
@@ -46,7 +46,7 @@ private:
     std::unique_ptr<Worker> worker_{}; // declared last, because it uses the other fields
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/ring/open/disk_watch.ipp>

@@ -17,7 +17,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Holds one absolute path per node. The RingDirectory must outlive this object.
 class NodeDirectories {
@@ -62,7 +62,7 @@ public:
                 if (!table || !placement.accepts(*table)) continue;
                 if (table->version <= placement.members_version()) continue;
                 placement.adopt(*table);
-                found = kvilt::detail::join_path(directory, MembersFile::name_of(*table));
+                found = detail::join_path(directory, MembersFile::name_of(*table));
                 again = true;
             }
         }
@@ -114,7 +114,7 @@ private:
 // Writes, syncs and removes a small file. Errc::not_found: `directory` holds no engine, and nothing was written.
 KVILT_DECL Result<void> probe_directory(FileSystem& files, const std::string& directory);
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/ring/open/node_directories.ipp>

@@ -3,16 +3,16 @@
 
 #include <kvilt/detail/ring/open/node_directories.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL std::string NodeDirectories::path_of(NodeId node, const NodeSpec& spec) const {
-    if (spec.directory.empty()) return kvilt::detail::join_path(store_, "node-" + std::to_string(node.number));
-    return kvilt::detail::load_path(store_, spec.directory);
+    if (spec.directory.empty()) return detail::join_path(store_, "node-" + std::to_string(node.number));
+    return detail::load_path(store_, spec.directory);
 }
 
 KVILT_DECL std::string NodeDirectories::stored_path(const std::string& given) const {
     std::string path = root_->disk().environment.files->absolute(given);
-    return is_within(path, store_) ? kvilt::detail::store_path(store_, path) : path;
+    return is_within(path, store_) ? detail::store_path(store_, path) : path;
 }
 
 KVILT_DECL NodeList NodeDirectories::with_stored_paths(const NodeList& given) const {
@@ -79,21 +79,20 @@ KVILT_DECL Result<bool> NodeDirectories::is_free(NodeId node) const {
     KVILT_TRY_ASSIGN(names, files->list(of(node)));
     return std::all_of(names.begin(), names.end(), [](const std::string& name) {
         return MembersFile::matches_file_name(name) || name.starts_with(engine::NodeOwner::file_name) ||
-               kvilt::detail::is_made_by_system(name) || name == "LOCK"; // left in an empty directory by a failed open
+               detail::is_made_by_system(name) || name == "LOCK"; // left in an empty directory by a failed open
     });
 }
 
 KVILT_DECL Result<void> NodeDirectories::check_parent(NodeId node) const {
     // A lost store directory is created again together with its first node.
     const std::string path = root_->failure() && of(node) == path_of(node, {}) ? store_ : of(node);
-    const std::string parent(kvilt::detail::directory_of(kvilt::detail::without_final_separators(path)));
-    if (parent.size() <= kvilt::detail::root_of(parent).size()) return {};
+    const std::string parent(detail::directory_of(detail::without_final_separators(path)));
+    if (parent.size() <= detail::root_of(parent).size()) return {};
     KVILT_TRY_ASSIGN(files, root_->files_at(parent));
     KVILT_TRY_ASSIGN(there, files->exists(parent));
     if (there) return {};
     return failure(Errc::not_found, "prepare node",
-                   kvilt::detail::join_path(parent, "") +
-                       " does not exist: mount the disk or create the directory first");
+                   detail::join_path(parent, "") + " does not exist: mount the disk or create the directory first");
 }
 
 KVILT_DECL Result<void> NodeDirectories::create(NodeId node) const {
@@ -124,7 +123,7 @@ KVILT_DECL Result<void> NodeDirectories::remove_files(NodeId node) const {
     const auto lock = files->lock(of(node), LockMode::exclusive);
     if (!lock && lock.error() == Errc::locked) return std::unexpected(lock.error());
     KVILT_TRY_ASSIGN(names, engine::list_store_files(*files, of(node)));
-    for (const std::string& name : names) KVILT_TRY(files->remove(kvilt::detail::join_path(of(node), name)));
+    for (const std::string& name : names) KVILT_TRY(files->remove(detail::join_path(of(node), name)));
     return {};
 }
 
@@ -138,8 +137,8 @@ KVILT_DECL Result<void> NodeDirectories::remove_files(NodeId node, const MemberT
 KVILT_DECL Result<void> probe_directory(FileSystem& files, const std::string& directory) {
     KVILT_TRY_ASSIGN(there, engine::Manifest::exists(files, directory));
     if (!there) return failure(Errc::not_found, "probe disk", directory + " no longer holds the node's files");
-    const std::string path = kvilt::detail::join_path(directory, "latency-probe.new");
-    KVILT_TRY_ASSIGN(file, kvilt::detail::recreate(files, path));
+    const std::string path = detail::join_path(directory, "latency-probe.new");
+    KVILT_TRY_ASSIGN(file, detail::recreate(files, path));
     Result<void> written = file->write_at(0, std::string(64_KiB, '\0'));
     if (written) written = file->sync();
     file.reset();
@@ -147,4 +146,4 @@ KVILT_DECL Result<void> probe_directory(FileSystem& files, const std::string& di
     return written;
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -19,7 +19,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The part of NodeOpener that does not depend on the partition and replication policies.
 template <class P>
@@ -112,7 +112,7 @@ public:
             if (isolated != nullptr) environment.files = isolated.get(); // the engine opens a file system of its own
             auto engine = Engine::open(options, directory_of(node), environment);
             if (!engine && engine.error() == Errc::full &&
-                kvilt::detail::remove_own(*environment.files, kvilt::detail::join_path(directory_of(node), "ballast")))
+                detail::remove_own(*environment.files, detail::join_path(directory_of(node), "ballast")))
                 engine = Engine::open(options, directory_of(node), environment); // after a crash on a full disk
             if (engine && fresh) KVILT_TRY(directories_.claim(node));
             if (!engine && !fresh && engine.error() == Errc::not_found)
@@ -150,7 +150,7 @@ public:
         engine::OptionsOf<P> options = options_;
         options.create = options.error_if_exists = true;
         KVILT_TRY_ASSIGN(disk, files_of(node));
-        const std::string path = kvilt::detail::join_path(directory_of(node), subdirectory);
+        const std::string path = detail::join_path(directory_of(node), subdirectory);
         if (disk->status(directory_of(node)) && !disk->status(path))
             KVILT_TRY(engine::StorePermissions(*disk, directory_of(node)).create_directory(*disk, path));
         Environment environment = root_->disk().environment;
@@ -448,4 +448,4 @@ private:
     }
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 template <class Ring>
 class Cluster;
@@ -45,7 +45,7 @@ public:
         nodes_.grow(nodes_.placement().nodes());
         const bool may_lack_quorum = opener_.damaged_nodes() > 1;
         KVILT_TRY(start_nodes());
-        cluster_.scheduler().doubt_unsettled_nodes();
+        cluster_.scheduler().mark_unsettled_nodes_dirty();
         if (may_lack_quorum) KVILT_TRY(cluster_.scheduler().repair_at_open());
         KVILT_TRY(opener_.update_root(nodes_.placement().members()));
         if (marks_first_ttl<C> && cluster_.ttl_state().in_use()) (void)opener_.add_ttl_marker(); // the nodes have it
@@ -54,7 +54,8 @@ public:
         opener_.end_watch();
         if constexpr (members_can_change<Ring>) // if a source is down, the moves complete when the change is resumed
             (void)cluster_.members().complete_moves([](const auto&, std::size_t) {});
-        if constexpr (copies_can_change<Ring>) KVILT_TRY(MemberChanges<Ring>(cluster_).change_replication_factor());
+        if constexpr (replication_factor_can_change<Ring>)
+            KVILT_TRY(MemberChanges<Ring>(cluster_).change_replication_factor());
         if constexpr (!Ring::has_leader)
             if (opener_.reads_may_miss()) {
                 KVILT_TRY(reconcile_for_read_quorum());
@@ -67,7 +68,7 @@ public:
     }
 
     Result<void> close_ring() {
-        const auto impatience = before_stopping_all();
+        const auto short_timeout = before_stopping_all();
         nodes_.drain();
         cluster_.scheduler().stop();
         const auto reserve = opener_.use_reserve();
@@ -87,7 +88,7 @@ public:
         };
         auto results = in_parallel(cluster_.environment().executor, members.size(), close_one);
         for (const auto& disk : disks)
-            if (disk != nullptr && disk->is_fenced()) return disk->fenced_error();
+            if (disk != nullptr && disk->is_quarantined()) return disk->quarantine_error();
         for (Result<void>& closed : results) KVILT_TRY(std::move(closed));
         return covered;
     }
@@ -95,9 +96,9 @@ public:
     // Stops a ring that was not closed, with at most one write per node to record the shutdown. If it fails, the node
     // is reconciled with the others after the next open.
     void abandon_ring() noexcept {
-        std::list<Supervisor::Impatience> impatience;
+        std::list<Supervisor::ScopedTimeout> short_timeout;
         KVILT_TRY_BLOCK {
-            impatience = before_stopping_all();
+            short_timeout = before_stopping_all();
             nodes_.drain();
         }
         KVILT_CATCH(...) {}
@@ -117,26 +118,26 @@ public:
     // Bounds the time for which stopping `node` waits for its disk, and for work that holds the operator's lock. If the
     // node's files are still needed and its disk is not known to be slow, that disk gets the full timeout. Keep the
     // result until the node has stopped.
-    std::list<Supervisor::Impatience> before_stopping(NodeId node, NodeFiles files) const {
-        std::list<Supervisor::Impatience> impatience;
+    std::list<Supervisor::ScopedTimeout> before_stopping(NodeId node, NodeFiles files) const {
+        std::list<Supervisor::ScopedTimeout> short_timeout;
         if constexpr (isolates_disks<Ring>) {
-            if (nodes_.supervisor() == nullptr) return impatience;
-            if (files == NodeFiles::abandoned) impatience.emplace_back(nodes_.supervisor());
+            if (nodes_.supervisor() == nullptr) return short_timeout;
+            if (files == NodeFiles::abandoned) short_timeout.emplace_back(nodes_.supervisor());
             const NodeSlot<Ring>* const slot = nodes_.find_slot(node);
             const auto disk = slot != nullptr ? slot->isolated()->current_run().disk : nullptr;
             if (disk == nullptr) {
                 // A restart on a disk that is still slow would hold the operator's lock for many calls.
                 if (const NodeRecord record = slot != nullptr ? slot->record() : NodeRecord();
                     record.stalled || (record.down_reason && *record.down_reason == Errc::io))
-                    nodes_.disks().fence(record.directory);
-                return impatience;
+                    nodes_.disks().quarantine(record.directory);
+                return short_timeout;
             }
             std::uint64_t timeout_us = to_us(nodes_.slow_disk_options().disk_timeout);
             if (files == NodeFiles::abandoned || slot->is_congested())
-                timeout_us = std::min(timeout_us, Supervisor::impatient_timeout_us);
-            impatience.emplace_back(nodes_.supervisor(), disk->directory(), timeout_us);
+                timeout_us = std::min(timeout_us, Supervisor::short_timeout_us);
+            short_timeout.emplace_back(nodes_.supervisor(), disk->directory(), timeout_us);
         }
-        return impatience;
+        return short_timeout;
     }
 
     // A node cannot be stopped while a client's thread is stuck inside it, which takes `write_on_calling_thread`.
@@ -239,21 +240,21 @@ private:
     Result<void> isolate_disks() {
         if constexpr (isolates_disks<Ring>) {
             if (opener_.isolated_disks() == nullptr) return {};
-            const auto options = cluster::slow_disk_options_of<Ring>(cluster_.options());
+            const auto options = ring::slow_disk_options_of<Ring>(cluster_.options());
             KVILT_TRY(nodes_.isolate(opener_.isolated_disks(), *cluster_.environment().executor, options));
         }
         return {};
     }
 
-    std::list<Supervisor::Impatience> before_stopping_all() const {
-        std::list<Supervisor::Impatience> all;
+    std::list<Supervisor::ScopedTimeout> before_stopping_all() const {
+        std::list<Supervisor::ScopedTimeout> all;
         if (nodes_.supervisor() == nullptr) return all;
         const typename Gate::Pass pass(nodes_.gate());
         for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node) {
             all.splice(all.end(), before_stopping(NodeId{node}, NodeFiles::needed));
             // Maintenance may be starting or repairing a node that is down.
             if (const auto& slot = nodes_.slot(NodeId{node}); nodes_.known(NodeId{node}) && !slot.is_running())
-                all.emplace_back(nodes_.supervisor(), slot.record().directory, Supervisor::impatient_timeout_us);
+                all.emplace_back(nodes_.supervisor(), slot.record().directory, Supervisor::short_timeout_us);
         }
         return all;
     }
@@ -307,7 +308,7 @@ private:
                 if constexpr (P::on_disk) opener_.ring_identity().publish_generation(NodeId{node});
                 nodes_.slot(NodeId{node}).attach(std::move(members[node]));
                 nodes_.slot(NodeId{node}).change_record([](NodeRecord& record) {
-                    record.inherited_doubts = record.doubts;
+                    record.inherited_epoch = record.dirty_epoch;
                 });
                 any = true;
             }
@@ -356,4 +357,4 @@ private:
     NodeOpener<Ring>& opener_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

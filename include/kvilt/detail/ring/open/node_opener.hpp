@@ -3,13 +3,13 @@
 
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
+#include <kvilt/detail/ring/cluster_options.hpp>
 #include <kvilt/detail/ring/member.hpp>
 #include <kvilt/detail/ring/membership/members_file.hpp>
 #include <kvilt/detail/ring/open/node_directories.hpp>
 #include <kvilt/detail/ring/open/node_engines.hpp>
 #include <kvilt/detail/ring/open/ring_identity.hpp>
 #include <kvilt/detail/ring/ring_nodes.hpp>
-#include <kvilt/ring/cluster_options.hpp>
 
 #include <algorithm>
 #include <memory>
@@ -18,7 +18,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Like engine::compare_formats(), but accepts a ring that was created with other nodes or another replication
 // factor. If the user lists no nodes, `partition` and the formats in `options` are set to the ring's initial nodes,
@@ -26,7 +26,7 @@ namespace kvilt::cluster {
 template <class Ring>
 Result<void> compare_ring_formats(const RingDirectory& root, engine::OptionsOf<typename Ring::P>& options,
                                   typename Ring::Partition::Options& partition) {
-    if constexpr (copies_can_change<Ring>) {
+    if constexpr (replication_factor_can_change<Ring>) {
         constexpr const char* layout = "partition layout";
         for (auto& [slot, format] : options.formats)
             for (const auto& [stored_slot, stored] : root.manifest()->formats)
@@ -77,7 +77,7 @@ public:
             Executor& executor = *this->environment_.executor;
             if (!executor.dedicates_threads()) return;
             constexpr std::size_t copies = Ring::Replication::replication_factor;
-            const replication::SlowDiskOptions slow_disks = cluster::slow_disk_options_of<Ring>(options);
+            const replication::SlowDiskOptions slow_disks = ring::slow_disk_options_of<Ring>(options);
             this->disks_ = root_->isolate(slow_disks);
             this->watch_ = std::make_shared<DiskWatch>(
                 this->disks_, executor, copies == 1 ? DiskWatch::indispensable : std::min(copies - 1, copies / 2 + 1),
@@ -178,7 +178,7 @@ private:
     }();
 
     Result<void> adopt(Placement& placement, const MemberTable& table) const {
-        if (!copies_can_change<Ring> && table.copies != placement.copies())
+        if (!replication_factor_can_change<Ring> && table.copies != placement.copies())
             return RingIdentity::refuse_copies(root_->path(), table.copies, placement.copies());
         if (!placement.accepts(table))
             return failure(Errc::incompatible, "open store",
@@ -225,14 +225,15 @@ private:
     // Cross-checks the ring identity records of the nodes. A node whose generation is older than the others have
     // recorded stays down. The rest start a new generation, which becomes durable when they start.
     Result<void> check_identities(Placement& placement) {
-        ring_identity_.emplace(initial_nodes_, Ring::Replication::replication_factor, copies_can_change<Ring>);
+        ring_identity_.emplace(initial_nodes_, Ring::Replication::replication_factor,
+                               replication_factor_can_change<Ring>);
         KVILT_TRY(this->load_identities());
-        if constexpr (copies_can_change<Ring>) {
+        if constexpr (replication_factor_can_change<Ring>) {
             if (placement.members_version() == 0 && placement.copies() != ring_identity_->copies())
                 placement = initial_placement<Ring>(placement.map().nodes(), ring_identity_->copies());
             ring_identity_->set_copies(placement.copies());
         }
-        if (!copies_can_change<Ring> ||
+        if (!replication_factor_can_change<Ring> ||
             placement.copies() == Ring::Replication::replication_factor) // otherwise it cannot write yet
             ring_identity_->set_written(std::min(ring_identity_->written(), written_copies));
         return this->begin_generations();
@@ -241,4 +242,4 @@ private:
     std::size_t initial_nodes_ = 0;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -14,38 +14,39 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
-// Times are from the monotonic clock. A "doubt" is an event after which the node's replicas may have diverged: the node
+// Times are from the monotonic clock. The dirty epoch advances whenever the node's replicas may have diverged: the node
 // was down, was partitioned, or was not closed cleanly.
 struct NodeRecord {
     std::string directory{};                 // actual or expected location
     std::optional<Error> down_reason{};      // set if the node failed to start
     std::uint64_t down_since_us = 0;         // valid while the node is down
     bool stopped = false;                    // stopped by the operator, so never restarted automatically
-    bool stalled = false;                    // down because its disk was fenced; restarts automatically
+    bool stalled = false;                    // down because its disk was quarantined; restarts automatically
     std::uint64_t runs = 0;                  // number of starts
-    std::uint64_t doubts = 0;                // number of doubts so far
-    std::uint64_t settled_doubts = 0;        // `doubts` before the last anti-entropy with all other replicas
-    std::uint64_t inherited_doubts = 0;      // `doubts` when the ring opened, which concern no write made since
+    std::uint64_t dirty_epoch = 0;           // the node is clean while this equals `settled_epoch`
+    std::uint64_t settled_epoch = 0;         // `dirty_epoch` before the last anti-entropy with all other replicas
+    std::uint64_t inherited_epoch = 0;       // `dirty_epoch` when the ring opened, which concerns no write made since
     std::uint64_t settled_refusals = 0;      // refused hints before that anti-entropy round
     std::uint64_t settled_failed_writes = 0; // failed writes before that anti-entropy round
     std::uint64_t settled_corruptions = 0;   // corruption errors before the last scrub
     std::optional<Error> damage{};           // found outside a request, and not yet repaired or disproved by a scrub
-    std::uint64_t doubts_after_repair = 0;   // `doubts`, if the node has missed writes only while it was being repaired
-    std::uint64_t doubted_moves = 0;         // version of the moves in which it has taken on its sources' doubts
-    std::uint64_t next_attempt_us = 0;       // earliest time of the next attempt to heal the node
-    std::uint64_t attempts = 0;              // failed attempts since the last success
-    std::optional<Error> why_not_mended{};   // error of the latest failed attempt
-    std::uint64_t failing_since_us = 0;      // time of the first of those attempts
-    std::uint64_t next_catch_up_us = 0;      // earliest time at which to repeat a failed catch-up with its leaders
-    // The node may lack writes although it has no doubts, because the nodes that would know were down or were killed.
+    std::uint64_t epoch_after_repair =
+        0;                              // `dirty_epoch`, if the node has missed writes only while it was being repaired
+    std::uint64_t dirtied_by_moves = 0; // version of the moves in which it has taken on its sources' dirtiness
+    std::uint64_t next_attempt_us = 0;  // earliest time of the next attempt to heal the node
+    std::uint64_t attempts = 0;         // failed attempts since the last success
+    std::optional<Error> why_not_mended{}; // error of the latest failed attempt
+    std::uint64_t failing_since_us = 0;    // time of the first of those attempts
+    std::uint64_t next_catch_up_us = 0;    // earliest time at which to repeat a failed catch-up with its leaders
+    // The node may lack writes although it is clean, because the nodes that would know were down or were killed.
     bool is_unconfirmed = false;
-    // Its doubts were settled without a node that may hold the only, unsynced copy of a write.
+    // Its dirty epoch was settled without a node that may hold the only, unsynced copy of a write.
     bool may_lack_unsynced_writes = false;
     bool is_down_with_hints = false; // which may be the only copies of acknowledged writes
-    // Set if the node has every write in this placement, unless it has new doubts or failed writes. Settling those is
-    // not enough while any node is absent, because that node may have acknowledged a write alone.
+    // Set if the node has every write in this placement, unless it has become dirty or has failed writes. Settling
+    // those is not enough while any node is absent, because that node may have acknowledged a write alone.
     std::optional<PlacementVersion> complete_in{};
 
     bool is_down_with_damage() const noexcept { return down_reason && is_damage(*down_reason); }
@@ -79,4 +80,4 @@ struct RingUpkeep {
     Result<void> outcomes[3]{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,5 +1,5 @@
 // The directory that is passed to a ring's open(). The ring can do without it.
-// docs/decisions/0087-no-disk-is-special.md
+// docs/decisions/0087-treat-a-rings-own-directory-as-a-cache.md
 #pragma once
 
 #include <kvilt/detail/core/function_ref.hpp>
@@ -8,7 +8,7 @@
 #include <kvilt/detail/ring/membership/members_file.hpp>
 #include <kvilt/detail/ring/open/disk_watch.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The directory holds a lock, a manifest with the formats and the TTL marker, and the member table. So does every node.
 //
@@ -75,7 +75,7 @@ public:
     KVILT_DECL std::optional<engine::StorePermissions> permissions() const;
 
     // Calls act() with an environment whose calls on the directory have a time limit.
-    KVILT_DECL Result<void> with_time_limit(kvilt::detail::FunctionRef<Result<void>(const Environment&)> act) const;
+    KVILT_DECL Result<void> with_time_limit(detail::FunctionRef<Result<void>(const Environment&)> act) const;
 
 private:
     // Returns whether a listed directory holds a node, or leads to one. Fails if none does and one is unreadable.
@@ -102,7 +102,7 @@ private:
     bool is_unfinished_copy_ = false;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/ring/open/ring_directory.ipp>

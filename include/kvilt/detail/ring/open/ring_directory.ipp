@@ -4,7 +4,7 @@
 #include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/ring/open/ring_directory.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL RingDirectory::RingDirectory(const std::string& directory, const Environment& environment)
     : files_(std::shared_ptr<void>(), environment.files) {
@@ -24,7 +24,7 @@ KVILT_DECL RingDirectory::~RingDirectory() {
 
 KVILT_DECL std::shared_ptr<NodeDisks> RingDirectory::isolate(const replication::SlowDiskOptions& options) {
     // A stuck call may outlive the caller's file system. Only a sandbox denies access to the root.
-    if (auto owned = files_->open_directory(kvilt::detail::any_root(path()))) files_ = std::move(*owned);
+    if (auto owned = files_->open_directory(detail::any_root(path()))) files_ = std::move(*owned);
     disk_timeout_ = options.disk_timeout;
     own_disks_ = std::make_shared<NodeDisks>(files_, options);
     return node_disks_ = std::make_shared<NodeDisks>(files_, options);
@@ -51,7 +51,7 @@ KVILT_DECL Result<void> RingDirectory::open(const engine::OpenOptions& options, 
     const Errc code = opened.error().code;
     const bool is_disk_fault = code == Errc::io || code == Errc::full || code == Errc::not_found ||
                                code == Errc::read_only || (code == Errc::corruption && !is_unfinished_copy_);
-    if (!ring_exists_ || !is_disk_fault || opened.error().os_code == kvilt::detail::os::access_denied) return opened;
+    if (!ring_exists_ || !is_disk_fault || opened.error().os_code == os::access_denied) return opened;
     failure_ = opened.error();
     return {};
 }
@@ -59,9 +59,8 @@ KVILT_DECL Result<void> RingDirectory::open(const engine::OpenOptions& options, 
 KVILT_DECL Result<bool> RingDirectory::find_any_node(const NodeList& listed) {
     const NodeList nodes = listed.empty() ? NodeList(std::vector<NodeSpec>(3)) : listed;
     for (const NodeSpec& node : nodes) {
-        listed_.push_back(node.directory.empty()
-                              ? kvilt::detail::join_path(path(), "node-" + std::to_string(listed_.size()))
-                              : files_->absolute(node.directory));
+        listed_.push_back(node.directory.empty() ? detail::join_path(path(), "node-" + std::to_string(listed_.size()))
+                                                 : files_->absolute(node.directory));
         lists_external_node_ = lists_external_node_ || !is_within(listed_.back(), path());
         (void)files_at(listed_.back()); // so that a DiskWatch knows the alternatives to a hung disk
     }
@@ -94,10 +93,10 @@ KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, cons
         owner_.is_substitute = manifest_->identity % 2 == 0;
     } else if (!known) {
         is_unfinished_copy_ = engine::Manifest::is_marked(
-            kvilt::detail::read_head(*files, engine::Manifest::current_path(path()), 64).value_or(""));
+            detail::read_head(*files, engine::Manifest::current_path(path()), 64).value_or(""));
     }
     if (!known && !disk.manifest && (known.error() == Errc::incompatible || is_unfinished_copy_)) KVILT_TRY(known);
-    KVILT_TRY_ASSIGN(is_restored, files->exists(kvilt::detail::join_path(path(), kvilt::detail::restored_name)));
+    KVILT_TRY_ASSIGN(is_restored, files->exists(detail::join_path(path(), detail::restored_name)));
     is_restored_ = is_restored;
     KVILT_TRY_ASSIGN(id, files->identify(path()));
     owner_.id = id;
@@ -109,7 +108,7 @@ KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, cons
 
 KVILT_DECL bool RingDirectory::take_confirmation() const {
     const auto remove = [&](const Environment& limited) {
-        return limited.files->remove(kvilt::detail::join_path(path(), confirmation_name));
+        return limited.files->remove(detail::join_path(path(), confirmation_name));
     };
     return with_time_limit(remove).has_value();
 }
@@ -169,7 +168,7 @@ KVILT_DECL Result<void> RingDirectory::recreate(const Environment& environment) 
         if (name.starts_with("log-") || name.starts_with("table-")) return engine::store_exists(path());
     for (const std::string& name : names)
         if (name == "CURRENT" || name == engine::manifest_name(1))
-            KVILT_TRY(files.remove(kvilt::detail::join_path(path(), name)));
+            KVILT_TRY(files.remove(detail::join_path(path(), name)));
     KVILT_TRY(engine::Manifest::create(environment, path(), *manifest_));
     return {};
 }
@@ -208,7 +207,7 @@ KVILT_DECL std::optional<engine::StorePermissions> RingDirectory::permissions() 
 }
 
 KVILT_DECL Result<void>
-RingDirectory::with_time_limit(kvilt::detail::FunctionRef<Result<void>(const Environment&)> act) const {
+RingDirectory::with_time_limit(detail::FunctionRef<Result<void>(const Environment&)> act) const {
     Environment environment = disk_.environment;
     if (own_disks_ == nullptr) return act(environment);
     const DiskWatch watch(own_disks_, *environment.executor, is_dispensable() ? 0 : DiskWatch::indispensable,
@@ -218,4 +217,4 @@ RingDirectory::with_time_limit(kvilt::detail::FunctionRef<Result<void>(const Env
     return act(environment);
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

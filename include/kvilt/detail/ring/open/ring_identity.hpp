@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The identity record that each node stores. Version 0.1.0 had none.
 struct RingRecord {
@@ -56,10 +56,10 @@ struct RingRecord {
 // backup: it lacks writes that it acknowledged, and still has keys whose tombstones were purged. Not thread-safe.
 class RingIdentity {
 public:
-    // `nodes` is the initial node count. If `copies_can_change`, the ring may have been created with another
-    // replication factor.
-    RingIdentity(std::size_t nodes, std::size_t copies, bool copies_can_change)
-        : initial_nodes_(nodes), copies_can_change_(copies_can_change),
+    // `nodes` is the initial node count. If `replication_factor_can_change`, the ring may have been created with
+    // another replication factor.
+    RingIdentity(std::size_t nodes, std::size_t copies, bool replication_factor_can_change)
+        : initial_nodes_(nodes), replication_factor_can_change_(replication_factor_can_change),
           current_{.copies = static_cast<std::uint32_t>(copies),
                    .written = std::numeric_limits<std::uint32_t>::max(),
                    .generations = std::vector<std::uint64_t>(nodes)},
@@ -86,7 +86,7 @@ public:
     // Returns whether the engine belongs to a node of this ring for which has_left() is true, so that its files can be
     // removed.
     template <class P>
-    Result<bool> is_left_over(engine::Engine<P>& engine, kvilt::detail::FunctionRef<bool(NodeId)> has_left) const {
+    Result<bool> is_left_over(engine::Engine<P>& engine, detail::FunctionRef<bool(NodeId)> has_left) const {
         bool left_over = false;
         KVILT_TRY(NodeMetadata<P>(engine).view(name, [&](Bytes encoded) {
             const auto stored = RingRecord::decode(encoded, initial_nodes_);
@@ -203,7 +203,7 @@ private:
                                std::to_string(node.number) +
                                ": mount the disks at their original paths, and list the directories in the order used "
                                "when the ring was created");
-        if (copies_can_change_) current_.copies = stored->copies;
+        if (replication_factor_can_change_) current_.copies = stored->copies;
         if (stored->copies != current_.copies) return refuse_copies(directory, stored->copies, current_.copies);
         if (stored->moves_weighted_shards) set_moves_weighted_shards();
         grow(stored->generations.size());
@@ -216,10 +216,10 @@ private:
     }
 
     std::size_t initial_nodes_;
-    bool copies_can_change_;
+    bool replication_factor_can_change_;
     RingRecord current_;
     std::vector<std::uint64_t> own_generations_; // each node's generation according to its own record
     std::string ring_id_source_{};               // the directory from which the ring id was read
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,5 +1,5 @@
 // Groups the shards of a ring by replica set. In a ring with leaders, each group has one leader.
-// docs/decisions/0045-groups-only-split.md
+// docs/decisions/0045-never-merge-replica-groups.md
 #pragma once
 
 #include <kvilt/detail/ring/placement/shard_placement.hpp>
@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 using GroupId = std::uint32_t;
 
@@ -43,7 +43,7 @@ public:
     GroupId begin_group() const noexcept { return begin_; }
     GroupId end_group() const noexcept { return end_; }
     std::size_t groups_max() const noexcept {
-        return groups_.size() + (SplittingMap<Map> ? std::max(shards_max, this->shards()) - this->shards() : 0);
+        return groups_.size() + (SplittingMap<Map> ? std::max(shards::shards_max, this->shards()) - this->shards() : 0);
     }
 
     GroupId group_of(ShardId shard) const noexcept { return group_of_[shard]; }
@@ -186,4 +186,4 @@ private:
     std::size_t initial_units_ = 0; // number of units before any shard split
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

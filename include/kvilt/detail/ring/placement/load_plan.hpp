@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Shard counts are already balanced, but some shards get more requests than others. The busiest node therefore swaps a
 // hot shard for a cool shard of a quiet node, which leaves both counts unchanged.
@@ -45,7 +45,7 @@ private:
     std::vector<double> node_load_; // load by node number
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/ring/placement/load_plan.ipp>

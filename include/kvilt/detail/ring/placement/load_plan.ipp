@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/ring/placement/load_plan.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL LoadPlan::LoadPlan(MemberTable table, std::vector<double> load)
     : table_(std::move(table)), load_(std::move(load)), node_load_(table_.members.size()) {
@@ -83,4 +83,4 @@ KVILT_DECL std::pair<ShardId, ShardId> LoadPlan::best_exchange(NodeId busy, Node
     return best;
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A partition map whose shards can be split while the ring is in use.
 template <class Map>
@@ -108,7 +108,7 @@ public:
     using Map = typename Partition::Map;
     // Whether the ring can be reopened with another replication factor. The stored layout must record the initial
     // nodes.
-    static constexpr bool copies_can_change = requires(std::string_view layout) { Map::nodes_of(layout); };
+    static constexpr bool replication_factor_can_change = requires(std::string_view layout) { Map::nodes_of(layout); };
 
     ShardPlacement(Map map, std::size_t copies)
         : PlacementBase(map.nodes().size(), map.shards(), map.placement_version()), map_(std::move(map)),
@@ -211,7 +211,8 @@ public:
     }
     // Returns whether the table is compatible with this ring.
     bool accepts(const MemberTable& table) const noexcept {
-        return (copies_can_change || table.copies == table_.copies) && table.members.size() >= map_.nodes().size() &&
+        return (replication_factor_can_change || table.copies == table_.copies) &&
+               table.members.size() >= map_.nodes().size() &&
                table.shards() - table.splits.size() == initial_shards() && (SplittingMap<Map> || table.splits.empty());
     }
     // Installs the table if it is newer than the current one.
@@ -232,14 +233,14 @@ public:
 
     // The number of shards at creation, and the splits since then, oldest first.
     std::size_t initial_shards() const noexcept { return shards() - table_.splits.size(); }
-    const std::vector<ShardSplit>& splits() const noexcept { return table_.splits; }
+    const std::vector<shards::ShardSplit>& splits() const noexcept { return table_.splits; }
     // Returns the splits to add to `table` so that each of `keys` is the first key of a shard.
-    std::vector<ShardSplit> splits_at(const MemberTable& table, const std::vector<std::string>& keys) const
+    std::vector<shards::ShardSplit> splits_at(const MemberTable& table, const std::vector<std::string>& keys) const
         requires SplittingMap<Map>
     {
         Map map = map_;
         for (std::size_t at = table_.splits.size(); at < table.splits.size(); ++at) map.split(table.splits[at].key);
-        std::vector<ShardSplit> splits;
+        std::vector<shards::ShardSplit> splits;
         for (const std::string& key : keys) {
             const std::size_t place = map.place_of(key);
             if (map.first_key_at(place) == key) continue;
@@ -260,7 +261,7 @@ protected:
 
 private:
     Map map_;
-    StoredShards stored_shards_;
+    shards::StoredShards stored_shards_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,5 +1,5 @@
 // Replica placement for a multi-leader ring, in which each site accepts writes independently.
-// docs/decisions/0048-each-site-accepts-writes.md
+// docs/decisions/0048-replicate-across-sites-with-a-local-quorum-at-each.md
 #pragma once
 
 #include <kvilt/detail/core/assert.hpp>
@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Each shard has the same number of replicas at every site, listed site by site. Sites are numbered in order of first
 // appearance in the node list. Within a site, replicas are chosen in preference order, in different racks where
@@ -85,4 +85,4 @@ struct PlacementOf<Partition, Replication> {
     using type = SitePlacement<Partition, sites_of<Replication>>;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

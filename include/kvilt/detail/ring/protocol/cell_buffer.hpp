@@ -9,7 +9,7 @@
 #include <optional>
 #include <string>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Small cells need no allocation, and the memory of a large cell is reused. Not copyable, because cell() points into
 // the buffer.
@@ -92,4 +92,4 @@ inline std::uint64_t digest_of(const Cell& cell) noexcept {
     return checksum64(cell.value, checksum64(cell.stamp, cell.value.size()));
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -22,7 +22,7 @@
 #include <type_traits>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Ignores every reply.
 class IgnoredReplies final : public ReplySink {
@@ -268,4 +268,4 @@ private:
     [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<has_leader, Mutex, threads::One::Mutex> catch_up_mutex_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -5,7 +5,7 @@
 #include <kvilt/detail/ring/gossip/peer_state.hpp>
 #include <kvilt/ring/node_status.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Coordinators send nothing to a dead node. They still send writes to a suspect, but rely on it only if they have no
 // alternative, so a false suspicion never fails a request. Safety does not depend on any of these answers.
@@ -25,4 +25,4 @@ constexpr Liveness liveness_of(PeerStatus status) noexcept {
     return status == PeerStatus::suspect ? Liveness::suspect : Liveness::dead;
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -7,7 +7,7 @@
 #include <memory>
 #include <optional>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 struct Leader {
     std::uint64_t term = 0;
@@ -77,4 +77,4 @@ private:
     std::unique_ptr<Entry[]> entries_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -10,7 +10,7 @@
 #include <memory>
 #include <mutex>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Lets a read skip the round in which a majority confirms the leader. Unlike a lease that is measured in time, this one
 // depends on no clock, because a new leader revokes it through shared memory.
@@ -82,4 +82,4 @@ private:
     std::unique_ptr<Lease[]> leases_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

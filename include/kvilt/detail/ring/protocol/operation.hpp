@@ -7,7 +7,7 @@
 #include <optional>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Call start() once, and reply() for each reply. Replies may be reordered, duplicated, late or lost. Call retry() when
 // replies are overdue, and expire() to give up; after expire() the operation is always done. Not thread-safe. On a
@@ -65,4 +65,4 @@ private:
     Result<void> result_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

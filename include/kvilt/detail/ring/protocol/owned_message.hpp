@@ -1,15 +1,15 @@
 // A Message that owns its bytes, so that it can wait in a queue or in a simulated network.
 #pragma once
 
-#include <kvilt/detail/core/fence.hpp>
-#include <kvilt/detail/core/lean_vector.hpp>
+#include <kvilt/detail/core/containers/lean_vector.hpp>
+#include <kvilt/detail/core/schema_check.hpp>
 #include <kvilt/env/message.hpp>
 
 #include <memory>
 #include <string>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Not copyable, because the message points into the other fields.
 class OwnedMessage {
@@ -20,12 +20,12 @@ public:
         message_.context = context_;
         message_.payload = payload_;
         if (message.cell) set_cell(*message.cell);
-        if (message.fences.empty()) return;
-        for (const kvilt::detail::Fence* const fence : message.fences) {
-            fences_.push_back(fence);
-            fence_owners_.push_back(fence->share());
+        if (message.schema_checks.empty()) return;
+        for (const detail::SchemaCheck* const schema_check : message.schema_checks) {
+            schema_checks_.push_back(schema_check);
+            schema_check_owners_.push_back(schema_check->share());
         }
-        message_.fences = {fences_.begin(), fences_.size()};
+        message_.schema_checks = {schema_checks_.begin(), schema_checks_.size()};
     }
     OwnedMessage(const OwnedMessage&) = delete;
     OwnedMessage& operator=(const OwnedMessage&) = delete;
@@ -57,8 +57,8 @@ private:
     std::string payload_;
     std::string stamp_{};
     std::string value_{};
-    kvilt::detail::LeanVector<const kvilt::detail::Fence*> fences_{};
-    kvilt::detail::LeanVector<std::shared_ptr<const kvilt::detail::Fence>> fence_owners_{};
+    detail::LeanVector<const detail::SchemaCheck*> schema_checks_{};
+    detail::LeanVector<std::shared_ptr<const detail::SchemaCheck>> schema_check_owners_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::cluster::payload {
+namespace kvilt::inline KVILT_ABI::detail::ring::payload {
 
 // u32 shard | length-prefixed key | length-prefixed stamp | length-prefixed value
 struct Entry {
@@ -77,4 +77,4 @@ std::vector<Integer> decode_numbers(Bytes bytes) {
     return list;
 }
 
-} // namespace kvilt::cluster::payload
+} // namespace kvilt::inline KVILT_ABI::detail::ring::payload

@@ -3,7 +3,7 @@
 
 #include <kvilt/env/message.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Replies to an update with Errc::closed, like a refused connection. Only one node may execute an update, so its sender
 // cannot turn to another node unless it is told. Other requests get no reply, because they can safely be sent again.
@@ -15,4 +15,4 @@ namespace kvilt::cluster {
     sink.reply(reply);
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,5 +1,5 @@
 // Determines which tombstones a read writes back to the replicas before it omits an expired value.
-// docs/decisions/0033-expired-values-on-a-ring-become-its-tombstones.md
+// docs/decisions/0033-turn-expired-values-on-a-ring-into-replicated-tombstones.md
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
@@ -11,7 +11,7 @@
 #include <map>
 #include <string>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Returns how many replicas must have the tombstone before the read returns. This is normally as many as an erase
 // needs, so that no later read returns the value, even through a coordinator with a slow clock. A read below the
@@ -56,4 +56,4 @@ std::string missing_tombstones(const Pages& pages, ShardId shard, Deadline now) 
     return missing;
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

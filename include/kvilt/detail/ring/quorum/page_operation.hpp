@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 struct PageRequest {
     ShardId shard = 0;
@@ -182,4 +182,4 @@ private:
     std::string refusal_{}; // the end of the error message
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -12,7 +12,7 @@
 #include <array>
 #include <string>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Counts the nodes that took part in a read.
 struct ReadSummary {
@@ -283,4 +283,4 @@ private:
     ReadSummary summary_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -11,7 +11,7 @@
 #include <span>
 #include <string>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 template <std::size_t N>
 class ReplicaSet {
@@ -102,4 +102,4 @@ struct ReplicaSetsOf {
     using ForWrite = ReplicaSet<R::replication_factor>;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

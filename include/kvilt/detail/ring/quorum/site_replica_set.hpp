@@ -1,5 +1,5 @@
 // The replicas of one key in a ring with several sites, from the viewpoint of the coordinator's site.
-// docs/decisions/0048-each-site-accepts-writes.md
+// docs/decisions/0048-replicate-across-sites-with-a-local-quorum-at-each.md
 #pragma once
 
 #include <kvilt/detail/ring/quorum/replica_set.hpp>
@@ -10,7 +10,7 @@
 #include <span>
 #include <string>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Local replicas come first. Depending on the consistency level, the quorum is required either at the local site only
 // or at every site. A read asks only the sites that count; a write goes to all of them.
@@ -81,4 +81,4 @@ struct ReplicaSetsOf<R> {
     using ForWrite = SiteReplicaSet<R, false>;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -13,14 +13,14 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 struct Commit;
 
 // The bytes must stay valid until the operation is done.
 struct WriteRequest {
     Bytes key{};
-    Kind kind = Kind::put;
+    RecordKind kind = RecordKind::put;
     Bytes value{};
     Bytes context{}; // from the read whose values this write replaces
     ConsistencyLevel level = ConsistencyLevel::standard;
@@ -29,7 +29,7 @@ struct WriteRequest {
     const Cell* cell = nullptr; // if set, a policy that needs the current value stores this cell instead of making one
     // Only in rings with leaders.
     Commit* commit = nullptr;
-    std::span<const kvilt::detail::Fence* const> fences{};
+    std::span<const detail::SchemaCheck* const> schema_checks{};
 };
 
 // Observer for callers that do not need the written cell.
@@ -117,9 +117,9 @@ public:
 
     void expire() override {
         if (done()) return;
-        // A rejection with Errc::unavailable is reported as Errc::unknown, because `unavailable` guarantees that
-        // nothing was written. A duplicated request may have been applied before its second copy was rejected, and a
-        // hint may have been stored.
+        // A rejection with Errc::unavailable is reported as Errc::outcome_unknown, because `unavailable` guarantees
+        // that nothing was written. A duplicated request may have been applied before its second copy was rejected, and
+        // a hint may have been stored.
         if (phase_ == Phase::write && refusal_ && *refusal_ != Errc::unavailable && written_.replicas == 0 &&
             replicas_.count(State::asked) == 0 && updater_ == no_node)
             return fail(*refusal_, "write", "every reachable replica rejected the write: " + refusal_reason_);
@@ -128,7 +128,7 @@ public:
         if (phase_ == Phase::write ? !sent_ : phase_ == Phase::versions || !sent_)
             return fail(Errc::unavailable, "write",
                         so_far + "; nothing was written: try again when more nodes are running");
-        fail(Errc::unknown, "write",
+        fail(Errc::outcome_unknown, "write",
              so_far + (refusal_ ? ", and one rejected the write: " + refusal_reason_ : "") +
                  "; the write may have taken effect or may still do so: repeat it only if it is idempotent");
     }
@@ -460,4 +460,4 @@ private:
     WriteSummary written_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

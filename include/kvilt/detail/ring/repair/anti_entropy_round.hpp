@@ -6,7 +6,7 @@
 
 #include <cstdint>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A step covers one shard on two nodes, or part of one if many keys differ. In a ring with leaders, it covers all
 // groups of one node. Nodes may start and stop between steps; the round skips those that are down.
@@ -55,7 +55,7 @@ private:
     // A node that cannot write is skipped, and stays dirty so that it is compared once it has recovered.
     bool postpones(NodeId node) {
         if (!cluster_.node_slot(node).is_failing()) return false;
-        cluster_.node_slot(node).change_record([](NodeRecord& record) { ++record.doubts; });
+        cluster_.node_slot(node).change_record([](NodeRecord& record) { ++record.dirty_epoch; });
         return true;
     }
 
@@ -66,4 +66,4 @@ private:
     typename ReplicaRepairer<Ring>::Cursor cursor_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,5 +1,5 @@
 // Repairs a node with damaged files: keeps what is intact, and fetches the lost key ranges from the other replicas.
-// docs/decisions/0086-repair-before-deleting.md
+// docs/decisions/0086-repair-a-damaged-node-beside-its-files.md
 //
 // 1. The old files stay untouched until a complete, durable copy exists beside them; see StagedFiles.
 // 2. The copy has no record that lost data may have superseded; see ReplicaSource.
@@ -18,7 +18,7 @@
 
 #include <list>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // For one run. Requires operator_mutex() and a ring on disk.
 template <class Ring>
@@ -106,7 +106,7 @@ private:
         }
         if (down_.size() + !cluster_.node_slot(node_).is_running() > 1) // otherwise, a running node has told the ring
             for (const ReplicaSource& source : sources_)
-                if (cluster_.node_slot(source.node).record().runs == 0) adopt_doubts_of(source);
+                if (cluster_.node_slot(source.node).record().runs == 0) adopt_dirtiness_of(source);
         for (ReplicaSource& source : sources_) {
             if (trusts_unidentified_ || cluster_.opener().ring_identity().check_current(source.node)) continue;
             source.distrust();
@@ -116,8 +116,8 @@ private:
         return {};
     }
 
-    // Like RepairScheduler::doubt_unsettled_nodes(), for a node that has not been able to start.
-    void adopt_doubts_of(const ReplicaSource& witness) {
+    // Like RepairScheduler::mark_unsettled_nodes_dirty(), for a node that has not been able to start.
+    void adopt_dirtiness_of(const ReplicaSource& witness) {
         const std::uint64_t orderly_end =
             NodeMetadata<P>::end_of_run(*cluster_.environment().clock, witness.number("incarnation").value_or(0));
         const bool was_killed =
@@ -145,11 +145,12 @@ private:
         KVILT_TRY(source.load_metadata());
         const NodeRecord record = cluster_.node_slot(node).record();
         if (member != nullptr) {
-            source.is_settled = member->failed_writes() == record.settled_failed_writes &&
-                                (record.doubts == record.settled_doubts || record.doubts == record.doubts_after_repair);
+            source.is_settled =
+                member->failed_writes() == record.settled_failed_writes &&
+                (record.dirty_epoch == record.settled_epoch || record.dirty_epoch == record.epoch_after_repair);
         } else {
             KVILT_TRY(check_current(source));
-            source.is_settled = record.runs == 0 && record.doubts == 0 && source.number("closed") == 1U;
+            source.is_settled = record.runs == 0 && record.dirty_epoch == 0 && source.number("closed") == 1U;
         }
         if (record.is_unconfirmed) source.is_settled = false;
         sources_.push_back(std::move(source));
@@ -414,4 +415,4 @@ private:
     std::uint64_t cells_ = 0;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

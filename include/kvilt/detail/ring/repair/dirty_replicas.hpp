@@ -8,7 +8,7 @@
 #include <cstdint>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Takes a snapshot of each node's event counters, so that a write missed during the pass leaves its node dirty. Nodes
 // that are down are ignored, because restarting marks them dirty anyway.
@@ -18,7 +18,7 @@ public:
     explicit DirtyReplicas(Cluster& cluster) : cluster_(cluster), version_(cluster.placement().placement_version()) {
         for (std::uint32_t node = 0; node < cluster.placement().nodes(); ++node) {
             Counters& counters =
-                at_start_.emplace_back(Counters{.doubts = cluster.node_slot(NodeId{node}).record().doubts});
+                at_start_.emplace_back(Counters{.dirty_epoch = cluster.node_slot(NodeId{node}).record().dirty_epoch});
             counters.runs = cluster.node_slot(NodeId{node}).record().runs;
             counters.is_running = cluster.node_slot(NodeId{node}).with([&](auto& member) {
                 counters.dropped_hints = member.hints().dropped();
@@ -33,7 +33,7 @@ public:
     bool may_lack_writes(NodeId node) const {
         const NodeRecord record = cluster_.node_slot(node).record();
         const Counters& counters = at_start_[node.number];
-        return !cluster_.node_slot(node).is_running() || counters.doubts != record.settled_doubts ||
+        return !cluster_.node_slot(node).is_running() || counters.dirty_epoch != record.settled_epoch ||
                counters.failed_writes != record.settled_failed_writes;
     }
     // Returns true if a node has dropped hints for lack of space, and a pass could fix that now. The targets of those
@@ -57,16 +57,16 @@ public:
             if (reaches_all_peers(NodeId{node}) && !cluster_.node_slot(NodeId{node}).is_failing())
                 cluster_.node_slot(NodeId{node}).change_record([&](auto& record) {
                     if (record.runs != at_start_[node].runs) return; // its counters have started again
-                    const bool was_dirty = record.settled_doubts != at_start_[node].doubts ||
+                    const bool was_dirty = record.settled_epoch != at_start_[node].dirty_epoch ||
                                            record.settled_failed_writes != at_start_[node].failed_writes;
                     record.is_unconfirmed = may_have_missed_writes && (was_dirty || record.is_unconfirmed);
                     if (was_dirty) record.complete_in.reset();
                     const bool has_missed_since_open =
-                        at_start_[node].doubts > std::max(record.settled_doubts, record.inherited_doubts) ||
+                        at_start_[node].dirty_epoch > std::max(record.settled_epoch, record.inherited_epoch) ||
                         at_start_[node].failed_writes != record.settled_failed_writes;
                     record.may_lack_unsynced_writes =
                         has_skipped_unsynced && (has_missed_since_open || record.may_lack_unsynced_writes);
-                    record.settled_doubts = at_start_[node].doubts;
+                    record.settled_epoch = at_start_[node].dirty_epoch;
                     record.settled_failed_writes = at_start_[node].failed_writes;
                     if (dropped_hints) record.settled_refusals = at_start_[node].dropped_hints;
                 });
@@ -79,7 +79,7 @@ public:
         for (NodeId node{0}; node.number < at_start_.size(); ++node.number) {
             const NodeRecord record = cluster_.node_slot(node).record();
             const bool has_changed =
-                record.runs != at_start_[node.number].runs || record.doubts != record.settled_doubts;
+                record.runs != at_start_[node.number].runs || record.dirty_epoch != record.settled_epoch;
             if (cluster_.known(node) && (has_changed || may_lack_writes(node))) return;
         }
         for (NodeId node{0}; node.number < at_start_.size(); ++node.number)
@@ -88,7 +88,7 @@ public:
 
 private:
     struct Counters {
-        std::uint64_t doubts = 0;
+        std::uint64_t dirty_epoch = 0;
         std::uint64_t dropped_hints = 0;
         std::uint64_t failed_writes = 0;
         std::uint64_t runs = 0;
@@ -124,4 +124,4 @@ private:
     std::vector<Counters> at_start_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

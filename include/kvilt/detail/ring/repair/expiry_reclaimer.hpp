@@ -1,5 +1,5 @@
 // Frees the space of expired values that no client reads.
-// docs/decisions/0076-ttls-with-leaders-and-vector-clocks.md
+// docs/decisions/0076-support-ttls-with-leaders-and-vector-clocks.md
 #pragma once
 
 #include <kvilt/detail/core/function_ref.hpp>
@@ -13,7 +13,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A sweep scans one replica of each shard and reads every expired key through the ring. The read removes the value from
 // all reachable replicas, exactly as a client's read would, so the sweep needs no protocol of its own.
@@ -34,8 +34,7 @@ public:
 
     // Sweeps the next batch of keys, and returns false if no sweep is due. Calls request_purge() at the end of a sweep
     // that has found or written tombstones.
-    bool step([[maybe_unused]] MaintainReport& report,
-              [[maybe_unused]] kvilt::detail::FunctionRef<void()> request_purge) {
+    bool step([[maybe_unused]] MaintainReport& report, [[maybe_unused]] detail::FunctionRef<void()> request_purge) {
         if constexpr (has_deadlines<C>) {
             if (compact_next_node()) return true;
             if (!sweep_ && !start_sweep_if_due()) return false;
@@ -91,7 +90,7 @@ private:
         std::uint64_t events = cluster_.placement().members_version();
         for (std::uint32_t node = 0; node < cluster_.placement().nodes(); ++node) {
             const NodeRecord record = cluster_.node_slot(NodeId{node}).record();
-            events += record.runs + record.settled_doubts + record.settled_failed_writes + record.settled_refusals;
+            events += record.runs + record.settled_epoch + record.settled_failed_writes + record.settled_refusals;
         }
         return events;
     }
@@ -188,4 +187,4 @@ private:
     std::uint64_t replica_events_ = 0; // at the start of the last sweep
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Run by a node that has lost its data, before it copies the data from the other replicas. Its earlier acknowledgements
 // may still count toward writes in flight; without a fence, such a write could reach its quorum even though one of its
@@ -49,4 +49,4 @@ private:
     std::uint32_t node_ = 0;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

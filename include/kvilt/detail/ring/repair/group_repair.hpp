@@ -1,12 +1,12 @@
 // Chooses the log position at which a damaged replica of a group with a leader is restored.
-// docs/decisions/0086-repair-before-deleting.md
+// docs/decisions/0086-repair-a-damaged-node-beside-its-files.md
 #pragma once
 
 #include <kvilt/detail/ring/leader/position.hpp>
 #include <kvilt/detail/ring/node/group_records.hpp>
 #include <kvilt/detail/ring/repair/replica_source.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A replica's records for one group; see GroupState.
 struct GroupProgress {
@@ -64,4 +64,4 @@ inline std::optional<GroupProgress> choose_progress(GroupId group, const Replica
     return reported + 1 == replicas || is_any_settled || accepts_stale ? latest : std::nullopt;
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Sends hints in batches, with their original stamps, so that the receiver syncs once per batch. A hint is removed only
 // after the receiver has made it durable.
@@ -53,4 +53,4 @@ private:
     std::uint64_t hints_delivered_ = 0;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // 1. The first replica of each shard lists its tombstones. Every replica confirms the ones that it also has, and makes
 //    them durable. From then on, no replica sends a value that one of these tombstones hides.
@@ -19,7 +19,7 @@ namespace kvilt::cluster {
 // 3. The replicas drop the confirmed tombstones that have not changed since.
 //
 // If a node does not answer, the purge fails and the tombstones remain. Long stamps are pruned in the same way.
-// docs/decisions/0010-tombstones-and-fences.md
+// docs/decisions/0010-purge-replicated-tombstones-after-a-fence.md
 template <class Coordinator>
 class PurgeOperation final : public SequentialOperation<Coordinator> {
 public:
@@ -138,4 +138,4 @@ private:
     std::uint64_t purged_keys_ = 0;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The data loss that the operator accepts, beyond the disk of the node being rebuilt.
 enum class AcceptedLoss : std::uint8_t {
@@ -242,7 +242,7 @@ private:
         KVILT_TRY(cluster_.lifecycle().mark_complete(node, *member));
         cluster_.node_slot(node).attach(std::move(member));
         if (std::exchange(has_skipped_damage_, false)) // so that it does not vouch for the keys that it lacks
-            cluster_.node_slot(node).change_record([](NodeRecord& record) { ++record.doubts; });
+            cluster_.node_slot(node).change_record([](NodeRecord& record) { ++record.dirty_epoch; });
         return {};
     }
 
@@ -358,4 +358,4 @@ private:
     bool has_skipped_damage_ = false; // a peer could not deliver all of its keys to the new node
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

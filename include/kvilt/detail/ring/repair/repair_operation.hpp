@@ -11,7 +11,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // One part of a repair: the shards to compare with one peer.
 struct RepairLeg {
@@ -240,4 +240,4 @@ private:
     std::uint64_t differing_ = 0;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

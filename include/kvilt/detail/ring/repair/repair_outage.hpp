@@ -1,5 +1,5 @@
 // Lets requests wait for a node that is down only because its files are being repaired.
-// docs/decisions/0086-repair-before-deleting.md
+// docs/decisions/0086-repair-a-damaged-node-beside-its-files.md
 #pragma once
 
 #include <kvilt/detail/ring/isolation/steady_time.hpp>
@@ -7,7 +7,7 @@
 #include <atomic>
 #include <thread>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A key that is damaged on another replica has no quorum during the repair. The timeout counts from the start of the
 // repair, so that a few such keys cannot tie up all client threads throughout a long one. Thread-safe.
@@ -40,4 +40,4 @@ private:
     std::atomic<std::uint64_t> deadline_us_{0};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -9,7 +9,7 @@
 //    held for one task, so admin calls and membership changes can run between tasks.
 // 3. On-demand repairs need only operator_mutex(), and do not touch the state of background work.
 // 4. Tasks skip congested nodes, and tasks that need every node are postponed while any node is congested. A disk that
-//    hangs in the middle of a task is fenced; see Supervisor::Impatience.
+//    hangs in the middle of a task is quarantined; see Supervisor::ScopedTimeout.
 // 5. The decision to restart, probe, rebuild or remove a node is made and carried out without releasing
 //    operator_mutex(). Otherwise, it could undo a stop(), crash() or start() that came in between.
 #pragma once
@@ -30,7 +30,7 @@
 #include <optional>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Thread-safe under threads::Many.
 template <class Ring>
@@ -50,7 +50,7 @@ public:
     // ---- Background work
 
     MaintainReport run(const MaintainOptions& options) {
-        const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
+        const Supervisor::ScopedTimeout short_timeout(cluster_.nodes().supervisor());
         cluster_.nodes().drain();
         const std::lock_guard lock(mutex_);
         return run_tasks(options, [this] { return run_next_task(); });
@@ -77,7 +77,7 @@ public:
         const std::lock_guard lock(worker_mutex_);
         std::unique_ptr<Worker> next;
         if (tick_us != to_us(never))
-            KVILT_TRY(kvilt::detail::start_worker(next, *cluster_.upkeep().environment.executor, tick));
+            KVILT_TRY(detail::start_worker(next, *cluster_.upkeep().environment.executor, tick));
         worker_ = std::move(next);
         if (worker_ != nullptr) worker_->tick_every(from_us(tick_us));
         is_scheduled_.store(interval_us != to_us(never));
@@ -86,7 +86,7 @@ public:
     bool is_scheduled() const noexcept { return is_scheduled_.load(); }
 
     // Call once the nodes have started.
-    void doubt_unsettled_nodes() {
+    void mark_unsettled_nodes_dirty() {
         tracks_unsettled_ = P::on_disk;
         (void)cluster_.nodes().each([&](NodeId, Node& member) -> Result<void> {
             if (!member.metadata().lost_nothing() && !member.metadata().is_first_run()) // its list is out of date
@@ -97,15 +97,15 @@ public:
             for (const std::uint32_t number : payload::decode_numbers<std::uint32_t>(numbers))
                 if (cluster_.known(NodeId{number}))
                     cluster_.node_slot(NodeId{number}).change_record([](NodeRecord& record) {
-                        record.inherited_doubts = ++record.doubts;
+                        record.inherited_epoch = ++record.dirty_epoch;
                     });
             return {};
         });
         DirtyReplicas(cluster_).mark_complete();
     }
 
-    // Call when the ring shuts down. Records which nodes may lack writes, for doubt_unsettled_nodes(). Those nodes may
-    // be unable to record it themselves.
+    // Call when the ring shuts down. Records which nodes may lack writes, for mark_unsettled_nodes_dirty(). Those nodes
+    // may be unable to record it themselves.
     void save_unsettled_nodes() {
         if (!std::exchange(tracks_unsettled_, false)) return;
         std::string numbers;
@@ -124,7 +124,7 @@ public:
     // ---- On-demand repairs that take operator_mutex(); see the functions of ClusterAdmin that call them
 
     Result<RepairReport> repair() {
-        const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
+        const Supervisor::ScopedTimeout short_timeout(cluster_.nodes().supervisor());
         const std::lock_guard lock(cluster_.operator_mutex());
         KVILT_TRY(cluster_.nodes().check_none_congested());
         cluster_.nodes().drain();
@@ -185,7 +185,7 @@ public:
     }
 
     // Gives each chosen node all writes for it that the other chosen nodes hold, as replicas or in hints.
-    Result<void> reconcile_nodes(kvilt::detail::FunctionRef<bool(NodeId)> is_chosen) {
+    Result<void> reconcile_nodes(detail::FunctionRef<bool(NodeId)> is_chosen) {
         RepairWork work;
         bool is_whole_ring = true;
         for (NodeId to{0}; to.number < nodes(); ++to.number) {
@@ -224,7 +224,7 @@ public:
         failed.error().subject = without_engine_advice(std::move(failed.error().subject)) +
                                  "; no node can be repaired safely: restore a backup or, to accept lost keys and "
                                  "older values, create the empty file " +
-                                 kvilt::detail::join_path(root.path(), RingDirectory::confirmation_name);
+                                 detail::join_path(root.path(), RingDirectory::confirmation_name);
         return failed;
     }
 
@@ -260,7 +260,7 @@ public:
         }
         if constexpr (P::on_disk) KVILT_TRY(stop_outdated_nodes());
         slot.attach(std::move(*member));
-        slot.change_record([](NodeRecord& record) { ++record.doubts; }); // even if it was closed cleanly
+        slot.change_record([](NodeRecord& record) { ++record.dirty_epoch; }); // even if it was closed cleanly
         if (is_opening_) return {}; // an election would leave the nodes behind that are still to be repaired
         KVILT_TRY(cluster_.lifecycle().share_generations());
         RepairWork work;
@@ -366,7 +366,7 @@ private:
             }
             outage.reset();
             if (damage_repair.was_settled())
-                slot.change_record([](NodeRecord& record) { record.doubts_after_repair = record.doubts; });
+                slot.change_record([](NodeRecord& record) { record.epoch_after_repair = record.dirty_epoch; });
             KVILT_TRY(result);
             if (!is_opening_) catch_up(node);
         }
@@ -375,7 +375,7 @@ private:
 
     // On failure, the node remains dirty, and anti-entropy tries again.
     void catch_up(NodeId node) {
-        const std::uint64_t doubts = cluster_.node_slot(node).record().doubts;
+        const std::uint64_t dirty_epoch = cluster_.node_slot(node).record().dirty_epoch;
         RepairWork work;
         Result<void> result;
         if constexpr (Ring::has_leader)
@@ -384,13 +384,14 @@ private:
             result = repairer_.reconcile_all(
                 {}, [&](NodeId a, NodeId b) { return (a == node || b == node) && repairer_.can_communicate(a, b); },
                 work);
-        if (result) cluster_.node_slot(node).change_record([&](NodeRecord& record) { record.settled_doubts = doubts; });
+        if (result)
+            cluster_.node_slot(node).change_record([&](NodeRecord& record) { record.settled_epoch = dirty_epoch; });
     }
 
     // ---- Task selection
 
     // Runs part of a task under operator_mutex(), within the remaining budget, and adds its totals to the report.
-    RepairWork run_repair(kvilt::detail::FunctionRef<void(RepairWork&)> repair) {
+    RepairWork run_repair(detail::FunctionRef<void(RepairWork&)> repair) {
         RepairWork work{.bytes_max = options_.bytes_max - std::min(options_.bytes_max, report_.bytes)};
         const std::lock_guard lock(cluster_.operator_mutex());
         repair(work);
@@ -403,7 +404,7 @@ private:
 
     // Takes operator_mutex() if is_needed() holds both before and after taking it. The first check keeps maintenance
     // from waiting for an admin call when it has nothing to do.
-    std::unique_lock<typename P::Threads::Mutex> lock_if(kvilt::detail::FunctionRef<bool()> is_needed) {
+    std::unique_lock<typename P::Threads::Mutex> lock_if(detail::FunctionRef<bool()> is_needed) {
         std::unique_lock lock(cluster_.operator_mutex(), std::defer_lock);
         if (is_needed()) lock.lock();
         if (lock && !is_needed()) lock.unlock();
@@ -411,7 +412,7 @@ private:
     }
 
     // Calls do_task() until it returns false because nothing is due, or the budget is used up. Requires mutex_.
-    MaintainReport run_tasks(const MaintainOptions& options, kvilt::detail::FunctionRef<bool()> do_task) {
+    MaintainReport run_tasks(const MaintainOptions& options, detail::FunctionRef<bool()> do_task) {
         options_ = options;
         report_ = {};
         senders_done_ = 0;
@@ -426,17 +427,17 @@ private:
     }
 
     void run_in_background(MaintainOptions options, std::uint64_t scheduled_for_us) {
-        for (Duration* const every : {&options.compare_every, &options.check_every})
+        for (Duration* const every : {&options.anti_entropy_interval, &options.scrub_interval})
             if (scheduled_for_us < std::min(to_us(*every), 60 * second_us)) *every = never;
         const std::unique_lock lock(mutex_, std::try_to_lock);
         if (!lock) return;
-        const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
+        const Supervisor::ScopedTimeout short_timeout(cluster_.nodes().supervisor());
         share_ttl_marker();
         const std::uint64_t drill_us = std::min(5 * second_us, to_us(options.rebuild_after));
         run_tasks(options, [&] { return run_next_task(drill_us); });
     }
 
-    // A node stays down for `drill_us` after ClusterAdmin::crash(), so that the caller can observe the outage.
+    // A node stays down for `drill_us` after FaultInjection::crash(), so that the caller can observe the outage.
     bool run_next_task(std::uint64_t drill_us = 0) {
         if (restart_stalled_nodes() || catch_up_followers() || recover_nodes(drill_us) || deliver_hints()) return true;
         return (is_none_congested() && (move_shards() || run_anti_entropy() || purge() || reclaim_expired())) ||
@@ -461,9 +462,9 @@ private:
     void heal() {
         const std::unique_lock lock(mutex_, std::try_to_lock);
         if (!lock) return;
-        const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
+        const Supervisor::ScopedTimeout short_timeout(cluster_.nodes().supervisor());
         share_ttl_marker();
-        run_tasks({.bytes_max = 16_MiB, .compare_every = never},
+        run_tasks({.bytes_max = 16_MiB, .anti_entropy_interval = never},
                   [this] { return restart_stalled_nodes() || catch_up_followers() || repair_missed_writes(); });
     }
 
@@ -486,23 +487,24 @@ private:
         return false;
     }
 
-    // A fenced engine cannot do any more I/O, so its node is restarted as after a crash, once its disk responds again.
+    // A quarantined engine cannot do any more I/O, so its node is restarted as after a crash, once its disk responds
+    // again.
     bool restart_stalled_nodes() {
         if constexpr (isolates_disks<Ring>)
             for (std::uint32_t number = 0; cluster_.nodes().supervisor() != nullptr && number < nodes(); ++number)
-                if (cluster_.known(NodeId{number}) && (stop_if_fenced(NodeId{number}) || restart(NodeId{number})))
+                if (cluster_.known(NodeId{number}) && (stop_if_quarantined(NodeId{number}) || restart(NodeId{number})))
                     return true;
         return false;
     }
-    bool stop_if_fenced(NodeId node) {
+    bool stop_if_quarantined(NodeId node) {
         auto& slot = cluster_.node_slot(node);
-        if (!slot.isolated()->is_fenced()) return false;
+        if (!slot.isolated()->is_quarantined()) return false;
         const std::lock_guard lock(cluster_.operator_mutex());
         const auto disk = slot.isolated()->current_run().disk;
-        if (disk == nullptr || !disk->is_fenced() || disk->has_inline_call()) return false;
+        if (disk == nullptr || !disk->is_quarantined() || disk->has_inline_call()) return false;
         slot.change_record([&](NodeRecord& record) {
             record.stalled = true;
-            record.down_reason = disk->fenced_error().error();
+            record.down_reason = disk->quarantine_error().error();
         });
         (void)slot.detach();
         return true;
@@ -733,7 +735,7 @@ private:
         if (std::exchange(members_version_, members_version) != members_version) round_.reset();
         if (!round_) {
             if (now_us() < next_round_us_) return false;
-            const std::uint64_t every_us = to_us(options_.compare_every);
+            const std::uint64_t every_us = to_us(options_.anti_entropy_interval);
             const bool is_recent = last_full_round_us_ && now_us() - *last_full_round_us_ < every_us;
             round_.emplace(cluster_, !is_recent && is_due("compared", every_us));
             round_work_us_ = 0;
@@ -836,7 +838,7 @@ private:
 
     bool needs_scrub(NodeId node, const NodeRecord& record) const {
         if (record.next_attempt_us > now_us()) return false;
-        return is_suspected(node) || is_due("checked", to_us(options_.check_every), node);
+        return is_suspected(node) || is_due("checked", to_us(options_.scrub_interval), node);
     }
     bool is_suspected(NodeId node) const {
         const NodeRecord record = cluster_.node_slot(node).record();
@@ -910,4 +912,4 @@ private:
     std::unique_ptr<Worker> worker_{};
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

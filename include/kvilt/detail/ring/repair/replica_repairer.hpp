@@ -7,7 +7,7 @@
 //    the scheduler's locks, so admin calls and membership changes can use it while a maintenance task waits for them.
 // 2. The repairer has no state of its own. Work that pauses keeps its position in a Cursor that the caller owns.
 // 3. Repair messages bypass the node queues, so a hung disk would block the calling thread. Every loop therefore runs
-//    under a Supervisor::Impatience, which makes the supervisor fence such a disk and fail the call.
+//    under a Supervisor::ScopedTimeout, which makes the supervisor quarantine such a disk and fail the call.
 #pragma once
 
 #include <kvilt/detail/core/function_ref.hpp>
@@ -21,7 +21,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The limits on some repair work, and the totals of what it has done so far.
 struct RepairWork {
@@ -42,7 +42,7 @@ enum class Exchange : std::uint8_t { both_ways, receive_only, compare_only };
 template <class Ring>
 class ReplicaRepairer {
     template <class Signature>
-    using Callback = kvilt::detail::FunctionRef<Signature>;
+    using Callback = detail::FunctionRef<Signature>;
 
 public:
     using Node = Member<Ring>;
@@ -135,7 +135,7 @@ public:
     // Runs a whole pass, and stops at the first error that check() returns. check() may start or stop nodes.
     Result<void> reconcile_all(const Scope& scope, PairFilter is_wanted,
                                Callback<Result<void>(const Comparison&)> check, RepairWork& work) const {
-        const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
+        const Supervisor::ScopedTimeout short_timeout(cluster_.nodes().supervisor());
         for (Cursor at; const auto comparison = reconcile_next(scope, at, is_wanted, work);)
             KVILT_TRY(check(*comparison));
         return {};
@@ -153,7 +153,7 @@ public:
     // Anti-entropy for rings with leaders: catches up the followers in the groups of `node`, or in all groups if it is
     // no_node. With `only_node`, it leaves the other followers alone; see FollowerRepair::only_catch_up_node().
     Result<void> repair_followers(NodeId node, RepairWork& work, bool only_node = false) const {
-        const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
+        const Supervisor::ScopedTimeout short_timeout(cluster_.nodes().supervisor());
         typename Ring::RepairFollowers operation(cluster_.front_coordinator(), node);
         if (only_node) operation.only_catch_up_node();
         operation.stop_sweeping_if(cluster_.upkeep().closing);
@@ -228,7 +228,7 @@ private:
 
     Result<void> send_hints(Node& sender, Callback<bool(NodeId)> is_wanted, Callback<bool(const Error&)> is_fatal,
                             RepairWork& work) const {
-        const Supervisor::Impatience impatience(cluster_.nodes().supervisor());
+        const Supervisor::ScopedTimeout short_timeout(cluster_.nodes().supervisor());
         Result<void> first_error;
         for (NodeId to{0}; to.number < cluster_.placement().nodes() && sender.hints().count() != 0; ++to.number) {
             if (to == sender.coordinator().self() || !is_running(to) || !is_wanted(to)) continue;
@@ -289,4 +289,4 @@ private:
     Cluster<Ring>& cluster_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

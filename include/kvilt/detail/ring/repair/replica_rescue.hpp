@@ -10,7 +10,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Scans each shard from both ends until it hits the damage. Keys in between survive only on the other replicas.
 // Anti-entropy cannot do this job, because computing digests requires the whole shard to be readable.
@@ -106,4 +106,4 @@ private:
     std::uint64_t cells_ = 0;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

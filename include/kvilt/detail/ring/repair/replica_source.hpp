@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Reads through the node's engine until that reports damage, and from then on from its files, as salvage() does.
 //
@@ -64,7 +64,7 @@ private:
     };
 
     KVILT_DECL Result<void> read_files(const std::vector<Range>& ranges, const Use& use);
-    KVILT_DECL void add_hole(const SalvageLoss& loss, const salvaging::Inventory& inventory);
+    KVILT_DECL void add_hole(const SalvageLoss& loss, const salvage::Inventory& inventory);
 
     Access access_;
     std::vector<Hole> holes_{};
@@ -80,7 +80,7 @@ using Sources = std::vector<const ReplicaSource*>;
 KVILT_DECL bool is_covered(const Range& range, const Sources& sources,
                            const std::function<bool(const Sources&)>& is_enough);
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/ring/repair/replica_source.ipp>

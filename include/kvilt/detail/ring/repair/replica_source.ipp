@@ -5,7 +5,7 @@
 #include <kvilt/detail/ring/node/stored_key.hpp>
 #include <kvilt/detail/ring/repair/replica_source.hpp>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL Result<void> ReplicaSource::read(const std::vector<Range>& ranges, const Use& use) {
     if (is_distrusted_) return {};
@@ -37,7 +37,7 @@ KVILT_DECL void ReplicaSource::distrust() {
 // A running node may delete a file in the meantime, which only adds a hole.
 KVILT_DECL Result<void> ReplicaSource::read_files(const std::vector<Range>& ranges, const Use& use) {
     const bool is_flushed = access_.flush && access_.flush();
-    KVILT_TRY_ASSIGN(inventory, salvaging::Inventory::take({.files = access_.files.get()}, access_.directory));
+    KVILT_TRY_ASSIGN(inventory, salvage::Inventory::take({.files = access_.files.get()}, access_.directory));
     if (is_flushed && inventory.lists_all_files) { // ignore the files that are being written
         inventory.logs.clear();
         inventory.manifest.log = {};
@@ -49,7 +49,7 @@ KVILT_DECL Result<void> ReplicaSource::read_files(const std::vector<Range>& rang
     holes_.clear();
     metadata_.clear();
     has_read_files_ = true;
-    salvaging::ShardReader reader(*access_.files, inventory, access_.decompressor, !access_.has_tables);
+    salvage::ShardReader reader(*access_.files, inventory, access_.decompressor, !access_.has_tables);
     const StoredKey identity_key = StoredKey::own("ring");
     std::size_t losses = 0;
     const auto add_holes = [&, &files = inventory] {
@@ -70,16 +70,16 @@ KVILT_DECL Result<void> ReplicaSource::read_files(const std::vector<Range>& rang
     return {};
 }
 
-KVILT_DECL void ReplicaSource::add_hole(const SalvageLoss& loss, const salvaging::Inventory& inventory) {
+KVILT_DECL void ReplicaSource::add_hole(const SalvageLoss& loss, const salvage::Inventory& inventory) {
     Sequence newest = loss.last_commit != 0 ? loss.last_commit : sequence_max;
     if (loss.kind == SalvageLoss::Kind::blocks) {
         for (const TableFile& file : inventory.manifest.tables)
-            if (loss.file.ends_with(table_file::table_name(file.number))) newest = file.sequence_highest;
+            if (loss.file.ends_with(sstable::table_name(file.number))) newest = file.sequence_highest;
         return holes_.push_back({loss.keys, newest});
     }
     has_lost_commits_ = true;
     if (loss.is_one_frame)
-        for (const std::string& key : loss.probable_keys) holes_.push_back({{key, salvaging::after(key)}, newest});
+        for (const std::string& key : loss.probable_keys) holes_.push_back({{key, salvage::after(key)}, newest});
     else
         holes_.push_back({all(), access_.accepts_stale ? 0 : newest});
 }
@@ -124,4 +124,4 @@ KVILT_DECL bool is_covered(const Range& range, const Sources& sources,
     return is_covered_at(range.from);
 }
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

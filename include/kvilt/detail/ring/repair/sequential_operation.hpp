@@ -8,7 +8,7 @@
 #include <cstdint>
 #include <string>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A derived class sends the next request in send_next() and handles its reply in handle_reply(). On a network that
 // delivers synchronously within send(), the steps run in a loop rather than recursively.
@@ -95,4 +95,4 @@ private:
     std::uint64_t requests_ = 0;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

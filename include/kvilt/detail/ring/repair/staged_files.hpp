@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The copy is built in a subdirectory of the node. While it is being installed, the node's CURRENT names the next step
 // instead of a manifest, so no release can open a mixture of old and new files.
@@ -28,7 +28,7 @@ private:
     static constexpr Bytes removing = "manifest-remove-old\n";
     static constexpr Bytes moving = "manifest-move-new\n";
 
-    std::string staged() const { return kvilt::detail::join_path(directory_, subdirectory); }
+    std::string staged() const { return detail::join_path(directory_, subdirectory); }
     KVILT_DECL static bool holds_data(Bytes name) noexcept;
     KVILT_DECL Result<void> enter(Bytes step);
     KVILT_DECL Result<void> remove_old();
@@ -38,7 +38,7 @@ private:
     std::string directory_;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/detail/ring/repair/staged_files.ipp>

@@ -7,7 +7,7 @@
 #include <atomic>
 #include <cstdint>
 
-namespace kvilt::cluster {
+namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Limits a thread to a 50% duty cycle: it sleeps for as long as it has worked. Not copyable, because a copy would sleep
 // for the same work again.
@@ -44,4 +44,4 @@ private:
     std::uint64_t began_us_ = 0;
 };
 
-} // namespace kvilt::cluster
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -12,7 +12,7 @@
 #include <utility>
 #include <vector>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 struct BlockCacheStats {
     std::uint64_t bytes = 0;
@@ -301,4 +301,4 @@ private:
     std::atomic<std::size_t> charged_{0};  // by the reservations that are in use
 };
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

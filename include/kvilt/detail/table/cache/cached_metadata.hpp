@@ -1,5 +1,5 @@
 // Keeps the index and the filter of an SSTable within the block cache's budget, for reads::Cached.
-// docs/decisions/0069-filters-and-indexes-share-the-cache-budget.md
+// docs/decisions/0069-charge-filters-and-indexes-to-the-block-caches-budget.md
 #pragma once
 
 #include <kvilt/detail/table/cache/block_cache.hpp>
@@ -12,7 +12,7 @@
 #include <optional>
 #include <vector>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 // Takes the place of CachedMetadata with reads::Mapped, where the kernel pages filters and indexes.
 struct MappedMetadata {};
@@ -211,4 +211,4 @@ private:
     std::atomic<unsigned> hit_streak_{0};
 };
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

@@ -9,7 +9,7 @@
 #include <bit>
 #include <cstring>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 inline constexpr std::size_t entry_unit = 8; // alignment of restart points
 
@@ -48,6 +48,7 @@ inline bool zeros(Bytes bytes) noexcept {
 //        | varint stamp_bytes, if has_stamp | key | stamp | value | zeros to 8
 //
 // Entries inside a group have no padding, so they use an `alignment` of 1.
+
 namespace entry {
 
 inline constexpr std::size_t varint_bytes(std::uint64_t value) noexcept {
@@ -148,7 +149,7 @@ template <std::size_t alignment>
     std::uint64_t key = 0, value = 0, sequence = 0, stamp = 0;
     if (!take_varint(at, limit, key) || !take_varint(at, limit, value) || !take_varint(at, limit, sequence))
         return nullptr;
-    const auto kind = static_cast<Kind>(key & 1);
+    const auto kind = static_cast<RecordKind>(key & 1);
     if ((key & 2) != 0 && !take_varint(at, limit, stamp)) return nullptr;
     key >>= 2;
     constexpr std::size_t key_most = key_bytes_max + key_prefix_bytes_max;
@@ -175,7 +176,7 @@ template <std::size_t alignment>
     const char* const data = at + header.bytes;
     record.key = {data, key};
     record.sequence = header.sequence;
-    record.cell = {static_cast<Kind>(word & 1), {data + key, 0}, {data + key, header.value}};
+    record.cell = {static_cast<RecordKind>(word & 1), {data + key, 0}, {data + key, header.value}};
     return at + bytes;
 }
 
@@ -187,4 +188,4 @@ inline bool padding_is_zero(const Record& record, const char* end) noexcept {
 
 } // namespace entry
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

@@ -1,5 +1,5 @@
 // Prefix compression: a group is a run of entries whose keys are delta-encoded.
-// docs/formats/table.md, docs/decisions/0068-prefix-compression-in-groups.md
+// docs/formats/table.md, docs/decisions/0068-prefix-compress-keys-in-groups.md
 //
 //   group  0x80 0x00 | u8 count | count times: varint shared | entry without padding | zeros to 8
 //
@@ -15,7 +15,7 @@
 #include <new>
 #include <utility>
 
-namespace kvilt::table_file {
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 // The number of cache lines to prefetch for a typical entry and for a typical group.
 inline constexpr std::size_t entry_lines = 3;
@@ -129,7 +129,7 @@ private:
         std::size_t value_bytes;
         std::uint64_t varint; // begins with the sequence number
         std::uint64_t ends;   // has the high bit of each byte that could end it
-        Kind kind;
+        RecordKind kind;
 
         [[KVILT_ALWAYS_INLINE]] void decode(Record& record) const noexcept {
             const std::uint64_t of_7 = varint & (ends ^ (ends - 1));
@@ -166,7 +166,7 @@ private:
             reinterpret_cast<const char*>(at) + 3 + static_cast<unsigned>(std::countr_zero(ends)) / 8;
         if (short_limit_ - data < static_cast<std::ptrdiff_t>(key + value)) [[unlikely]]
             return false;
-        delta = {shared, data, key, value, varint, ends, static_cast<Kind>(first & 1)};
+        delta = {shared, data, key, value, varint, ends, static_cast<RecordKind>(first & 1)};
         key_bytes_ = shared + key;
         at_ = data + key + value;
         --left_;
@@ -294,6 +294,7 @@ private:
 };
 
 // A restart point is either a single entry or a group. These functions return false if it is malformed.
+
 namespace restart_point {
 
 [[KVILT_NOINLINE]] inline bool read_first_of_group(const char* at, const char* limit, Record& record) noexcept {
@@ -326,4 +327,4 @@ namespace restart_point {
 
 } // namespace restart_point
 
-} // namespace kvilt::table_file
+} // namespace kvilt::inline KVILT_ABI::detail::sstable

@@ -1,0 +1,219 @@
+// Ring support for backups: finds the running nodes, and maps the files of a backup to their nodes.
+#pragma once
+
+#include <kvilt/core/bytes.hpp>
+#include <kvilt/core/node_id.hpp>
+#include <kvilt/detail/database/any_backend.hpp>
+#include <kvilt/detail/engine/backup_files.hpp>
+#include <kvilt/detail/engine/store_copies.hpp>
+#include <kvilt/detail/ring/membership/members_file.hpp>
+
+#include <charconv>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <set>
+#include <string>
+#include <tuple>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace kvilt::inline KVILT_ABI::detail::engine {
+
+template <class P>
+class Engine;
+template <class P>
+std::vector<std::unique_ptr<PinnedFiles>> pin_live_files(const std::vector<Engine<P>*>& engines); // see live_files.hpp
+
+} // namespace kvilt::inline KVILT_ABI::detail::engine
+
+namespace kvilt::inline KVILT_ABI::detail::ring {
+
+// The location of each node within a backup.
+struct BackupPlaces {
+    std::vector<std::string> directories{}; // each ends with a slash
+    std::vector<NodeId> left_out{};         // the nodes that are down or cannot be read
+    // The name and contents of the members file, which exists only if the ring's membership has ever changed. The file
+    // puts the directory of every node under the store's directory.
+    std::string members_name{};
+    std::string members{};
+
+    // Describes the directory of an open ring, which the backup must not touch, because its disk may have failed.
+    struct Root {
+        engine::BackupSource source{};
+        engine::StorePermissions permissions{};
+    };
+    std::optional<Root> root{};
+
+    Result<void> write_members(engine::BackupTarget& to) const {
+        if (members.empty()) return {};
+        return to.add(members_name, members.size(),
+                      [this](engine::BackupTarget::Use use) { return use(Bytes(members)); });
+    }
+
+    // Returns the directory of a node, or of a shard if the store is not a ring.
+    std::string place_of(std::size_t at) const {
+        return directories.empty() ? detail::join_path("shard-" + std::to_string(at), "") : directories[at];
+    }
+};
+
+// Keeps a ring's running nodes open. Stopping one of them blocks until this object is destroyed, which must happen on
+// the thread that created it. No node may join or leave until the nodes' live files have been captured.
+template <class Cluster>
+class OpenNodes {
+public:
+    using Engine = typename Cluster::Engine;
+
+    OpenNodes(Cluster& cluster, NodeId left_out) {
+        cluster.nodes().drain();
+        for (std::uint32_t number = 0; number < cluster.placement().nodes(); ++number) {
+            if (!cluster.known(NodeId{number})) continue;
+            auto& node_slot = cluster.node_slot(NodeId{number});
+            auto guard = std::make_unique<Guard>(node_slot.in_flight());
+            if (!*guard || node_slot.is_congested() || NodeId{number} == left_out) {
+                places_.left_out.push_back(NodeId{number});
+                continue;
+            }
+            guards_.push_back(std::move(guard));
+            engines_.push_back(&node_slot.member()->engine());
+            places_.directories.push_back(detail::join_path("node-" + std::to_string(number), ""));
+        }
+        MemberTable table = cluster.placement().members();
+        if (table.version == 0) return;
+        for (MemberTable::Member& member : table.members) member.spec.directory.clear();
+        places_.members_name = MembersFile::name_of(table);
+        places_.members = MembersFile::encode(table);
+    }
+
+    const std::vector<Engine*>& engines() const noexcept { return engines_; }
+    // The caller holds the locks that guard the ring's manifest.
+    engine::PinnedStore pin(const engine::ManifestState& root) const {
+        return {root, engine::pin_live_files(engines_)};
+    }
+    const BackupPlaces& places() const noexcept { return places_; }
+
+private:
+    using Guard = typename std::remove_reference_t<decltype(std::declval<Cluster&>().node_slot({}))>::CallGuard;
+
+    std::vector<std::unique_ptr<Guard>> guards_{};
+    std::vector<Engine*> engines_{};
+    BackupPlaces places_{};
+};
+
+// Call after a backup has failed. Returns the one node that cannot be read, if the others can make up for it, and
+// otherwise no_node. Corruption is reported to maintenance instead, which can repair it.
+template <class Cluster>
+NodeId find_unreadable_node(Cluster& cluster) {
+    const auto short_timeout = cluster.nodes().scoped_timeout();
+    const std::lock_guard members(cluster.upkeep().members_mutex);
+    const std::lock_guard others(cluster.operator_mutex());
+    std::vector<NodeId> unreadable;
+    for (NodeId node{0}; node.number < cluster.placement().nodes(); ++node.number) {
+        auto& slot = cluster.node_slot(node);
+        bool is_readable = !cluster.known(node);
+        slot.with([&](auto& member) {
+            const auto verified = member.engine().verify();
+            if (!verified.has_value()) slot.note_error(verified.error());
+            is_readable = verified.has_value() || verified.error() == Errc::corruption;
+        });
+        if (!is_readable) unreadable.push_back(node);
+    }
+    return unreadable.size() == 1 && cluster.placement().copies() > 1 ? unreadable.front() : no_node;
+}
+
+// Presents the files of a ring's running nodes to a backup.
+template <class Cluster>
+class RingBackup {
+public:
+    explicit RingBackup(Cluster& ring) noexcept : ring_(ring) {}
+
+    // Calls write() a second time, without that node, if a single node turns out to be unreadable.
+    Result<void> run(WriteBackup write) {
+        Result<void> written = run_without(no_node, write);
+        if (written ||
+            (written.error() != Errc::io && written.error() != Errc::not_found && written.error() != Errc::corruption))
+            return written;
+        const NodeId unreadable = ring::find_unreadable_node(ring_);
+        return unreadable == no_node ? written : run_without(unreadable, write);
+    }
+
+private:
+    Result<void> run_without(NodeId left_out, WriteBackup write) {
+        if constexpr (!Cluster::Ring::P::durable) KVILT_TRY(ring_.flush());
+        const auto short_timeout = ring_.nodes().scoped_timeout();
+        // These locks prevent shard moves and tombstone purges until the backup has pinned its files.
+        std::unique_lock members(ring_.upkeep().members_mutex);
+        std::unique_lock others(ring_.operator_mutex());
+        const OpenNodes nodes(ring_, left_out);
+        if (nodes.engines().empty()) return failure(Errc::unavailable, "back up", "no node is running");
+        const auto& root = ring_.opener().root();
+        engine::StoreFiles files{.root = &ring_.disk()};
+        for (const auto* const one : nodes.engines()) files.engines.push_back(&one->disk());
+        files.pin = [&] { // the first write with a TTL changes the ring's manifest
+            const std::tuple held(std::move(members), std::move(others),
+                                  std::unique_lock(ring_.ttl_state().manifest_mutex()));
+            return nodes.pin(*root.manifest());
+        };
+        const auto permissions = root.permissions();
+        BackupPlaces places = nodes.places();
+        places.root = {{.directory = root.path()},
+                       permissions ? *permissions : nodes.engines().back()->disk().permissions()};
+        (void)root.with_time_limit([&](const Environment& environment) -> Result<void> {
+            KVILT_TRY_ASSIGN(source, engine::BackupSource::of_store(*environment.files, root.path()));
+            places.root->source = std::move(source);
+            return {};
+        });
+        return write(files, places);
+    }
+
+    Cluster& ring_;
+};
+
+// Returns the identity of the ring or node that was backed up to `place`, which ends with a slash.
+inline std::optional<std::uint64_t> backed_up_identity(FileSystem& files, const std::string& place) {
+    const auto head = detail::read_head(files, place + engine::manifest_name(1), FileHeader::bytes);
+    if (!head || head->size() != FileHeader::bytes) return std::nullopt;
+    const auto header = FileHeader::read(*head, "man");
+    return header ? std::optional(header->identity) : std::nullopt;
+}
+
+// Returns the node that a backup file belongs to, or no_node if the backup is not of a ring.
+inline NodeId node_of(Bytes path) {
+    constexpr Bytes prefix = "node-";
+    NodeId node = no_node;
+    if (path.starts_with(prefix)) std::from_chars(path.data() + prefix.size(), path.data() + path.size(), node.number);
+    return node;
+}
+
+// For each of a store's backups, returns the numbers of the nodes that are missing from that backup. The sets are empty
+// unless the store is a ring. A backup has no member table if the ring's membership had never changed. In that case,
+// the expected nodes are all those that occur in any backup without a member table.
+inline Result<std::vector<std::set<std::uint32_t>>>
+missing_nodes(FileSystem& files, const std::vector<const engine::BackupWriter::Place*>& backups) {
+    std::vector<std::optional<MemberTable>> tables;
+    std::set<std::uint32_t> first_members;
+    for (const auto* const backup : backups) {
+        std::optional<MemberTable>& table = tables.emplace_back();
+        for (const engine::BackupFile& file : backup->list.files) {
+            if (!MembersFile::matches_file_name(file.path)) continue;
+            // Copied, because g++ 12 wrongly warns that a moved table may be uninitialized.
+            const auto found = MembersFile(files, backup->directory).read();
+            if (!found) return std::unexpected(found.error());
+            table = *found;
+        }
+        for (const engine::BackupFile& file : backup->list.files)
+            if (const NodeId node = node_of(file.path); !table && node != no_node) first_members.insert(node.number);
+    }
+    std::vector<std::set<std::uint32_t>> missing(backups.size());
+    for (std::size_t n = 0; n < backups.size(); ++n) {
+        if (!tables[n]) missing[n] = first_members;
+        for (std::uint32_t number = 0; tables[n] && number < tables[n]->members.size(); ++number)
+            if (tables[n]->is_member(NodeId{number})) missing[n].insert(number);
+        for (const engine::BackupFile& file : backups[n]->list.files) missing[n].erase(node_of(file.path).number);
+    }
+    return missing;
+}
+
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,0 +1,301 @@
+// Definitions for destroy.hpp.
+#pragma once
+
+#include <kvilt/destroy.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
+
+namespace kvilt::inline KVILT_ABI::detail::removal {
+
+using detail::is_numbered;
+
+inline bool is_node(Bytes name) noexcept { return is_numbered(name, "shard-", 1) || is_numbered(name, "node-", 1); }
+inline bool has_records(Bytes name) noexcept { return is_numbered(name, "log-", 6) || is_numbered(name, "table-", 6); }
+
+// Whether these are the formats of a store with shards or nodes, or of one of those shards or nodes.
+inline bool is_distributed(const engine::Formats& formats) noexcept {
+    for (const auto& [slot, format] : formats)
+        if ((slot == "partition" && format != "single") || slot == "replication") return true;
+    return false;
+}
+
+KVILT_DECL std::size_t initial_node_count(const engine::Formats& formats) {
+    std::size_t count = 1;
+    for (const auto& [slot, format] : formats) {
+        if (slot != "partition layout" && slot != engine::node_format) continue;
+        const std::size_t nodes = format.rfind("nodes/");
+        const char* const end = format.data() + format.size();
+        std::size_t stated = 0;
+        if (nodes != std::string::npos)
+            std::from_chars(format.data() + nodes + Bytes("nodes/").size(), end, stated);
+        else if (format.starts_with("hash_mod/"))
+            std::from_chars(format.data() + Bytes("hash_mod/").size(), end, stated);
+        else if (format.starts_with("range/") && format != "range/")
+            stated = 2 + static_cast<std::size_t>(std::count(format.begin(), format.end(), ','));
+        count = std::max(count, stated);
+    }
+    return count;
+}
+
+// Deletes a store in steps that a crash may interrupt.
+//
+// 1. Every directory is found, checked and locked before anything is changed.
+// 2. The store stays intact until its CURRENT is atomically replaced by an empty file, which no release can open.
+// 3. A marker file is durable before that. It proves to a later call that the remaining files belong to a store, and
+//    its name tells whether the subdirectories do. Both files are empty, so that they fit on a full disk.
+// 4. A file that is needed to find or recognize others is deleted only after their deletion is durable.
+class Destroyer {
+public:
+    Destroyer(const std::string& directory, const DestroyOptions& options)
+        : options_(options), files_(*options.environment.files), directory_(files_.absolute(directory)) {}
+
+    Result<void> run() {
+        KVILT_TRY_ASSIGN(there, files_.exists(directory_));
+        if (!there) return {};
+        KVILT_TRY(inspect()); // first without the lock, which would create a file in someone else's directory
+        if (!is_store_ && !names_.empty() && names_ != Names{"LOCK"}) return {};
+        if (auto locked = lock(directory_); !locked)
+            return files_.exists(directory_) == false ? Result<void>() : locked; // another call may have been faster
+        KVILT_TRY(inspect());
+        if (is_store_) {
+            if (has_nodes_) KVILT_TRY(find_nodes());
+            KVILT_TRY_ASSIGN(own, engine::list_store_files(files_, directory_));
+            if (has_nodes_) std::erase_if(own, has_records);
+            KVILT_TRY(mark());
+            for (const Node& node : nodes_) KVILT_TRY(remove_node(node.path, node.files));
+            KVILT_TRY(remove_data(directory_, std::move(own)));
+            KVILT_TRY(detail::remove_own(files_, detail::join_path(directory_, "OWNER")));
+            KVILT_TRY(remove(directory_, {"CURRENT"}));
+            KVILT_TRY(remove(directory_, {Manifest::destroying_name, Manifest::destroying_shards_name}));
+        }
+        KVILT_TRY(remove_own(directory_, "LOCK"));
+        unlock(directory_);
+        remove_if_empty(directory_);
+        return {};
+    }
+
+private:
+    using Manifest = engine::Manifest;
+    using Names = std::vector<std::string>;
+    struct Node {
+        std::string path;
+        Names files;
+    };
+
+    bool has(Bytes name) const { return std::find(names_.begin(), names_.end(), name) != names_.end(); }
+    bool has(bool (*matches)(Bytes)) const { return std::any_of(names_.begin(), names_.end(), matches); }
+
+    bool has_own_records() const {
+        return std::any_of(names_.begin(), names_.end(),
+                           [&](const std::string& name) { return detail::may_hold_records(files_, directory_, name); });
+    }
+
+    // A node's directory outlives its store if it is a mount point or a symbolic link, or holds the user's files.
+    bool has_node_with_data() const {
+        for (const std::string& name : names_) {
+            if (!is_node(name)) continue;
+            const auto inner = files_.list(detail::join_path(directory_, name));
+            if (!inner && inner.error() != Errc::not_found && inner.error().os_code != detail::os::not_directory)
+                return true;
+            for (const std::string& file : inner.value_or(Names()))
+                if (file == "CURRENT" || detail::may_hold_records(files_, detail::join_path(directory_, name), file))
+                    return true;
+        }
+        return false;
+    }
+
+    Result<std::string> head_of(const std::string& name) const {
+        return detail::read_head(files_, detail::join_path(directory_, name), FileHeader::bytes + 64);
+    }
+
+    // Decides whether the directory holds a store, and whether that store has shards or nodes.
+    Result<void> inspect() {
+        KVILT_TRY(Manifest::check_not_foreign(files_, directory_));
+        KVILT_TRY_ASSIGN(names, files_.list(directory_));
+        names_ = std::move(names);
+        KVILT_TRY_ASSIGN(current, has("CURRENT") ? head_of("CURRENT") : std::string());
+        has_nodes_ = has(Manifest::destroying_shards_name);
+        is_store_ = current.empty() && (has_nodes_ || has(Manifest::destroying_name));
+        is_resumed_ = is_store_;
+        if (is_resumed_) return {};
+        const auto manifest = Manifest::read(options_.environment, directory_);
+        if (manifest) {
+            identity_ = manifest->identity();
+            nodes_expected_ = initial_node_count(manifest->state().formats);
+            is_store_ = true;
+            const bool is_one_node =
+                !has(is_node) &&
+                (has_own_records() ||
+                 detail::origin_of(files_, detail::join_path(directory_, "OWNER")) == detail::Origin::store);
+            has_nodes_ = is_distributed(manifest->state().formats) && !is_one_node;
+            return {};
+        }
+        if (manifest.error() != Errc::corruption && manifest.error() != Errc::not_found)
+            return std::unexpected(manifest.error());
+        has_nodes_ = !has_own_records();
+        is_store_ = engine::parse_current(current) || Manifest::is_marked(current);
+        for (const std::string& name : names_)
+            if (!is_store_ && is_numbered(name, "manifest-", 6) &&
+                detail::origin_of(files_, detail::join_path(directory_, name)) != detail::Origin::other) {
+                KVILT_TRY_ASSIGN(header, head_of(name));
+                is_store_ = FileHeader::read(header, "man").has_value();
+            }
+        if (is_store_ || (!has("CURRENT") && !has_own_records() && !has_node_with_data())) return {};
+        return failure(Errc::corruption, "destroy store",
+                       directory_ + " has no manifest, so its contents may not belong to a store: delete them by hand");
+    }
+
+    Result<void> lock(const std::string& directory) {
+        KVILT_TRY_ASSIGN(id, files_.identify(directory));
+        if (std::find(locked_.begin(), locked_.end(), id) != locked_.end()) return {}; // listed under two paths
+        KVILT_TRY_ASSIGN(held, files_.open_directory(directory));
+        const engine::StoreDirectory disk{
+            .files = std::move(held), .environment = options_.environment, .directory = directory};
+        auto taken = engine::lock_directory(disk, LockMode::exclusive, to_us(options_.lock_timeout));
+        if (disk.was_replaced(files_)) // files are deleted by path, so the lock would protect the wrong directory
+            return failure(Errc::locked, "destroy store",
+                           directory + " was replaced during the wait for its lock: check what it holds now");
+        if (!taken) return std::unexpected(std::move(taken).error());
+        locks_.push_back(std::move(*taken));
+        locked_.push_back(id);
+        return {};
+    }
+
+    // Windows cannot remove a directory in which a file is open. A store that is created from now on makes it
+    // non-empty.
+    void unlock(const std::string& directory) {
+        const auto id = files_.identify(directory);
+        for (std::size_t n = 0; n < locked_.size(); ++n)
+            if (id == locked_[n]) locks_[n].reset();
+    }
+
+    // Finds, checks and locks the directories of the shards or nodes.
+    Result<void> find_nodes() {
+        Names chosen;
+        for (const std::string& path : options_.node_directories) chosen.push_back(files_.absolute(path));
+        KVILT_TRY_ASSIGN(table, ring::MembersFile(files_, directory_).read());
+        std::size_t members = 0;
+        if (table)
+            for (const ring::MemberTable::Member& member : table->members) {
+                if (member.state == ring::MemberState::present || member.state == ring::MemberState::leaving) ++members;
+                const std::string& path = member.spec.directory;
+                if (path.empty() || member.state == ring::MemberState::gone) continue;
+                chosen.push_back(detail::load_path(directory_, path));
+            }
+        for (const std::string& name : names_)
+            if (is_node(name)) KVILT_TRY(add_node(detail::join_path(directory_, name), true));
+        for (const std::string& path : chosen) KVILT_TRY(add_node(path, is_within(lexically_normal(path), directory_)));
+        if (table) nodes_expected_ = members;
+        // A node that is left behind would bring its data back when a ring is created in the same place.
+        if (nodes_found_ >= nodes_expected_ || is_resumed_ || options_.ignore_missing_nodes) return {};
+        return failure(Errc::invalid_argument, "destroy store",
+                       "found only " + std::to_string(nodes_found_) + " of the " + std::to_string(nodes_expected_) +
+                           " shards or nodes of " + directory_ +
+                           ": mount their disks and list them in "
+                           ".node_directories, or set .ignore_missing_nodes if they are lost");
+    }
+
+    Result<void> add_node(const std::string& node, bool is_inside) {
+        const auto names = files_.list(node);
+        if (!names && (names.error() == Errc::not_found || names.error().os_code == detail::os::not_directory))
+            return {};
+        KVILT_TRY(names);
+        KVILT_TRY(Manifest::check_not_foreign(files_, node));
+        if (!is_inside && std::count(names->begin(), names->end(), engine::NodeOwner::file_name) == 0) {
+            if (std::count(names->begin(), names->end(), "CURRENT") == 0) return {};
+            return failure(Errc::incompatible, "destroy store",
+                           node + " does not name " + directory_ + " as its owner: destroy() it separately");
+        }
+        if (const auto manifest = Manifest::read(options_.environment, node)) {
+            if (!is_distributed(manifest->state().formats)) return {}; // a separate store that is named like a shard
+            nodes_expected_ = std::max(nodes_expected_, initial_node_count(manifest->state().formats));
+        }
+        // An identity of 0 would skip some of the checks. If the real one is lost, 1 matches no other manifest.
+        KVILT_TRY(engine::NodeOwner(files_, directory_, identity_ | 1, node).check());
+        const std::size_t locked_before = locked_.size();
+        KVILT_TRY(lock(node));
+        KVILT_TRY_ASSIGN(own, engine::list_store_files(files_, node));
+        const auto is_data = [](Bytes name) { return has_records(name) || name.starts_with("manifest-"); };
+        if (locked_.size() > locked_before && std::any_of(own.begin(), own.end(), is_data)) ++nodes_found_;
+        nodes_.push_back({node, std::move(own)});
+        return {};
+    }
+
+    Result<void> create_empty(const std::string& path) {
+        const auto file = files_.open(path, OpenMode::create);
+        if (file) return (*file)->sync();
+        return file.error() == Errc::exists ? Result<void>() : std::unexpected(file.error());
+    }
+
+    Result<void> mark() {
+        KVILT_TRY(create_empty(
+            detail::join_path(directory_, has_nodes_ ? Manifest::destroying_shards_name : Manifest::destroying_name)));
+        std::string temporary = detail::join_path(directory_, "CURRENT.new");
+        KVILT_TRY_ASSIGN(file, detail::create_temporary(files_, temporary));
+        KVILT_TRY(file->sync());
+        KVILT_TRY(files_.sync_directory(directory_));
+        KVILT_TRY(files_.rename(temporary, Manifest::current_path(directory_)));
+        return files_.sync_directory(directory_);
+    }
+
+    // Durably removes those of the files that exist.
+    Result<void> remove(const std::string& directory, const Names& names) {
+        for (const std::string& name : names)
+            if (auto removed = files_.remove(detail::join_path(directory, name));
+                !removed && removed.error() != Errc::not_found)
+                return removed;
+        return files_.sync_directory(directory);
+    }
+
+    Result<void> remove_own(const std::string& directory, const char* name) {
+        KVILT_TRY(detail::remove_own(files_, detail::join_path(directory, name)));
+        return files_.sync_directory(directory);
+    }
+
+    Result<void> remove_data(const std::string& directory, Names names) {
+        std::erase_if(names, [](Bytes name) { return name == "CURRENT" || name == "OWNER" || name == "LOCK"; });
+        return remove(directory, names);
+    }
+
+    Result<void> remove_node(const std::string& node, const Names& own) {
+        KVILT_TRY_ASSIGN(there, files_.exists(node));
+        if (!there) return {}; // listed twice
+        KVILT_TRY(remove_data(node, own));
+        // A damaged CURRENT is the node's only if there was a manifest for it to name.
+        if (std::any_of(own.begin(), own.end(), [](Bytes name) { return name.starts_with("manifest-"); }))
+            KVILT_TRY(remove(node, {"CURRENT"}));
+        for (const char* name : {"CURRENT", "LOCK", "OWNER"}) KVILT_TRY(remove_own(node, name));
+        if (!is_within(node, directory_)) return {}; // the user has created that directory, or mounted a disk there
+        unlock(node);
+        remove_if_empty(node);
+        return files_.sync_directory(directory_);
+    }
+
+    // The trailing slash keeps a symbolic link to the directory from being removed instead.
+    void remove_if_empty(const std::string& directory) { remove_if_possible(files_, detail::join_path(directory, "")); }
+
+    const DestroyOptions& options_;
+    FileSystem& files_;
+    std::string directory_;
+    Names names_{}; // the entries of directory_
+    bool is_store_ = false;
+    bool is_resumed_ = false; // an interrupted call may have deleted some nodes already
+    bool has_nodes_ = false;
+    std::size_t nodes_expected_ = 0;
+    std::size_t nodes_found_ = 0; // distinct directories that hold data
+    std::uint64_t identity_ = 0;  // 0 unless the manifest is readable
+    std::vector<Node> nodes_{};
+    std::vector<FileId> locked_{};
+    std::vector<std::unique_ptr<DirectoryLock>> locks_{};
+};
+
+} // namespace kvilt::inline KVILT_ABI::detail::removal
+
+namespace kvilt::inline KVILT_ABI {
+
+KVILT_DECL Result<void> destroy(const Path& directory, const DestroyOptions& options) {
+    auto done = detail::removal::Destroyer(directory, options).run();
+    if (!done && Bytes(done.error().operation).starts_with("open ")) done.error().operation = "destroy store";
+    return done;
+}
+
+} // namespace kvilt::inline KVILT_ABI

@@ -1,0 +1,309 @@
+// Drives a set of SSTables alongside a model of their contents, for testing/laws/table.hpp.
+#pragma once
+
+#include <kvilt/detail/core/containers/lean_vector.hpp>
+#include <kvilt/detail/core/merge.hpp>
+#include <kvilt/table/concept.hpp>
+#include <kvilt/testing/detail/laws/test_data.hpp>
+
+#include <algorithm>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace kvilt::inline KVILT_ABI::testing::laws::detail {
+
+struct TableWrite {
+    Sequence sequence;
+    RecordKind kind;
+    std::string value;
+};
+
+// All versions of each key, oldest first.
+using TableHistory = std::map<std::string, std::vector<TableWrite>, std::less<>>;
+
+// The input of a flush.
+class HistorySource {
+public:
+    explicit HistorySource(const TableHistory& history) : at_(history.begin()), end_(history.end()) { settle(); }
+    bool valid() const { return at_ != end_; }
+    void next() {
+        ++version_;
+        settle();
+    }
+    Record record() const {
+        const TableWrite& write = at_->second[at_->second.size() - 1 - version_];
+        return {at_->first, write.sequence, {.kind = write.kind, .value = write.value}};
+    }
+
+private:
+    void settle() {
+        while (at_ != end_ && version_ == at_->second.size()) {
+            ++at_;
+            version_ = 0;
+        }
+    }
+    TableHistory::const_iterator at_;
+    TableHistory::const_iterator end_;
+    std::size_t version_ = 0; // index of the version, from the newest
+};
+
+// Functions that return a string return a description of the violation, or an empty string on success.
+template <TablePolicy T, ThreadsTag Threads>
+class TableHarness {
+    using Tables = typename T::template Tables<Threads>;
+    using Version = typename Tables::Version;
+    using Cursor = typename Tables::Cursor;
+
+public:
+    TableHarness(TableContext context, typename T::Options options, std::uint64_t seed, std::size_t keys)
+        : context_(std::move(context)), options_(options), random_(seed), keys_(edge_case_keys(random_, keys)) {
+        std::sort(keys_.begin(), keys_.end());
+    }
+
+    std::string open() {
+        tables_.reset();
+        auto opened = Tables::open(context_, options_, manifest_);
+        if (!opened) return opened.error().message();
+        tables_ = std::move(*opened);
+        tables_->remove_leftovers(); // safe because the test treats manifest_ as durable
+        return {};
+    }
+
+    // Changes the keys in a range of random width. About `erased` percent of the changes are tombstones.
+    void write(std::size_t times, std::size_t erased) {
+        const std::size_t width = random_.one_in(2) ? keys_.size() : 1 + random_.below(keys_.size() / 8);
+        const std::size_t first = random_.below(keys_.size() - width + 1);
+        while (times-- > 0) {
+            const std::string& key = keys_[first + random_.below(width)];
+            const bool gone = random_.below(100) < erased;
+            TableWrite change{++sequence_, gone ? RecordKind::tombstone : RecordKind::put, {}};
+            if (!gone) change.value = std::to_string(sequence_) + std::string(random_.below(200), 'v');
+            pending_[key].push_back(std::move(change));
+        }
+    }
+    void erase_all() {
+        for (const std::string& key : keys_) pending_[key].push_back({++sequence_, RecordKind::tombstone, {}});
+    }
+
+    std::string flush() {
+        HistorySource source(pending_);
+        auto edit = tables_->flush(source, snapshots_);
+        if (!edit) return edit.error().message();
+        for (auto& [key, writes] : pending_) {
+            auto& all = flushed_[key];
+            for (TableWrite& write : writes) all.push_back(std::move(write));
+        }
+        pending_.clear();
+        flushed_sequence_ = sequence_;
+        apply(*edit);
+        return {};
+    }
+
+    // Runs a compaction in slices if one is due, and sometimes abandons it partway through.
+    std::string compact(bool everything) {
+        const Version& version = *tables_->current();
+        const auto trigger = everything ? 0 : random_.below(8);
+        auto job = trigger < 5   ? tables_->plan(version, snapshots_, everything)
+                   : trigger < 7 ? tables_->plan_for_reads(version, snapshots_, random_.below(2'000))
+                                 : tables_->plan_for_space(version, snapshots_);
+        if (job == nullptr) return {};
+        for (;;) {
+            auto done = job->step(1 + random_.below(20'000));
+            if (!done) return done.error().message();
+            if (*done) break;
+            const auto finished = job->take_finished();
+            if (!finished) return finished.error().message();
+            if (!finished->empty()) {
+                apply(*finished);
+                if (auto wrong = compare(); !wrong.empty()) return wrong;
+                if (!everything && random_.one_in(4)) return {};
+            }
+            if (!everything && random_.one_in(40)) return {};
+            if (!everything && random_.one_in(20)) { // writes continue during a compaction
+                write(random_.below(50), 20);
+                if (auto wrong = flush(); !wrong.empty()) return wrong;
+            }
+        }
+        apply(job->edit());
+        return {};
+    }
+
+    // Runs the background verification on some or all of the new files.
+    std::string check_ahead() {
+        for (;;) {
+            const auto more = tables_->check_ahead(1 + random_.below(8'000));
+            if (!more) return more.error().message();
+            if (!*more || random_.one_in(8)) return {};
+        }
+    }
+
+    void take_snapshot() { snapshots_.push_back(sequence_); }
+    void drop_snapshot() {
+        if (!snapshots_.empty())
+            snapshots_.erase(snapshots_.begin() + static_cast<long>(random_.below(snapshots_.size())));
+    }
+    void drop_snapshots() { snapshots_.clear(); }
+
+    // Checks the contents that a reader sees at the latest sequence number and at each snapshot.
+    std::string compare(const Tables& tables) {
+        std::vector<Sequence> readers = snapshots_;
+        readers.push_back(flushed_sequence_);
+        for (const Sequence at : readers) {
+            for (const std::string& key : keys_)
+                if (auto wrong = compare_find(tables, key, at); !wrong.empty()) return wrong;
+            if (auto wrong = compare_scan(tables, at); !wrong.empty()) return wrong;
+        }
+        return compare_runs(tables);
+    }
+    std::string compare() { return compare(*tables_); }
+
+    // Checks that the directory contains exactly the files of the current version, and that all of them are intact.
+    std::string inspect() {
+        const Version& version = *tables_->current();
+        const auto names = context_.environment.files->list(context_.directory);
+        if (!names) return names.error().message();
+        if (names->size() != tables_->files(version).size()) return "the directory contains files that no version uses";
+        const auto verified = tables_->verify(version);
+        if (!verified) return verified.error().message();
+        if (*verified != tables_->stats(version).bytes) return "verify() does not check every byte";
+        return {};
+    }
+
+    // Checks that only live keys remain after a full compaction with no snapshots open.
+    std::string inspect_settled() {
+        std::size_t live = 0;
+        for (const auto& [key, writes] : flushed_) live += writes.back().kind == RecordKind::put ? 1 : 0;
+        const TableStats stats = tables_->stats(*tables_->current());
+        if (stats.runs > 1) return "a full compaction leaves more than one run";
+        if (stats.tombstones != 0) return "a full compaction leaves obsolete tombstones";
+        if (stats.entries != live) return "a full compaction leaves shadowed records";
+        if (tables_->plan(*tables_->current(), snapshots_, true) != nullptr)
+            return "plan() finds more work after a full compaction";
+        return {};
+    }
+
+    // Checks that hard-linking the SSTables into an empty directory yields the same contents.
+    std::string compare_linked(const std::string& directory) {
+        if (auto linked = tables_->link(*tables_->current(), directory); !linked) return linked.error().message();
+        TableContext context = context_;
+        context.directory = directory;
+        context.read_only = true;
+        auto opened = Tables::open(context, options_, manifest_);
+        if (!opened) return opened.error().message();
+        return compare(**opened);
+    }
+
+private:
+    void apply(const TableEdit& edit) {
+        for (const std::uint64_t number : edit.removed)
+            std::erase_if(manifest_, [number](const TableFile& file) { return file.number == number; });
+        manifest_.insert(manifest_.end(), edit.added.begin(), edit.added.end());
+        const Version* former = tables_->current();
+        tables_->apply(edit);
+        delete former;
+    }
+
+    const TableWrite* expected(const std::vector<TableWrite>& writes, Sequence at) const {
+        const auto above = std::partition_point(writes.begin(), writes.end(),
+                                                [at](const TableWrite& write) { return write.sequence <= at; });
+        if (above == writes.begin() || (above - 1)->kind == RecordKind::tombstone) return nullptr;
+        return &*(above - 1);
+    }
+
+    std::string compare_find(const Tables& tables, const std::string& key, Sequence at) {
+        typename Tables::Found found;
+        const auto hit = tables.find(*tables.current(), key, at, found);
+        if (!hit) return hit.error().message();
+        typename Version::Search search(*tables.current(), key, at);
+        while (search.step()) {
+        }
+        typename Tables::Found searched;
+        const auto same = search.find(searched);
+        if (!same) return same.error().message();
+        if (*same != *hit || (*hit && (searched.record.sequence != found.record.sequence ||
+                                       searched.record.cell.value != found.record.cell.value)))
+            return "a search and find() return different records";
+        const auto writes = flushed_.find(key);
+        const TableWrite* wanted = writes == flushed_.end() ? nullptr : expected(writes->second, at);
+        const bool present = *hit && found.record.cell.kind == RecordKind::put;
+        if (present != (wanted != nullptr)) return present ? "find() resurrects a deleted key" : "find() misses a key";
+        if (!present) return {};
+        if (found.record.key != key || found.record.sequence != wanted->sequence ||
+            found.record.cell.value != wanted->value)
+            return "find() does not return the newest version visible at the sequence number";
+        return {};
+    }
+
+    // Checks that every run is sorted, that a cursor sees the same records in both directions, and that each key
+    // survives one step.
+    std::string compare_runs(const Tables& tables) {
+        const Version& version = *tables.current();
+        for (std::size_t run = 0; run < version.runs(); ++run) {
+            Cursor cursor(tables, version, run);
+            std::vector<std::pair<std::string, Sequence>> seen;
+            for (cursor.seek_first(); cursor.valid();) {
+                const Bytes key = cursor.record().key;
+                seen.emplace_back(key, sequence_max - cursor.record().sequence);
+                if (seen.size() > 1 && seen[seen.size() - 2] >= seen.back()) return "a run is not sorted";
+                cursor.next();
+                if (key != seen.back().first) return "a key does not survive next()";
+            }
+            if (!cursor.status()) return cursor.status().error().message();
+            for (cursor.seek_last(); cursor.valid(); seen.pop_back()) {
+                const Bytes key = cursor.record().key;
+                if (seen.empty() || key != seen.back().first) return "a reverse scan of a run returns different keys";
+                cursor.previous();
+                if (key != seen.back().first) return "a key does not survive previous()";
+            }
+            if (!seen.empty()) return "a reverse scan of a run ends early";
+        }
+        return {};
+    }
+
+    // Scans forwards from a random key, and backwards from there.
+    std::string compare_scan(const Tables& tables, Sequence at) {
+        const Version& version = *tables.current();
+        detail::LeanVector<Cursor> cursors;
+        for (std::size_t run = 0; run < version.runs(); ++run) cursors.emplace_back(tables, version, run);
+        detail::Merge<Cursor> merge(std::move(cursors));
+        const std::string& middle = keys_[random_.below(keys_.size())];
+        std::vector<std::pair<std::string, std::string>> wanted[2], seen[2];
+        for (const auto& [key, writes] : flushed_)
+            if (const TableWrite* write = expected(writes, at)) wanted[key < middle].emplace_back(key, write->value);
+        std::optional<std::string> decided;
+        for (merge.seek(middle); merge.valid(); merge.next()) {
+            const Record record = merge.record();
+            if (record.sequence > at || record.key == decided) continue;
+            decided = record.key;
+            if (record.cell.kind == RecordKind::put) seen[0].emplace_back(record.key, record.cell.value);
+        }
+        // In a reverse scan, the newest version of a key comes last.
+        for (merge.seek_before(middle); merge.valid(); merge.previous()) {
+            const Record record = merge.record();
+            if (record.sequence > at) continue;
+            if (!seen[1].empty() && seen[1].back().first == record.key) seen[1].pop_back();
+            if (record.cell.kind == RecordKind::put) seen[1].emplace_back(record.key, record.cell.value);
+        }
+        std::reverse(seen[1].begin(), seen[1].end());
+        if (seen[0] != wanted[0]) return "a forward scan does not match the write history";
+        if (seen[1] != wanted[1]) return "a reverse scan does not match the write history";
+        return {};
+    }
+
+    TableContext context_;
+    typename T::Options options_;
+    TestRandom random_;
+    std::vector<std::string> keys_;
+    std::unique_ptr<Tables> tables_{};
+    std::vector<TableFile> manifest_{};
+    TableHistory flushed_{};
+    TableHistory pending_{};
+    std::vector<Sequence> snapshots_{};
+    Sequence sequence_ = 0;
+    Sequence flushed_sequence_ = 0;
+};
+
+} // namespace kvilt::inline KVILT_ABI::testing::laws::detail

@@ -1,7 +1,0 @@
-// expect: kvilt: a change feed needs a Database, or a BasicDatabase with
-#include <kvilt/changes.hpp>
-#include <kvilt/database/handle.hpp>
-
-using namespace kvilt;
-
-auto refused(BasicDatabase<Capability::durable, Capability::syncs>& db) { return subscribe(db); }
