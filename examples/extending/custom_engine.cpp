@@ -21,7 +21,7 @@ public:
     using EraseOptions = WriteOptions;
     using WriteResult = Result<void>;
     // Maps require conditional writes. docs/design/backend.md lists the other capabilities.
-    static constexpr Capabilities provides{Capability::total_order, Capability::threads_many,
+    static constexpr Capabilities provides{kvilt::ext::Trait::total_order, Capability::threads_many,
                                            Capability::conditional_writes};
 
     static Result<std::unique_ptr<Client>> open(const Options&) { return std::make_unique<Client>(); }

@@ -74,7 +74,7 @@ int main() {
     mail.put("ann/unread", "1");
     mailboxes.apply(mail).value();
     expect(mailboxes.get("ann/inbox/1").value() == "hello" && mailboxes.stats().shards == 7, "a store uses the policy");
-    static_assert(!Mailboxes::has<Capability::ordered_placement>); // so mailboxes.scan() does not compile
+    static_assert(!Mailboxes::has<Capability::scans>); // so mailboxes.scan() does not compile
 
     std::puts(describe<Mailboxes>().c_str()); // one line per slot: the policy and its capabilities
     constexpr auto broken_rules = explain<memtable::Cache<>, log::Mapped>(); // takes policies in any order

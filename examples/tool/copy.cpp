@@ -35,9 +35,9 @@ class Directory {
 public:
     using PutOptions = kvilt::detail::ExpiringWriteOptions;
     using EraseOptions = kvilt::WriteOptions;
-    static constexpr kvilt::Capabilities provides{Capability::ordered_keys, Capability::ordered_placement,
-                                                  Capability::total_order,  Capability::expires,
-                                                  Capability::deadlines,    Capability::batches};
+    static constexpr kvilt::Capabilities provides{Capability::ordered_keys,       Capability::scans,
+                                                  kvilt::ext::Trait::total_order, Capability::expires,
+                                                  kvilt::ext::Trait::deadlines,   Capability::batches};
     template <Capability one>
     static constexpr bool has = provides.has(one);
 

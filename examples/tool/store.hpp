@@ -94,8 +94,7 @@ protected:
     std::size_t shards_ = 0;
 };
 
-using Handle = kvilt::BasicDatabase<kvilt::Capability::ordered_keys, kvilt::Capability::ordered_placement,
-                                    kvilt::Capability::durable, kvilt::Capability::syncs, kvilt::Capability::expires,
+using Handle = kvilt::BasicDatabase<kvilt::Capability::scans, kvilt::Capability::syncs, kvilt::Capability::expires,
                                     kvilt::Capability::batches>;
 
 // An unreplicated store. Unlike its Handle, it also shows and accepts the raw rows of maps and tables.

@@ -19,7 +19,7 @@ struct StoredPartition {
     static constexpr kvilt::Slot slot = kvilt::Slot::partition;
     static constexpr std::string_view name = "StoredPartition";
     static constexpr std::string_view format = "";
-    static constexpr kvilt::Capabilities provides{kvilt::Capability::sharded, kvilt::Capability::ordered_placement};
+    static constexpr kvilt::Capabilities provides{kvilt::Capability::sharded};
     static constexpr bool scattered = true;
 
     static kvilt::Result<void> validate(const Options&) { return {}; }

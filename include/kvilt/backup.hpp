@@ -87,10 +87,8 @@ public:
     template <class S>
     [[nodiscard]] Result<Backup> add(S& store) {
         using Backend = detail::BackendIn<S>;
-        static_assert(
-            !ext::Provides<Backend, Capability::type_erased> ||
-                ext::Provides<Backend, Capability::durable, Capability::syncs>,
-            "kvilt: a backup needs a Database, or a BasicDatabase with Capability::durable and Capability::syncs.");
+        static_assert(!ext::Provides<Backend, ext::Trait::type_erased> || ext::Provides<Backend, Capability::syncs>,
+                      "kvilt: a backup needs a Database, or a BasicDatabase with Capability::syncs.");
         KVILT_TRY(detail::BackendAccess::check(store));
         auto& backend = detail::BackendAccess::backend(store);
         const detail::RunningCallback running(detail::identity_of(backend)); // for on_progress()
@@ -98,7 +96,7 @@ public:
             return add_nodes(
                 [&](detail::ring::WriteBackup write) { return detail::ring::RingBackup<Backend>(backend).run(write); });
         } else {
-            if constexpr (ext::Provides<Backend, Capability::type_erased>)
+            if constexpr (ext::Provides<Backend, ext::Trait::type_erased>)
                 if (backend.any().actual.has(Capability::replicated))
                     return add_nodes(
                         [&](detail::ring::WriteBackup write) { return backend.owner().back_up_nodes(write); });

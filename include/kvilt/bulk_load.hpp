@@ -48,14 +48,14 @@ namespace detail {
 // Instantiated first, so that these messages are the first compiler errors.
 template <class S>
 struct CanBulkLoad {
-    static_assert(
-        !S::template has<Capability::type_erased> ||
-            (S::template has<Capability::durable> && S::template has<Capability::syncs>),
-        "kvilt: a bulk load needs a Database, or a BasicDatabase with Capability::durable and Capability::syncs.");
-    static_assert(!S::template has<Capability::replicated>,
+    static_assert(!detail::collections::Has<S, ext::Trait::type_erased> ||
+                      detail::collections::Has<S, Capability::syncs>,
+                  "kvilt: a bulk load needs a Database, or a BasicDatabase with Capability::syncs.");
+    static_assert(!detail::collections::Has<S, Capability::replicated>,
                   "kvilt: a replicated store does not support bulk loads, because it replicates each key separately. "
                   "Call put() from several threads instead.");
-    static_assert(S::template has<Capability::replicated> || S::template has<Capability::sstables>,
+    static_assert(detail::collections::Has<S, Capability::replicated> ||
+                      detail::collections::Has<S, Capability::sstables>,
                   "kvilt: a bulk load writes SSTables, and this store has none. Add table::Lsm<>, or use store.apply() "
                   "with batches of a few thousand entries.");
 };
@@ -87,9 +87,10 @@ struct CanBulkLoad {
 template <class S>
 class BulkLoad : detail::CanBulkLoad<S> {
     using Backend = detail::collections::BackendOf<S>;
-    using Threads = std::conditional_t<S::template has<Capability::threads_many>, threads::Many, threads::One>;
+    using Threads =
+        std::conditional_t<detail::collections::Has<S, Capability::threads_many>, threads::Many, threads::One>;
     static constexpr bool is_supported =
-        S::template has<Capability::sstables> && !S::template has<Capability::replicated>;
+        detail::collections::Has<S, Capability::sstables> && !detail::collections::Has<S, Capability::replicated>;
 
 public:
     /// Starts a load into `store`. If the store is closed or read-only, or is a Database that wraps a store without
@@ -135,8 +136,8 @@ public:
         template <class Table = Collection>
         void put(const typename Table::RowType& row) {
             using Access = detail::CollectionAccess;
-            static_assert(!Access::has_indexes<Table> || !S::template has<Capability::sharded> ||
-                              S::template has<Capability::type_erased>,
+            static_assert(!Access::has_indexes<Table> || !detail::collections::Has<S, Capability::sharded> ||
+                              detail::collections::Has<S, ext::Trait::type_erased>,
                           "kvilt: a bulk load is not atomic across shards, so rows could end up without index entries. "
                           "Load into a table without indexes, then reopen it with the indexes to build them.");
             load_.add_one([&] {
@@ -167,7 +168,7 @@ public:
     }
     /// Adds an entry with a TTL to the store's own key space. The TTL starts at this call, not at commit().
     template <class Key, class Value, class S_ = S>
-        requires(S::template has<Capability::expires>)
+        requires(detail::collections::Has<S, Capability::expires>)
     void put(const Key& key, const Value& value, const typename S_::PutOptions& options) {
         add_one([&] {
             const KeyView bytes(key);
@@ -293,7 +294,7 @@ private:
 
     // Enables TTLs in this store before adding raw records with deadlines, such as those from a change feed.
     void begin_deadlines() {
-        if constexpr (S::template has<Capability::expires>) {
+        if constexpr (detail::collections::Has<S, Capability::expires>) {
             typename S::PutOptions options{};
             options.expires_in.emplace();
             if (auto begun = backend_->deadline_of(options); !begun)

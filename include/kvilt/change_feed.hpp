@@ -36,18 +36,17 @@ namespace detail {
 // Instantiated first, so that these messages are the first compiler errors.
 template <class S>
 struct CanSubscribe {
-    static_assert(!S::template has<Capability::type_erased> ||
-                      (S::template has<Capability::durable> && S::template has<Capability::syncs> &&
-                       S::template has<Capability::snapshots>),
-                  "kvilt: a change feed needs a Database, or a BasicDatabase with Capability::durable, "
-                  "Capability::syncs and Capability::snapshots.");
-    static_assert(!S::template has<Capability::replicated>,
+    static_assert(
+        !detail::collections::Has<S, ext::Trait::type_erased> ||
+            collections::Has<S, Capability::syncs, Capability::snapshots>,
+        "kvilt: a change feed needs a Database, or a BasicDatabase with Capability::syncs and Capability::snapshots.");
+    static_assert(!detail::collections::Has<S, Capability::replicated>,
                   "kvilt: a replicated store has no change feed, because each node has its own log. Read it with "
                   "scans, or subscribe to a store without replication.");
     static_assert(
-        S::template has<Capability::replicated> || S::template has<Capability::type_erased> || requires {
-            S::Composition::Log::keeps_history;
-        }, "kvilt: this store's log keeps no history for subscribers. Use log::WithHistory<log::Mapped>.");
+        detail::collections::Has<S, Capability::replicated> || detail::collections::Has<S, ext::Trait::type_erased> ||
+            requires { S::Composition::Log::keeps_history; },
+        "kvilt: this store's log keeps no history for subscribers. Use log::WithHistory<log::Mapped>.");
     using Feed = ChangeFeed<collections::BackendOf<S>>;
 };
 
@@ -70,7 +69,7 @@ class SubscriptionPoint {
 public:
     SubscriptionPoint(Backend& backend, const engine::AnyHistory& history)
         : ends_(history.log_ends()), snapshot_(backend) {
-        if constexpr (Provides<Backend, Capability::type_erased>)
+        if constexpr (Provides<Backend, ext::Trait::type_erased>)
             positions_ = history.positions(ends_, snapshot_.mark().snapshot);
         else
             positions_ = history.positions(ends_, &snapshot_.mark());
@@ -143,7 +142,7 @@ template <class S>
 /// @retval Errc::closed The store is closed.
 template <class S, class Use>
 [[nodiscard]] Result<typename detail::CanSubscribe<S>::Feed> copy_and_subscribe(S& store, Use&& use) {
-    static_assert(S::template has<Capability::ordered_keys>,
+    static_assert(detail::collections::Has<S, Capability::ordered_keys>,
                   "kvilt: copy_and_subscribe() needs ordered keys, and this store is unordered. Use memtable::Art, or "
                   "call subscribe() before the first write.");
     constexpr std::size_t part_bytes = 256_KiB;
@@ -223,7 +222,7 @@ template <class S, class Key>
     KVILT_TRY_ASSIGN(is_new, state.admit(backend, commit, key));
     if (!is_new) return {};
     if (commit.has_deadlines()) {
-        if constexpr (S::template has<Capability::expires>)
+        if constexpr (detail::collections::Has<S, Capability::expires>)
             KVILT_TRY(backend.deadline_of({.expires_in = std::chrono::microseconds::max()}));
         else
             return failure(Errc::incompatible, "apply commit",

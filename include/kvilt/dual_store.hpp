@@ -43,11 +43,6 @@ public:
     using EraseOptions = typename From::EraseOptions;
     /// The first store's result type for put() and erase().
     using WriteResult = typename From::WriteResult;
-    /// The capabilities that are available through the dual store.
-    static constexpr Capabilities provides = Backend::provides;
-    /// True if `provides` contains the given capability.
-    template <Capability one>
-    static constexpr bool has = provides.has(one);
 
     // ---- moving
 

@@ -62,12 +62,12 @@ using Monitored = typename detail::MonitoredStore<S, Hook>::type;
 template <class S>
 [[nodiscard]] Metrics metrics_of(const S& store) {
     using Backend = detail::BackendIn<S>;
-    static_assert(ext::Provides<Backend, Capability::monitored> || ext::Provides<Backend, Capability::type_erased>,
+    static_assert(ext::Provides<Backend, ext::Trait::monitored> || ext::Provides<Backend, ext::Trait::type_erased>,
                   "kvilt: this store does not collect metrics. Declare it as kvilt::Monitored<S>, or call stats(), "
                   "which every store has.");
     detail::BackendAccess::check(store).value();
     Metrics metrics;
-    if constexpr (ext::Provides<Backend, Capability::monitored> || ext::Provides<Backend, Capability::type_erased>)
+    if constexpr (ext::Provides<Backend, ext::Trait::monitored> || ext::Provides<Backend, ext::Trait::type_erased>)
         detail::maintenance_of(detail::BackendAccess::backend(store)).read_metrics(metrics).value();
     return metrics;
 }

@@ -26,7 +26,7 @@ namespace detail::salvage {
 // Instantiated first, so that these messages are the first compiler errors.
 template <class S>
 consteval bool can_be_salvaged() {
-    static_assert(!S::template has<Capability::replicated>,
+    static_assert(!detail::collections::Has<S, Capability::replicated>,
                   "kvilt: salvage() does not support replicated stores. Restore a damaged node from the other replicas "
                   "with cluster().repair() or cluster().rebuild().");
     static_assert(collections::on_disk<S>, "kvilt: salvage() reads the files of a store, and this store has none.");
@@ -39,10 +39,10 @@ Result<Layout> layout_of(const typename S::Options& options) {
     using P = engine::EnginePolicies<typename C::MemTable, typename C::Log, typename C::Table, typename C::Conflict>;
     KVILT_TRY(C::validate(options));
     Layout layout{.formats = detail::engine_options<C, P>(options).formats,
-                  .allows_ttl = S::template has<Capability::expires>};
+                  .allows_ttl = detail::collections::Has<S, Capability::expires>};
     if constexpr (P::tables)
         layout.decompressor = compression::codecs_of<typename C::Table::Compression>(options.table.codecs);
-    if constexpr (S::template has<Capability::sharded>) {
+    if constexpr (detail::collections::Has<S, Capability::sharded>) {
         const typename C::Partition::Map map(options.partition);
         for (const NodeSpec& node : map.nodes()) layout.shard_directories.push_back(node.directory);
         layout.catalogue_shard = map.owner(map.shard_of(map_catalogue_key)).number;

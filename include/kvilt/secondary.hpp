@@ -21,10 +21,10 @@ namespace kvilt::inline KVILT_ABI {
 
 namespace detail::secondary {
 
-// Returns `wanted` if the store has it, and otherwise a capability that every handle has.
+// Returns `wanted` if the store has it, and otherwise a capability that every secondary has.
 template <class S>
 consteval Capability if_provided(Capability wanted) {
-    return detail::BackendIn<S>::provides.has(wanted) ? wanted : Capability::embedded;
+    return detail::BackendIn<S>::provides.has(wanted) ? wanted : Capability::snapshots;
 }
 
 // Opens a secondary. open(environment) returns a Result of the read-only store, which must convert to a Handle.
@@ -58,10 +58,10 @@ Result<Handle> start(Primary primary, Open open) {
 /// The type that open_secondary() returns for a store of type `S`: a BasicDatabase that can read everything `S` can.
 template <class S>
 using SecondaryOf = BasicDatabase<
-    detail::secondary::if_provided<S>(Capability::ordered_keys),
-    detail::secondary::if_provided<S>(Capability::ordered_placement),
+    detail::secondary::if_provided<S>(Capability::ordered_keys), detail::secondary::if_provided<S>(Capability::scans),
     detail::secondary::if_provided<S>(Capability::durable), detail::secondary::if_provided<S>(Capability::threads_many),
-    detail::secondary::if_provided<S>(Capability::expires), Capability::snapshots, Capability::conditional_batches>;
+    detail::secondary::if_provided<S>(Capability::expires), Capability::snapshots, Capability::conditional_writes,
+    Capability::batches>;
 
 /// Opens the Database in `directory` for reading, even if another process has it open for writing.
 ///
@@ -115,8 +115,9 @@ template <std::same_as<Database> S = Database, class Libraries = compression::Li
 template <class S, class Handle = SecondaryOf<S>>
 [[nodiscard]] Result<Handle> open_secondary(const Path& directory, typename S::Options options = {},
                                             const Environment& environment = Environment::system()) {
-    constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::sstables>;
-    constexpr bool local = on_disk && !S::template has<Capability::replicated>;
+    constexpr bool on_disk = ext::Provides<detail::BackendIn<S>, Capability::durable> ||
+                             ext::Provides<detail::BackendIn<S>, Capability::sstables>;
+    constexpr bool local = on_disk && !ext::Provides<detail::BackendIn<S>, Capability::replicated>;
     static_assert(local, "kvilt: open_secondary() needs an on-disk store without replication, because it reads the "
                          "files of a single writer.");
     if constexpr (local) {
@@ -126,7 +127,7 @@ template <class S, class Handle = SecondaryOf<S>>
         options.error_if_exists = false;
         KVILT_TRY(S::Composition::validate(options));
         detail::secondary::Primary primary{environment, {path}};
-        if constexpr (S::template has<Capability::sharded>) {
+        if constexpr (ext::Provides<detail::BackendIn<S>, Capability::sharded>) {
             const typename S::Composition::Partition::Map map(options.partition);
             for (const auto& node : map.nodes()) {
                 const std::string shard =

@@ -84,15 +84,8 @@ public:
     using EraseOptions = std::conditional_t<replicated, detail::RingWriteOptions, WriteOptions>;
     /// The result of put() and erase(): `Result<WriteSummary>` with replication, otherwise `Result<void>`.
     using WriteResult = typename Chosen::Put;
-    /// The combined capabilities of the policies.
-    static constexpr Capabilities provides = Composition::provides;
     /// The names of the policies.
     static constexpr decltype(Composition::policies) policies{}; // with `auto`, clang would instantiate it eagerly
-    /// True if the store has the given capability, for example `MyStore::has<Capability::snapshots>`.
-    template <Capability one>
-    static constexpr bool has =
-        std::conditional_t<(one < Capability::conditional_writes && !(replicated && one == Capability::snapshots)),
-                           Composition, Backend>::provides.has(one);
 
     // ---- opening
 

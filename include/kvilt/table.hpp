@@ -26,7 +26,7 @@ template <class S>
     // The catalogue's directory omits tables that kvilt 0.6.0 created on a ring or copied from a ring, so find those
     // tables by scanning for their entries.
     std::vector<std::string> unlisted;
-    if constexpr (S::template has<Capability::ordered_keys>) {
+    if constexpr (detail::collections::Has<S, Capability::ordered_keys>) {
         auto& backend = detail::BackendAccess::backend(store);
         const Bytes first = detail::collections::ring_entry_key_prefix;
         const std::size_t shard =
@@ -67,7 +67,7 @@ template <class S>
 ///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
 template <class S>
 [[nodiscard]] Answer<bool> drop_table(S& store, std::string_view name) {
-    static_assert(S::template has<Capability::ordered_keys>,
+    static_assert(detail::collections::Has<S, Capability::ordered_keys>,
                   "kvilt: drop_table() needs ordered keys to find a table's rows, and this store is unordered. Erase "
                   "them one by one, or use memtable::Art or remote::Etcd.");
     return detail::collections::drop(store, "table", name);

@@ -46,14 +46,16 @@ template <class S>
 struct CanHoldTransactions {
     static_assert(!collections::is_transaction<S>,
                   "kvilt: transactions cannot be nested. Pass the open transaction to the code that needs one.");
-    static_assert(!S::template has<Capability::replicated> || S::template has<Capability::transactions>,
+    static_assert(!detail::collections::Has<S, Capability::replicated> ||
+                      detail::collections::Has<S, Capability::transactions>,
                   "kvilt: this ring has no transactions, because it cannot write several keys atomically. Use "
                   "presets::Mirrored, or presets::DynamoDb for transactions within one partition key.");
-    static_assert(!S::template has<Capability::evicting>,
+    static_assert(!detail::collections::Has<S, Capability::evicting>,
                   "kvilt: a cache has no transactions, because it could evict entries that a transaction has read. Use "
                   "a different memtable.");
-    static_assert(S::template has<Capability::evicting> || S::template has<Capability::replicated> ||
-                      S::template has<Capability::snapshots>,
+    static_assert(detail::collections::Has<S, Capability::evicting> ||
+                      detail::collections::Has<S, Capability::replicated> ||
+                      detail::collections::Has<S, Capability::snapshots>,
                   "kvilt: this engine has no transactions, because it keeps no old versions. Keep related data in a "
                   "single value and update it with compare_and_set(), or use remote::Etcd.");
 };
@@ -83,12 +85,9 @@ class Transaction : detail::CanHoldTransactions<S>, public Reads<Transaction<S>>
     using State = detail::TransactionState<Backend>;
 
 public:
-    /// True if the underlying store has the given capability. A transaction hides the replicas of a ring.
-    template <Capability one>
-    static constexpr bool has = one != Capability::replicated && S::template has<one>;
     /// The store's options for put(), without the consistency level and the context of a ring.
-    using PutOptions = std::conditional_t<S::template has<Capability::replicated>, detail::ExpiringWriteOptions,
-                                          typename S::PutOptions>;
+    using PutOptions = std::conditional_t<detail::collections::Has<S, Capability::replicated>,
+                                          detail::ExpiringWriteOptions, typename S::PutOptions>;
     /// The options of erase().
     using EraseOptions = WriteOptions;
     /// The result of put() and erase().
@@ -357,7 +356,8 @@ template <class S, class Function>
         KVILT_TRY_ASSIGN(committed, state.commit({.sync = options.sync}));
         if (committed) return outcome;
         if (attempt >= options.attempts_max) return detail::too_many_conflicts(attempt);
-        if (S::template has<Capability::threads_many> && !interleaved) detail::pause_after_conflict(attempt);
+        if (detail::collections::Has<S, Capability::threads_many> && !interleaved)
+            detail::pause_after_conflict(attempt);
     }
 }
 

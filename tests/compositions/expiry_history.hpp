@@ -34,8 +34,7 @@ template <class S>
 class ExpiryHistory {
     static constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::sstables>;
     static constexpr bool survives_kill = S::template has<Capability::durable>;
-    static constexpr bool ordered =
-        S::template has<Capability::ordered_keys> && S::template has<Capability::ordered_placement>;
+    static constexpr bool ordered = S::template has<Capability::scans>;
     static constexpr bool has_snapshots = S::template has<Capability::snapshots>;
 
 public:

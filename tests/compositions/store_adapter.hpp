@@ -76,8 +76,7 @@ class StoreAdapterFor final : public StoreAdapter {
         Store::template has<kvilt::Capability::durable> || Store::template has<kvilt::Capability::sstables>;
     static constexpr bool has_log = Store::template has<kvilt::Capability::durable>;
     static constexpr bool has_tables = Store::template has<kvilt::Capability::sstables>;
-    static constexpr bool has_scan = Store::template has<kvilt::Capability::ordered_keys> &&
-                                     Store::template has<kvilt::Capability::ordered_placement>;
+    static constexpr bool has_scan = Store::template has<kvilt::Capability::scans>;
 
 public:
     using Options = typename Store::Options;

@@ -24,8 +24,8 @@ struct Fixture {
     // The suite commits keys of several partitions together.
     static constexpr kvilt::Capabilities provides =
         declared -
-        kvilt::Capabilities{Capability::batches, Capability::conditional_batches, Capability::transactions}.when(
-            declared.has(Capability::partition_commits));
+        kvilt::Capabilities{Capability::batches, kvilt::ext::Trait::conditional_batches, Capability::transactions}.when(
+            declared.has(kvilt::ext::Trait::partition_commits));
     static constexpr bool writes = true;
     static constexpr bool is_store = false; // it can be moved and closed, and sees time pass
     static constexpr bool holds_collections = true;

@@ -132,7 +132,7 @@ void test_reads(Suite& suite) {
         };
         CHECK(f.reader().view("key", replace).value());
     });
-    suite.test_read(covers<get, Capability::consistency_levels>, "reads take a level", [](auto& store, auto& f) {
+    suite.test_read(covers<get, kvilt::ext::Trait::consistency_levels>, "reads take a level", [](auto& store, auto& f) {
         store.put("key", "value").value();
         const auto& reader = f.reader();
         constexpr kvilt::ReadOptions standard{.level = kvilt::ConsistencyLevel::standard};

@@ -35,7 +35,7 @@ struct Column {
 inline constexpr std::array<Column, 11> columns{{
     {"`get`, `contains`, `view`, `get_many`, `view_many`"},
     {"`ttl`", {Capability::expires}},
-    {"`scan`", {Capability::ordered_keys, Capability::ordered_placement}},
+    {"`scan`", {Capability::scans}},
     {"`snapshot`", {Capability::snapshots}},
     {"`put`, `erase`", {}, true},
     {"`put_if_absent`, `compare_and_set`", {Capability::conditional_writes}, true},

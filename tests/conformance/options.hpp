@@ -80,7 +80,7 @@ void check_synced_table(F& f, const CheckSyncedCall& check) {
 template <class F>
 void check_sync_option(Suite<F>& suite, F& f) {
     const auto finish = [&](kvilt::Result<void> result) {
-        if constexpr (Suite<F>::has(Capability::in_transaction)) {
+        if constexpr (Suite<F>::has(kvilt::ext::Trait::in_transaction)) {
             result = f.transaction.commit();
             f.transaction = kvilt::begin_transaction(f.store).value();
         }
@@ -98,7 +98,7 @@ void check_sync_option(Suite<F>& suite, F& f) {
     check_synced_keys(f, check);
     if constexpr (F::holds_collections) check_synced_map(f, check);
     // Tables add nothing that depends on the kind of store, and are slow to compile.
-    if constexpr (Suite<F>::has(Capability::type_erased)) check_synced_table(f, check);
+    if constexpr (Suite<F>::has(kvilt::ext::Trait::type_erased)) check_synced_table(f, check);
     CHECK(f.store.contains("key").value() == accepts);
 }
 

@@ -19,7 +19,7 @@ inline std::string numbered(int n) {
 // Puts "key 0000" and so on; on servers by eight threads, whose round trips overlap.
 template <class Store>
 void fill(Store& store, int count, const std::function<std::string(int)>& value_of) {
-    constexpr int threads = provides<Store, Capability::remote> ? 8 : 1;
+    constexpr int threads = provides<Store, kvilt::ext::Trait::remote> ? 8 : 1;
     const auto put_share = [&](std::size_t thread) {
         for (int n = static_cast<int>(thread); n < count; n += threads) store.put(numbered(n), value_of(n)).value();
     };
@@ -113,10 +113,10 @@ void test_cursors(Suite& suite) {
         CHECK(at(cursor.last()) == "nothing");
         CHECK(at(cursor.first()) == "nothing");
     });
-    suite.test(covers<scan, Needs::a_store, Capability::embedded>, "a range is measured and compacted",
+    suite.test(covers<scan, Needs::a_store, kvilt::ext::Trait::embedded>, "a range is measured and compacted",
                [](auto& store) {
                    const auto& backend = kvilt::detail::BackendAccess::backend(store);
-                   if (kvilt::detail::actual_capabilities(backend).has(Capability::remote)) {
+                   if (kvilt::detail::actual_capabilities(backend).has(kvilt::ext::Trait::remote)) {
                        CHECK(fails(store.approximate_size(), kvilt::Errc::invalid_argument));
                        return;
                    }

@@ -87,7 +87,7 @@ public:
     // The longest key that the store accepts.
     std::size_t key_bytes_max = kvilt::key_bytes_max;
 
-    static constexpr bool has(Capability capability) { return F::provides.has(capability); }
+    static constexpr bool has(kvilt::Capabilities all) { return F::provides.has(all); }
     static constexpr bool has(Needs need) { return need == Needs::threads ? F::thread_safe : F::is_store; }
     static constexpr bool has(Operation operation) {
         const Column& column = columns[static_cast<std::size_t>(operation)];
@@ -135,7 +135,7 @@ private:
 
 // ---- helpers of the tests
 
-template <class FrontEnd, Capability... wanted>
+template <class FrontEnd, auto... wanted>
 inline constexpr bool provides =
     kvilt::ext::Provides<kvilt::detail::BackendIn<std::remove_cvref_t<FrontEnd>>, wanted...>;
 

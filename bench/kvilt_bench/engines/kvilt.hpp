@@ -130,7 +130,7 @@ std::unique_ptr<Engine> open_kvilt(const EngineOptions& options) {
     if constexpr (Store::template has<kvilt::Capability::sstables>) // without tables the budget would include all
                                                                     // records
         tuned.memory_bytes_max = options.memory_bytes_max;
-    if constexpr (Store::template has<kvilt::Capability::block_cache>)
+    if constexpr (Store::Composition::Table::provides.has(kvilt::ext::Trait::block_cache))
         tuned.table.cache_bytes_max = cache_bytes(options);
     return std::make_unique<Opened>(options, tuned);
 }

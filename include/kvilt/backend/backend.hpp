@@ -35,7 +35,7 @@ struct ReadAt {
     /// The result of `take_snapshot()`, or null for the latest state. Cursors make their own copy, so it only has to
     /// stay valid during the call.
     const ReadPoint* snapshot = nullptr;
-    /// The consistency level. Backends without Capability::consistency_levels ignore it.
+    /// The consistency level. Backends without ext::Trait::consistency_levels ignore it.
     ConsistencyLevel level = ConsistencyLevel::standard;
 };
 
@@ -51,8 +51,8 @@ using RemainingTtl = std::optional<std::chrono::microseconds>;
 
 // ---- capabilities
 
-/// Satisfied if the backend or store `B` declares all of the `wanted` capabilities.
-template <class B, Capability... wanted>
+/// Satisfied if the backend `B` declares all of `wanted`, which are Capability and Trait values.
+template <class B, auto... wanted>
 concept Provides = B::provides.has(Capabilities{wanted...});
 
 /// Satisfied by write options that can set a TTL.
@@ -79,7 +79,7 @@ concept WritesWith =
         requires !Provides<B, Capability::conditional_writes> || requires {
             { b.write(key, value, Equals(), options) } -> ResultOf<bool>;
         };
-        requires !Provides<B, Capability::schema_checks> || requires {
+        requires !Provides<B, ext::Trait::schema_checks> || requires {
             { b.write(key, value, Always(), options, schema_check) } -> std::same_as<typename B::WriteResult>;
             { b.write(key, value, Equals(), options, schema_check) } -> ResultOf<bool>;
         };
@@ -90,7 +90,7 @@ concept KeepsBatchPromises = requires(B& b, const Batch& batch, const WriteOptio
     requires !Provides<B, Capability::batches> || requires {
         { b.commit(batch, Always(), options) } -> ResultOf<void>;
     };
-    requires !Provides<B, Capability::conditional_batches> || requires {
+    requires !Provides<B, ext::Trait::conditional_batches> || requires {
         { b.commit(batch, AllEqual(), options) } -> ResultOf<bool>;
     };
     requires !Provides<B, Capability::range_erase> || requires {
@@ -104,10 +104,10 @@ concept KeepsBatchPromises = requires(B& b, const Batch& batch, const WriteOptio
 
 template <class B>
 concept KeepsReadPromises = requires(const B& b, Bytes key, ReadAtOf<B> at) {
-    requires !Provides<B, Capability::multi_get> || requires(std::span<const Bytes> keys) {
+    requires !Provides<B, ext::Trait::multi_get> || requires(std::span<const Bytes> keys) {
         { b.read_many(keys, at, UseNthRecord()) } -> ResultOf<void>;
     };
-    requires !Provides<B, Capability::ordered_keys, Capability::ordered_placement> || requires {
+    requires !Provides<B, Capability::scans> || requires {
         { b.cursor(Range(), at, KeySpace::all) } -> std::same_as<typename B::ScanCursor>;
         requires Cursor<typename B::ScanCursor>;
     };
@@ -121,7 +121,7 @@ concept KeepsReadPromises = requires(const B& b, Bytes key, ReadAtOf<B> at) {
         { b.take_snapshot() } -> std::same_as<typename B::ReadPoint>;
         b.release_snapshot(*at.snapshot);
     };
-    requires !Provides<B, Capability::consistency_levels> || requires {
+    requires !Provides<B, ext::Trait::consistency_levels> || requires {
         { B::offers(at.level) } -> std::same_as<bool>;
     };
     requires !Provides<B, Capability::replicated> || requires(void (*use)(Bytes)) {
@@ -140,16 +140,16 @@ concept KeepsMaintenancePromises = requires(B& b, const B& reader) {
     requires !Provides<B, Capability::sstables> || requires {
         { b.flush() } -> ResultOf<void>;
     };
-    requires !Provides<B, Capability::embedded> || requires {
+    requires !Provides<B, ext::Trait::embedded> || requires {
         { b.compact() } -> ResultOf<void>;
         { b.compact_range(Range()) } -> ResultOf<void>;
         { reader.check_may_close() } -> ResultOf<void>;
         reader.stats();
     };
-    requires !Provides<B, Capability::embedded, Capability::ordered_keys> || requires {
+    requires !Provides<B, ext::Trait::embedded, Capability::ordered_keys> || requires {
         { reader.approximate_size(Range()) } -> ResultOf<std::uint64_t>;
     };
-    requires !Provides<B, Capability::files> || requires {
+    requires !Provides<B, ext::Trait::files> || requires {
         { reader.verify() } -> ResultOf<std::uint64_t>;
         { b.resume() } -> ResultOf<void>;
     };
@@ -162,18 +162,18 @@ concept KeepsMaintenancePromises = requires(B& b, const B& reader) {
 // Checks the members required by the capabilities that only monitored stores, type-erased handles and Redis have.
 template <class B>
 concept KeepsSpecialPromises = requires(B& b, Bytes key, const Batch& batch, const typename B::PutOptions& options) {
-    requires !Provides<B, Capability::monitored> || requires { b.stop_events(); };
-    requires !Provides<B, Capability::type_erased> || requires {
+    requires !Provides<B, ext::Trait::monitored> || requires { b.stop_events(); };
+    requires !Provides<B, ext::Trait::type_erased> || requires {
         { b.identity() } -> std::same_as<const void*>;
     };
-    requires !Provides<B, Capability::lists_keys> || requires(Visit (*visit)(Bytes)) {
+    requires !Provides<B, ext::Trait::lists_keys> || requires(Visit (*visit)(Bytes)) {
         { b.for_each_key(visit) } -> ResultOf<void>;
     };
-    requires !Provides<B, Capability::pipelining> || requires(std::span<const Bytes> keys) {
+    requires !Provides<B, ext::Trait::pipelining> || requires(std::span<const Bytes> keys) {
         { b.write_each(batch) } -> ResultOf<void>;
         { b.read_each(keys, UseNthRecord()) } -> ResultOf<void>;
     };
-    requires !Provides<B, Capability::schema_guard> || requires {
+    requires !Provides<B, ext::Trait::schema_guard> || requires {
         { b.put_over_same_tag(key, key, options) } -> ResultOf<bool>;
     };
 };
@@ -195,10 +195,10 @@ concept Backend = requires(B& backend, const B& reader, Bytes key, ReadAtOf<B> a
     { reader.read(key, at, detail::UseRecord()) } -> detail::ResultOf<bool>;
     requires detail::KeepsBatchPromises<B> && detail::KeepsReadPromises<B> && detail::KeepsMaintenancePromises<B>;
     requires detail::KeepsSpecialPromises<B>;
-    requires !Provides<B, Capability::deadlines> || requires(const typename B::PutOptions& options) {
+    requires !Provides<B, ext::Trait::deadlines> || requires(const typename B::PutOptions& options) {
         { backend.deadline_of(options) } -> detail::ResultOf<Deadline>;
     };
-    requires Provides<B, Capability::in_transaction> || requires {
+    requires Provides<B, ext::Trait::in_transaction> || requires {
         { backend.collections_in_use() } -> std::same_as<std::shared_ptr<void>&>;
     };
 };
@@ -219,7 +219,7 @@ namespace kvilt::inline KVILT_ABI::ext {
 
 /// The backend for one attempt of a transaction on `Store`. It buffers writes until `try_commit()`.
 template <class T, class Store>
-concept TransactionOf = Backend<T> && Provides<T, Capability::in_transaction> && std::constructible_from<T, Store&> &&
+concept TransactionOf = Backend<T> && Provides<T, ext::Trait::in_transaction> && std::constructible_from<T, Store&> &&
                         requires(T& transaction, std::chrono::steady_clock::duration expected) {
                             { transaction.store() } -> std::same_as<const void*>;
                             transaction.hold_back_writers(expected);

@@ -35,7 +35,7 @@ struct ExpectedValue {
 struct AllEqual {
     /// The keys and their expected values. Must not be empty.
     std::span<const ExpectedValue> values{};
-    /// The expiry time that the first key must have. Checked only with Capability::deadlines.
+    /// The expiry time that the first key must have. Checked only with ext::Trait::deadlines.
     Deadline first_deadline = no_deadline;
 };
 

@@ -121,11 +121,12 @@ inline constexpr bool takes_transaction<Migration<number, Function>> =
 
 // Whether open() can rewrite the rows of a collection in a store of type S.
 template <class S>
-inline constexpr bool rewrites_rows = CommitsRows<BackendOf<S>> && S::template has<Capability::ordered_keys>;
+inline constexpr bool rewrites_rows =
+    CommitsRows<BackendOf<S>> && detail::collections::Has<S, Capability::ordered_keys>;
 template <class S>
 inline constexpr bool upgrades_atomically =
     rewrites_rows<S> && Provides<BackendOf<S>, Capability::transactions> &&
-    !Provides<BackendOf<S>, Capability::remote> && !Provides<BackendOf<S>, Capability::partition_commits>;
+    !Provides<BackendOf<S>, ext::Trait::remote> && !Provides<BackendOf<S>, ext::Trait::partition_commits>;
 
 template <class Second, class Function, class Old>
 auto call_with(const Function& function, Old& old, [[maybe_unused]] void* transaction) {
@@ -220,9 +221,9 @@ void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, co
     BackendOf<S>& backend = detail::BackendAccess::backend(store);
     Declaration& program = opening.program;
     program.maintains_indexes = CommitsRows<BackendOf<S>>;
-    constexpr bool is_partitioned = Provides<BackendOf<S>, Capability::partition_commits>;
+    constexpr bool is_partitioned = Provides<BackendOf<S>, ext::Trait::partition_commits>;
     program.has_local_indexes = is_partitioned;
-    constexpr Capabilities shared{Capability::remote, Capability::schema_checks};
+    constexpr Capabilities shared{ext::Trait::remote, ext::Trait::schema_checks};
     program.is_shared = detail::actual_capabilities(backend).has(shared);
     (collections::add_function<Value, S>(program, functions), ...);
     if constexpr (sizeof...(Functions) != 0) complete_migrations(program);
@@ -239,7 +240,7 @@ void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, co
         // A row and its staged form would be in different partitions.
         if constexpr (sizeof...(Functions) != 0 && !is_partitioned) work.move_staged = move_staged_rows<>;
         if constexpr ((takes_transaction<Functions> || ...)) work.begin = UpgradeTransactionOf<S>::begin;
-    } else if constexpr (rewrites_rows<S> && Provides<BackendOf<S>, Capability::type_erased>) {
+    } else if constexpr (rewrites_rows<S> && Provides<BackendOf<S>, ext::Trait::type_erased>) {
         work.backend = &backend.any(); // needs no adapter, so reclaiming an interrupted upgrade costs little code
         work.erase = erase_number<>;
     }

@@ -324,7 +324,7 @@ public:
     ///     Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Result<void> clear(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
-        if constexpr (S::template has<Capability::replicated> &&
+        if constexpr (detail::collections::Has<S, Capability::replicated> &&
                       !ext::Provides<detail::collections::BackendOf<S>, Capability::range_erase>) {
             return this->clear_ring(options);
         } else {

@@ -359,7 +359,7 @@ public:
     ///     Errc::unavailable, Errc::history_unavailable.
     [[nodiscard]] Answer<std::uint64_t> count() const {
         std::uint64_t count = 0;
-        if constexpr (Source::Store::template has<Capability::siblings>) {
+        if constexpr (detail::collections::Has<typename Source::Store, Capability::siblings>) {
             KVILT_TRY_ASSIGN(selection, selected());
             auto rows = source_.stored_cursor(placed_key(), std::move(selection));
             rows.keep_siblings();
@@ -406,7 +406,7 @@ public:
     ///     Errc::unavailable, Errc::history_unavailable.
     [[nodiscard]] auto fetch() const {
         static_cast<void>(detail::collections::HasSiblings<typename Source::Store>());
-        if constexpr (Source::Store::template has<Capability::replicated>) {
+        if constexpr (detail::collections::Has<typename Source::Store, Capability::replicated>) {
             using Element = typename decltype(fetch_entry(source_.stored_cursor({}, {})))::value_type;
             return [&]() -> Answer<PageOf<Element>> {
                 KVILT_TRY_ASSIGN(selection, selected());

@@ -377,10 +377,12 @@ public:
     ///     Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Result<void> clear(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
-        if constexpr (S::template has<Capability::replicated> && !detail::collections::CommitsRows<Backend>) {
+        if constexpr (detail::collections::Has<S, Capability::replicated> &&
+                      !detail::collections::CommitsRows<Backend>) {
             return this->clear_ring(options);
         } else {
-            if constexpr (S::template has<Capability::replicated> && !S::template has<Capability::range_erase>) {
+            if constexpr (detail::collections::Has<S, Capability::replicated> &&
+                          !detail::collections::Has<S, Capability::range_erase>) {
                 KVILT_TRY_ASSIGN(current, collection_->writable());
                 if (!IndexSet::has_entries(*current)) return this->clear_ring(options);
             }
@@ -439,7 +441,7 @@ public:
         KVILT_TRY(this->check_write());
         static_assert(
             detail::collections::CommitsRows<Backend> && !detail::collections::is_transaction<S> &&
-                S::template has<Capability::ordered_keys>,
+                detail::collections::Has<S, Capability::ordered_keys>,
             "kvilt: drop_index() needs a store that supports indexes, and cannot be called in a transaction.");
         auto&& erased = detail::collections::erase_type(*backend_);
         return detail::collections::drop_index(*collection_, fields,
@@ -536,7 +538,7 @@ public:
     [[nodiscard]] auto query(const Named&... named) const {
         static_cast<void>(sizeof(this->check()));
         static_assert(
-            S::template has<Capability::ordered_keys>,
+            detail::collections::Has<S, Capability::ordered_keys>,
             "kvilt: table queries need ordered keys, and this store is unordered. Use memtable::Art or remote::Etcd.");
         constexpr bool all = detail::collections::needs_order<S, sizeof...(Named) == 0>();
         return detail::collections::make_query<Row, Members>(
@@ -644,7 +646,7 @@ public:
     [[nodiscard]] Answer<std::uint64_t> verify() const {
         KVILT_TRY(this->check());
         detail::collections::NeedsOneStore<S>();
-        static_assert(S::template has<Capability::ordered_keys>,
+        static_assert(detail::collections::Has<S, Capability::ordered_keys>,
                       "kvilt: verify() needs ordered keys to find a table's rows, and this store is unordered. Use "
                       "memtable::Art or remote::Etcd.");
         for (std::size_t position = 0; position != Indexes::size; ++position)
@@ -682,35 +684,35 @@ private:
     // The return type is deduced, so that these assertions are the first errors that the compiler reports.
     template <class Store>
     static auto check_store_type() {
-        static_assert(!indexed || Store::template has<Capability::ordered_keys>,
+        static_assert(!indexed || detail::collections::Has<Store, Capability::ordered_keys>,
                       "kvilt: secondary indexes need ordered keys, and this store is unordered. Use memtable::Art or "
                       "remote::Etcd.");
         static_assert(!indexed || !detail::collections::is_per_key_ring<Store>,
                       "kvilt: tables on this ring cannot have indexes, because it cannot write several keys "
                       "atomically. Use presets::Mirrored, or presets::DynamoDb for indexes within a partition key.");
-        if constexpr (Store::template has<Capability::partition_commits>) {
+        if constexpr (detail::collections::Has<Store, ext::Trait::partition_commits>) {
             static_assert(Indexes::template are_local<partition>,
                           "kvilt: a partitioned ring has only local indexes, so each index must start with the "
                           "partition key, as in Index<&Order::customer, &Order::total>. For table-wide indexes, use "
                           "presets::Mirrored.");
             static_assert(!has_sequence, "kvilt: a partitioned ring has no AutoIncrement, because its sequence would "
                                          "span all partition keys. Use random ids, or presets::Mirrored.");
-            static_assert(!indexed || Store::template has<Capability::linearizable>,
+            static_assert(!indexed || detail::collections::Has<Store, Capability::linearizable>,
                           "kvilt: a partitioned ring with Ack::async cannot have indexes, because a failover could "
                           "lose the entries of an index build. Use Ack::majority, as presets::DynamoDb does.");
-            if constexpr (Store::template has<Capability::embedded>)
+            if constexpr (detail::collections::Has<Store, ext::Trait::embedded>)
                 static_assert(!indexed || !detail::collections::BackendOf<Store>::Ring::Partition::Map::ordered,
                               "kvilt: a ring with partition::Range cannot keep index entries with their rows. Use "
                               "partition::Slots or partition::Ring, as presets::DynamoDb does.");
         }
         static_cast<void>(detail::collections::CanHoldCollections<Store>());
-        static_assert(!indexed || Store::template has<Capability::replicated> ||
+        static_assert(!indexed || detail::collections::Has<Store, Capability::replicated> ||
                           detail::collections::CommitsRows<detail::collections::BackendOf<Store>>,
                       "kvilt: this store cannot write a row and its index entries atomically. Open the table without "
                       "indexes, or use a different store.");
         static_assert(
             !has_sequence || (detail::collections::CommitsRows<detail::collections::BackendOf<Store>> &&
-                              Store::template has<Capability::ordered_keys>),
+                              detail::collections::Has<Store, Capability::ordered_keys>),
             "kvilt: AutoIncrement needs ordered keys and multi-key commits, and this store lacks one of them. "
             "Use random ids instead, or a store that supports indexes.");
     }

@@ -108,7 +108,7 @@ template <class S, class... Declarations>
     if constexpr (detail::collections::upgrades_atomically<S>) {
         KVILT_TRY_ASSIGN(catalogue, detail::collections::catalogue_of(store));
         auto&& erased = detail::collections::erase_type(detail::BackendAccess::backend(store));
-        if (erased.actual.has(Capability::remote))
+        if (erased.actual.has(ext::Trait::remote))
             return failure(Errc::incompatible, "upgrade",
                            "a remote store cannot upgrade collections together: open each with its own open()");
         std::vector<detail::collections::Opening> openings;

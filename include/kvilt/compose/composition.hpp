@@ -53,20 +53,16 @@ struct Composition {
     /// The combined properties of the six policies, which are the input of the composition rules.
     static constexpr detail::Facts facts = detail::facts_of<M>() | detail::facts_of<L>() | detail::facts_of<T>() |
                                            detail::facts_of<P>() | detail::facts_of<R>() | detail::facts_of<C>();
-    /// Every capability that at least one of the policies provides. A ring also merges its shards for scans.
-    static constexpr Capabilities provides =
-        facts.provides | Capabilities{Capability::ordered_placement}.when(facts.has(Capability::replicated));
-
-    /// True if the composition provides the given capability.
-    template <Capability one>
-    static constexpr bool has = provides.has(one);
+    /// Every capability and trait that at least one of the policies provides. The store that they form has a set of its
+    /// own, Reads::provides.
+    static constexpr Capabilities provides = facts.provides;
 
     /// True if every write must be synced.
     ///
     /// A replica in a linearizable store must not lose an acknowledged write, even on power loss, unless the user has
     /// opted out with `unsafe::volatile_replicas`.
     static constexpr bool must_sync = facts.has(Capability::replicated) && facts.has(Capability::linearizable) &&
-                                      facts.has(Capability::syncs) && !facts.has(Capability::volatile_replicas);
+                                      facts.has(Capability::syncs) && !facts.has(ext::Trait::volatile_replicas);
 
     /// Returns the log's default options, with `sync` set to `Sync::every_write` if `must_sync` is true.
     static constexpr typename L::Options log_options() {
@@ -148,7 +144,7 @@ struct Composition {
             return failure(Errc::invalid_option, "open",
                            "a store with replicas cannot be opened read_only: open the directory of one node instead");
         constexpr bool has_environment =
-            has<Capability::durable> || has<Capability::sstables> || has<Capability::replicated>;
+            facts.has(Capability::durable) || facts.has(Capability::sstables) || facts.has(Capability::replicated);
         if constexpr (has_environment && requires { options.conflict.clock != nullptr; }) {
             if (options.conflict.clock != nullptr)
                 return failure(Errc::invalid_option, "open",

@@ -5,6 +5,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/compose/composition.hpp>
+#include <kvilt/detail/codec/enumerator_names.hpp>
 #include <kvilt/detail/compose/option_text.hpp>
 
 #include <boost/hana/for_each.hpp>
@@ -13,15 +14,17 @@
 
 namespace kvilt::inline KVILT_ABI::compose {
 
-/// Returns the names of the capabilities in `set`, such as "ordered_keys, snapshots", or "-" if the set is empty.
-inline std::string to_string(Capabilities set) {
+/// Returns the names of the capabilities and traits in `set`, such as "ordered_keys, snapshots", or "-" if it is empty.
+template <std::same_as<Capabilities> Set = Capabilities>
+std::string to_string(Set set) {
     std::string text;
-    for (unsigned i = 0; i < static_cast<unsigned>(Capability::count_); ++i) {
-        const auto one = static_cast<Capability>(i);
-        if (!set.has(one)) continue;
-        if (!text.empty()) text += ", ";
-        text += name_of(one);
-    }
+    const auto add = [&]<class Enum>(Enum) {
+        std::uint8_t number = 0;
+        for (const std::string_view name : detail::codec::enumerator_names<Enum>)
+            if (set.has(Enum{number++})) text.append(text.empty() ? "" : ", ").append(name);
+    };
+    add(Capability());
+    add(ext::Trait());
     return text.empty() ? "-" : text;
 }
 
@@ -45,7 +48,7 @@ std::string describe() {
     };
     boost::hana::for_each(S::policies, [&line](auto chosen) {
         using P = typename decltype(chosen)::type;
-        line(name_of(P::slot), P::name, P::provides);
+        line(name_of(P::slot), P::name, detail::provided_by<P>());
     });
     line("together", "", S::provides);
     return text;
@@ -89,6 +92,12 @@ std::string describe(const typename S::Options& options) {
 namespace kvilt::inline KVILT_ABI {
 
 using compose::describe;
+
+/// Returns the name of `capability`, such as "ordered_keys".
+template <std::same_as<Capability> Enum>
+constexpr std::string_view name_of(Enum capability) noexcept {
+    return detail::codec::enumerator_names<Enum>[static_cast<std::size_t>(capability)];
+}
 
 } // namespace kvilt::inline KVILT_ABI
 

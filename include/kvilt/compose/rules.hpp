@@ -21,6 +21,7 @@ template <class Composition>
 struct Rules {
 private:
     using enum Capability;
+    using enum ext::Trait;
     static constexpr const Facts& c = Composition::facts;
 
 public:
@@ -72,6 +73,7 @@ private:
 /// Returns the rules that the composition described by `c` breaks. The result is empty for a valid composition.
 constexpr BrokenRules explain(const detail::Facts& c) noexcept {
     using enum Capability;
+    using enum ext::Trait;
     BrokenRules broken;
 #define KVILT_RULE(name, applies, requirement, diagnostic)                                                             \
     if ((applies) && !(requirement)) broken.add({#name, diagnostic});

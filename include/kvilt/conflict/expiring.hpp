@@ -43,8 +43,8 @@ struct Expiring {
     /// additional format marker when the first value with a deadline is written.
     static constexpr std::string_view format = "overwrite";
 
-    /// Writes are totally ordered, and values can have a TTL.
-    static constexpr Capabilities provides{Capability::total_order, Capability::expires};
+    /// Values can have a TTL.
+    static constexpr Capabilities provides{Capability::expires};
     /// Writes are totally ordered: the later write always wins.
     static constexpr bool total_order = true;
     /// Records need no stamp unless they have a deadline.

@@ -41,8 +41,8 @@ struct LastWriteWins {
     static constexpr std::string_view name = "conflict::LastWriteWins";
     /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "last_write_wins/1";
-    /// Writes are totally ordered, so reads never return siblings. Values can have a TTL.
-    static constexpr Capabilities provides{Capability::total_order, Capability::expires};
+    /// Values can have a TTL.
+    static constexpr Capabilities provides{Capability::expires};
     /// This policy requires a replicated store.
     static constexpr Capabilities needs{Capability::replicated};
     /// Any two cells have a clear winner.

@@ -21,8 +21,8 @@ struct Overwrite {
     static constexpr std::string_view name = "conflict::Overwrite";
     /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "overwrite";
-    /// Writes are totally ordered, so reads never return siblings.
-    static constexpr Capabilities provides{Capability::total_order};
+    /// This policy adds no capabilities.
+    static constexpr Capabilities provides{};
     /// Writes are totally ordered: the later write always wins.
     static constexpr bool total_order = true;
     /// Records carry no stamp.

@@ -59,8 +59,7 @@ struct VectorClock {
     /// Whether siblings are merged for readers.
     static constexpr bool merges = !std::is_void_v<Merge>;
     /// Values can have a TTL. Reads can return siblings, unless there is a merge function.
-    static constexpr Capabilities provides{Capability::expires,
-                                           merges ? Capability::merged_siblings : Capability::siblings};
+    static constexpr Capabilities provides = Capability::expires | Capabilities{Capability::siblings}.when(!merges);
     /// This policy requires a replicated store.
     static constexpr Capabilities needs{Capability::replicated};
     /// Concurrent writes are not ordered; both are kept.

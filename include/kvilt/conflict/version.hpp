@@ -28,8 +28,8 @@ struct Version {
     static constexpr std::string_view name = "conflict::Version";
     /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "version/1";
-    /// Writes are totally ordered, so reads never return siblings.
-    static constexpr Capabilities provides{Capability::total_order};
+    /// This policy adds no capabilities.
+    static constexpr Capabilities provides{};
     /// This policy requires a replicated store with leaders.
     static constexpr Capabilities needs{Capability::replicated, Capability::leader};
     /// Any two cells have a clear winner.

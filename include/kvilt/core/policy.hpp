@@ -8,7 +8,6 @@
 
 #include <concepts>
 #include <cstdint>
-#include <initializer_list>
 #include <string_view>
 
 namespace kvilt::inline KVILT_ABI {
@@ -29,79 +28,85 @@ constexpr std::string_view name_of(Slot slot) noexcept {
     return names[static_cast<std::size_t>(slot)];
 }
 
-/// A feature or guarantee of a policy, store or backend. Test for one with `MyStore::has<Capability::snapshots>`.
+/// An operation or guarantee of a store. Test for one with `MyStore::has<Capability::snapshots>`.
+///
+/// Stores, snapshots, transactions and clients claim a capability that names a call if and only if that call compiles.
+/// docs/reference/presets.md lists the capabilities of each preset.
 enum class Capability : std::uint8_t {
-    /// The memtable keeps its keys in byte order.
+    /// Keys are kept in byte order within each shard, so tables can be queried by partition key.
     ordered_keys,
-    /// Scans across shards return keys in byte order, because the shards are key ranges or are merged.
-    ordered_placement,
-    /// The memtable may evict entries, as a cache does.
-    evicting,
-    /// The memtable keeps older versions of each key (MVCC), so it can serve snapshots.
+    /// `scan()` and `cursor()` visit all keys in byte order. This implies `ordered_keys`.
+    scans,
+    /// `snapshot()` returns a point-in-time view. A memtable that provides this keeps older versions (MVCC).
     snapshots,
-    /// The log is stored on disk and outlives the process.
+    /// Writes go to a write-ahead log (WAL) on disk, which outlives the process.
     durable,
-    /// The log can be synced so that it survives power loss.
+    /// `sync()` makes earlier writes survive a power loss. This implies `durable`.
     syncs,
-    /// Data is flushed to SSTables.
+    /// Several threads may use the object concurrently.
+    threads_many,
+    /// Values can have a time to live (TTL), which `ttl()` returns.
+    expires,
+    /// `put_if_absent()` and `compare_and_set()` are available.
+    conditional_writes,
+    /// `apply()` writes a Batch atomically.
+    batches,
+    /// `erase_range()` is available.
+    range_erase,
+    /// transact() and begin_transaction() accept the store.
+    transactions,
+    /// `flush()` writes the memtable to SSTables.
     sstables,
-    /// The keys are spread over several engines.
+    /// `checkpoint()` copies the store to a new directory.
+    checkpoints,
+    /// Entries may be evicted, as in a cache.
+    evicting,
+    /// The keys are spread over several engines or servers.
     sharded,
-    /// Each key is stored on several replicas.
+    /// Each key is stored on several nodes of a ring, and `fetch()` returns its values with their context.
     replicated,
+    /// One engine or replica orders all writes to a key.
+    leader,
+    /// Reads and writes of a single key are linearizable.
+    linearizable,
+    /// A read sees every write that was acknowledged before the read began.
+    reads_see_writes,
+    /// Concurrent writes to a key are all kept, and the reader must resolve them.
+    siblings,
+};
+
+namespace ext {
+
+/// A property of a policy or backend that only the library acts on. See docs/design/backend.md.
+enum class Trait : std::uint8_t {
     /// The versions of a key are totally ordered, so any two versions have a clear winner.
     total_order,
-    /// Concurrent writes to a key are all kept, as siblings.
-    siblings,
     /// Concurrent writes to a key are all kept, but reads return their merge.
     merged_siblings,
     /// SSTable blocks are compressed.
     compression,
     /// SSTable blocks are read through a block cache.
     block_cache,
-    /// Several threads may use the store concurrently.
-    threads_many,
-    /// A leader replica orders the writes to each key.
-    leader,
-    /// Reads and writes of a single key are linearizable.
-    linearizable,
-    /// A read sees every write that was acknowledged before the read began.
-    reads_see_writes,
     /// Acknowledged writes survive a process crash.
     survives_process,
     /// The user has accepted that replicas may lose acknowledged writes.
     volatile_replicas,
-    /// Values can have a time to live (TTL).
-    expires,
-
-    // The remaining capabilities describe backends, and no policy provides them. See docs/design/backend.md.
-
-    /// `write()` accepts an Equals condition (compare-and-set).
-    conditional_writes,
     /// Writes and commits can check that the definition of a map or table is still current.
     schema_checks,
-    /// `commit()` applies a Batch atomically.
-    batches,
     /// `commit()` accepts an AllEqual condition.
     conditional_batches,
-    /// `erase_ranges()` deletes whole key ranges.
-    range_erase,
     /// `read_many()` is faster than one `read()` per key.
     multi_get,
     /// A record's stamp holds its expiry time, both in reads and in batches.
     deadlines,
     /// Each read can choose its consistency level.
     consistency_levels,
-    /// The backend defines a `Transaction` type.
-    transactions,
     /// The backend is itself a transaction.
     in_transaction,
     /// The engines run in this process, so `compact()` and `stats()` are available.
     embedded,
     /// The engines keep files on disk, so `verify()` and `resume()` are available.
     files,
-    /// `checkpoint()` copies the store to a new directory.
-    checkpoints,
     /// Operations are timed, and events are passed to a hook.
     monitored,
     /// The backend wraps another backend, whose address `identity()` returns.
@@ -118,70 +123,27 @@ enum class Capability : std::uint8_t {
     schema_guard,
     /// A batch or transaction may use only the keys of one partition key, as on a partitioned ring with leaders.
     partition_commits,
-    /// The number of capabilities. This is not itself a capability.
-    count_
 };
 
-/// Returns the name of `capability`, such as "ordered_keys".
-constexpr std::string_view name_of(Capability capability) noexcept {
-    constexpr std::string_view names[] = {"ordered_keys",
-                                          "ordered_placement",
-                                          "evicting",
-                                          "snapshots",
-                                          "durable",
-                                          "syncs",
-                                          "sstables",
-                                          "sharded",
-                                          "replicated",
-                                          "total_order",
-                                          "siblings",
-                                          "merged_siblings",
-                                          "compression",
-                                          "block_cache",
-                                          "threads_many",
-                                          "leader",
-                                          "linearizable",
-                                          "reads_see_writes",
-                                          "survives_process",
-                                          "volatile_replicas",
-                                          "expires",
-                                          "conditional_writes",
-                                          "schema_checks",
-                                          "batches",
-                                          "conditional_batches",
-                                          "range_erase",
-                                          "multi_get",
-                                          "deadlines",
-                                          "consistency_levels",
-                                          "transactions",
-                                          "in_transaction",
-                                          "embedded",
-                                          "files",
-                                          "checkpoints",
-                                          "monitored",
-                                          "type_erased",
-                                          "remote",
-                                          "lists_keys",
-                                          "pipelining",
-                                          "tagged_batches",
-                                          "schema_guard",
-                                          "partition_commits"};
-    return names[static_cast<std::size_t>(capability)];
-}
+} // namespace ext
 
-/// A set of Capability values, stored as a bit mask.
+/// A set of Capability values. The set of a policy or backend can also hold ext::Trait values.
 class Capabilities {
 public:
     /// Creates an empty set.
     constexpr Capabilities() noexcept = default;
-    /// Creates a set from a braced list of capabilities.
-    constexpr Capabilities(std::initializer_list<Capability> list) noexcept {
-        for (const Capability one : list) bits_ |= bit(one);
-    }
-    /// Returns true if the set contains `one`.
-    constexpr bool has(Capability one) const noexcept { return (bits_ & bit(one)) != 0; }
-    /// Returns true if the set contains every capability in `all`.
+    /// Creates a set from a list of capabilities and traits.
+    template <class... Members>
+        requires((std::same_as<Members, Capability> || std::same_as<Members, ext::Trait>) && ...)
+    constexpr Capabilities(Members... members) noexcept : bits_((bit(members) | ...)) {} // NOLINT: meant to be implicit
+    /// Returns true if the set contains `all`, which is a capability, a trait or a set of them.
     constexpr bool has(Capabilities all) const noexcept { return (bits_ & all.bits_) == all.bits_; }
+    /// Returns this set without its ext::Trait values.
+    constexpr Capabilities without_traits() const noexcept {
+        Capabilities set;
+        set.bits_ = bits_ & (bit(ext::Trait()) - 1);
+        return set;
+    }
     /// Returns true if the set contains no capabilities.
     constexpr bool empty() const noexcept { return bits_ == 0; }
     /// Returns this set if `condition` is true, and the empty set otherwise.
@@ -204,6 +166,9 @@ public:
 private:
     static constexpr std::uint64_t bit(Capability one) noexcept {
         return std::uint64_t{1} << static_cast<unsigned>(one);
+    }
+    static constexpr std::uint64_t bit(ext::Trait one) noexcept {
+        return std::uint64_t{1} << (32 + static_cast<unsigned>(one));
     }
     std::uint64_t bits_ = 0;
 };
@@ -239,6 +204,21 @@ inline constexpr Capabilities needs_of{};
 template <class P>
     requires requires { P::needs; }
 inline constexpr Capabilities needs_of<P> = P::needs;
+
+// Returns `P::provides`, plus the capabilities and traits that follow from the policy's other members.
+template <class P>
+consteval Capabilities provided_by() {
+    if constexpr (P::slot == Slot::memtable) {
+        if (P::Threads::many) return P::provides | Capability::threads_many;
+    } else if constexpr (P::slot == Slot::replication) {
+        if (P::kind != decltype(P::kind)::quorum) return P::provides | Capability::leader;
+    } else if constexpr (P::slot == Slot::conflict) {
+        if (P::total_order) return P::provides | Trait::total_order;
+        if (!P::provides.has(Capability::siblings) && requires { P::merged; })
+            return P::provides | Trait::merged_siblings;
+    }
+    return P::provides;
+}
 
 } // namespace detail
 

@@ -26,7 +26,7 @@ namespace detail {
 // A store that can be moved into a BasicDatabase: it owns its backend and is not itself a BasicDatabase.
 template <class S>
 concept ErasableStore = std::derived_from<std::remove_cvref_t<S>, Maintenance<std::remove_cvref_t<S>>> &&
-                        !Provides<std::remove_cvref_t<S>, Capability::type_erased>;
+                        !Provides<BackendIn<std::remove_cvref_t<S>>, ext::Trait::type_erased>;
 
 } // namespace detail
 
@@ -54,8 +54,8 @@ class BasicDatabase : public Reads<BasicDatabase<listed...>>,
                       public Writes<BasicDatabase<listed...>>,
                       public Maintenance<BasicDatabase<listed...>> {
     static_assert((!detail::never_erased.has(listed) && ...),
-                  "kvilt: a BasicDatabase cannot list consistency levels, siblings, metrics or engine-specific "
-                  "operations. Remove that capability from the list, and use the concrete store for those calls.");
+                  "kvilt: a BasicDatabase hides the shards, replicas and siblings of its store. Remove that capability "
+                  "from the list, and use the concrete store for those calls.");
     using Backend = detail::ErasedBackend<listed...>;
     using Owner = detail::BackendOwner<Backend, true>;
 
@@ -66,12 +66,6 @@ public:
     using EraseOptions = WriteOptions;
     /// The result of put() and erase().
     using WriteResult = Result<void>;
-    /// The capabilities in `listed`, the capabilities that those imply, and any that the handle can emulate on every
-    /// store.
-    static constexpr Capabilities provides = Backend::provides;
-    /// True if `provides` contains the given capability.
-    template <Capability one>
-    static constexpr bool has = provides.has(one);
 
     /// Takes ownership of `store`: `kvilt::Database db = MyStore::open("bank").value();`
     ///
@@ -93,10 +87,11 @@ private:
     static Owner take(S&& store) {
         using Real = detail::BackendIn<std::remove_cvref_t<S>>;
         constexpr bool movable = std::same_as<S, std::remove_cvref_t<S>>;
-        constexpr Capability missing = detail::first_missing(Backend::required, Real::provides);
+        constexpr Capabilities missing = Backend::required - Real::provides;
         static_assert(movable, "kvilt: a database owns its store, so pass the store with std::move().");
-        static_cast<void>(sizeof(detail::StoreLacks<missing>));
-        if constexpr (movable && missing == Capability::count_) {
+        if constexpr (!missing.empty()) {
+            static_cast<void>(sizeof(detail::StoreLacks<detail::first_of(missing)>));
+        } else if constexpr (movable) {
             static_cast<void>(sizeof(detail::HidesNothing<Backend, Real>));
             if (detail::BackendAccess::check(store))
                 return Owner(
@@ -122,9 +117,8 @@ private:
 ///
 /// Any store with these capabilities can be moved into a Database. See BasicDatabase for the operations, lifetime rules
 /// and thread safety.
-class Database
-    : public BasicDatabase<Capability::ordered_keys, Capability::ordered_placement, Capability::durable,
-                           Capability::syncs, Capability::threads_many, Capability::expires, Capability::transactions> {
+class Database : public BasicDatabase<Capability::scans, Capability::syncs, Capability::threads_many,
+                                      Capability::expires, Capability::transactions> {
 public:
     using BasicDatabase::BasicDatabase;
 

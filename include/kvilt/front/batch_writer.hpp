@@ -61,7 +61,7 @@ public:
     template <class Value>
     Result<void> put(KeyView key, const Value& value, const typename S::PutOptions& options = {}) {
         static_assert(ext::Provides<std::remove_reference_t<decltype(detail::BackendAccess::backend(store_))>,
-                                    Capability::deadlines>,
+                                    ext::Trait::deadlines>,
                       "kvilt: batch.in(store) adds puts with a TTL, which this store's batches do not support. Call "
                       "batch.put(key, value), or add the policy conflict::Expiring.");
         return detail::refuse_on_error(batch_, [&]() -> Result<void> {

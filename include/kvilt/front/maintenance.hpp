@@ -47,10 +47,10 @@ public:
     /// @retval Errc::corruption An input file is damaged. The store becomes read-only.
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> compact() {
-        static_assert(offers(Capability::embedded),
+        static_assert(offers(ext::Trait::embedded),
                       "kvilt: a remote store cannot be compacted from the client. Use the server's own tools.");
         KVILT_TRY(detail::BackendAccess::check(self()));
-        if constexpr (offers(Capability::embedded)) return detail::BackendAccess::backend(self()).compact();
+        if constexpr (offers(ext::Trait::embedded)) return detail::BackendAccess::backend(self()).compact();
     }
 
     /// Reclaims the space of the overwritten, erased and expired records in `range`, and waits for it to finish.
@@ -69,7 +69,7 @@ public:
     /// @retval Errc::corruption An input file is damaged. The store becomes read-only.
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> compact(const Range& range) {
-        if constexpr (offers(Capability::embedded)) {
+        if constexpr (offers(ext::Trait::embedded)) {
             KVILT_TRY(detail::BackendAccess::check(self()));
             if (range.empty()) return {};
             if (!range.from.empty() || range.to) return detail::BackendAccess::backend(self()).compact_range(range);
@@ -129,9 +129,9 @@ public:
     /// @retval Errc::io A file could not be read.
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Answer<std::uint64_t> verify() const {
-        static_assert(offers(Capability::files), "kvilt: this store has no local files to verify.");
+        static_assert(offers(ext::Trait::files), "kvilt: this store has no local files to verify.");
         KVILT_TRY(detail::BackendAccess::check(self()));
-        if constexpr (offers(Capability::files)) return detail::BackendAccess::backend(self()).verify();
+        if constexpr (offers(ext::Trait::files)) return detail::BackendAccess::backend(self()).verify();
     }
 
     /// Makes the store writable again after a failure has made it read-only. Fix the cause of the failure first.
@@ -147,9 +147,9 @@ public:
     /// @retval Errc::not_found The store's files were deleted while it was open.
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> resume() {
-        static_assert(offers(Capability::files), "kvilt: this store has no local files, so it never needs resume().");
+        static_assert(offers(ext::Trait::files), "kvilt: this store has no local files, so it never needs resume().");
         KVILT_TRY(detail::BackendAccess::check(self()));
-        if constexpr (offers(Capability::files)) return detail::BackendAccess::backend(self()).resume();
+        if constexpr (offers(ext::Trait::files)) return detail::BackendAccess::backend(self()).resume();
     }
 
     /// Advances a secondary to the writer's current state, like RocksDB's `TryCatchUpWithPrimary()`.
@@ -165,11 +165,11 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The errors of open_secondary(): Errc::not_found, Errc::corruption, Errc::unavailable, Errc::io.
     [[nodiscard]] Answer<bool> refresh() {
-        static_assert(offers(Capability::type_erased),
+        static_assert(offers(ext::Trait::type_erased),
                       "kvilt: only a secondary needs refresh(). To read a store while another process writes to it, "
                       "use kvilt::open_secondary() from <kvilt/secondary.hpp>.");
         KVILT_TRY(detail::BackendAccess::check(self()));
-        if constexpr (offers(Capability::type_erased)) return detail::BackendAccess::backend(self()).owner().refresh();
+        if constexpr (offers(ext::Trait::type_erased)) return detail::BackendAccess::backend(self()).owner().refresh();
     }
 
     /// Makes all acknowledged writes durable, then releases the store's files, locks and connections.
@@ -195,7 +195,7 @@ public:
 private:
     Derived& self() noexcept { return static_cast<Derived&>(*this); }
     const Derived& self() const noexcept { return static_cast<const Derived&>(*this); }
-    static constexpr bool offers(Capability wanted) { return detail::BackendIn<Derived>::provides.has(wanted); }
+    static constexpr bool offers(Capabilities wanted) { return detail::BackendIn<Derived>::provides.has(wanted); }
 };
 
 } // namespace kvilt::inline KVILT_ABI

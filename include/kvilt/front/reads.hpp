@@ -22,9 +22,13 @@
 
 namespace kvilt::inline KVILT_ABI {
 
-// Defined in <kvilt/front/snapshot.hpp>, which depends on this header.
+// Defined in the other headers of this folder.
 template <class Backend>
 class Snapshot;
+template <class Derived>
+class Writes;
+template <class Derived>
+class Maintenance;
 
 namespace detail {
 
@@ -35,14 +39,14 @@ class SnapshotGuard;
 // without replication, the type is an empty struct.
 template <class S>
 using ReadOptionsOf =
-    std::conditional_t<Provides<BackendIn<S>, Capability::consistency_levels>, ReadOptions, NoOptions>;
+    std::conditional_t<Provides<BackendIn<S>, ext::Trait::consistency_levels>, ReadOptions, NoOptions>;
 
 template <class T>
 concept ReadLevel = std::same_as<T, NoOptions> || std::same_as<T, ReadOptions> || std::same_as<T, level::Tag<T::value>>;
 
 template <class B, ReadLevel Level>
 constexpr ConsistencyLevel level_of([[maybe_unused]] Level level) noexcept {
-    constexpr bool has_levels = Provides<B, Capability::consistency_levels>;
+    constexpr bool has_levels = Provides<B, ext::Trait::consistency_levels>;
     static_assert(has_levels || std::same_as<Level, NoOptions>,
                   "kvilt: only reads from replicas have a consistency level. Omit the level.");
     if constexpr (!has_levels || std::same_as<Level, NoOptions>) {
@@ -81,6 +85,21 @@ Answer<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B>
     return answer;
 }
 
+// Returns the capabilities of `FrontEnd`: those of its backend for which it has the calls.
+template <class FrontEnd>
+consteval Capabilities claims_of() {
+    using enum Capability;
+    using B = BackendIn<FrontEnd>;
+    constexpr bool writes = std::is_base_of_v<Writes<FrontEnd>, FrontEnd>;
+    constexpr bool maintains = std::is_base_of_v<Maintenance<FrontEnd>, FrontEnd>;
+    constexpr bool fetches = requires(const FrontEnd& front_end, KeyView key) { front_end.fetch(key); };
+    return B::provides.without_traits() -
+           Capabilities{conditional_writes, batches, range_erase, syncs, transactions}.when(!writes) -
+           Capabilities{sstables, checkpoints}.when(!maintains) - Capabilities{replicated}.when(!fetches) -
+           Capabilities{threads_many}.when(Provides<B, Trait::in_transaction>) -
+           Capabilities{sharded}.when(Provides<B, Trait::type_erased>); // it has a shard count, which may be 1
+}
+
 } // namespace detail
 
 /// The key-value read operations that Store, Database, Snapshot, Transaction and the other front ends inherit.
@@ -106,6 +125,13 @@ Answer<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B>
 template <class Derived>
 class Reads {
 public:
+    /// The operations and guarantees of this type. It contains a capability that names a call if and only if the call
+    /// compiles, and never contains an ext::Trait.
+    static constexpr Capabilities provides = detail::claims_of<Derived>();
+    /// True if `provides` contains the capability, as in `MyStore::has<Capability::snapshots>`.
+    template <Capability one>
+    static constexpr bool has = provides.has(one);
+
     /// Returns the value of `key`, or an empty optional if the key is absent. Costs one point lookup.
     ///
     /// @tparam Value The type that the value was stored as. The default, `std::string`, returns the raw bytes of any
@@ -249,8 +275,7 @@ public:
     template <class Key = Bytes, class Value = Bytes, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] auto scan(Range range = all(), Level level = {}) const {
-        constexpr bool ordered =
-            ext::Provides<detail::BackendIn<Self>, Capability::ordered_keys, Capability::ordered_placement>;
+        constexpr bool ordered = ext::Provides<detail::BackendIn<Self>, Capability::scans>;
         static_assert(ordered, "kvilt: scan() needs ordered keys. Use memtable::Art (with partition::ScatterGather if "
                                "the shards are hashed) or remote::Etcd.");
         detail::BackendAccess::check(self(), detail::Access::read).value();
@@ -293,8 +318,7 @@ public:
     template <class Key = Bytes, class Value = Bytes, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] auto cursor(Range range = all(), Level level = {}) const {
-        constexpr bool ordered =
-            ext::Provides<detail::BackendIn<Self>, Capability::ordered_keys, Capability::ordered_placement>;
+        constexpr bool ordered = ext::Provides<detail::BackendIn<Self>, Capability::scans>;
         static_assert(ordered, "kvilt: cursor() needs ordered keys. Use memtable::Art (with partition::ScatterGather "
                                "if the shards are hashed) or remote::Etcd.");
         if constexpr (ordered) {
@@ -341,7 +365,7 @@ private:
     template <class At>
     [[KVILT_ALWAYS_INLINE]] auto guard_callback([[maybe_unused]] At& at) const {
         using B = detail::BackendIn<Derived>;
-        if constexpr (ext::Provides<B, Capability::in_transaction>) {
+        if constexpr (ext::Provides<B, ext::Trait::in_transaction>) {
             // If the callback overwrites the key, the transaction frees the old value immediately unless a snapshot can
             // see it. This guard takes a snapshot to keep the value alive, and stops the callback from ending the
             // transaction or closing its store.
@@ -355,7 +379,7 @@ private:
                 detail::RunningCallback reads_store;
             };
             return PinnedWrites(backend(), at);
-        } else if constexpr (ext::Provides<B, Capability::remote> || ext::Provides<B, Capability::type_erased>) {
+        } else if constexpr (ext::Provides<B, ext::Trait::remote> || ext::Provides<B, ext::Trait::type_erased>) {
             return detail::RunningCallback(detail::identity_of(backend()));
         } else {
             return NoOptions();

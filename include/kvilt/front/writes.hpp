@@ -208,8 +208,9 @@ public:
     ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
     template <class AnyBatch = Batch>
     [[nodiscard]] Result<void> apply(const AnyBatch& batch, const WriteOptions& options = {}) {
-        constexpr bool commits = ext::Provides < detail::BackendIn<Derived>,
-                       std::derived_from<AnyBatch, Batch> ? Capability::batches : Capability::tagged_batches > ;
+        constexpr bool commits = std::derived_from<AnyBatch, Batch>
+                                     ? ext::Provides<detail::BackendIn<Derived>, Capability::batches>
+                                     : ext::Provides<detail::BackendIn<Derived>, ext::Trait::tagged_batches>;
         static_assert(commits,
                       "kvilt: this store cannot apply this batch atomically, because its keys may be on different "
                       "nodes or servers. Write them one by one, use presets::Mirrored or presets::DynamoDb as the "
@@ -270,7 +271,7 @@ private:
     [[KVILT_ALWAYS_INLINE]] Derived& self() noexcept { return static_cast<Derived&>(*this); }
     [[KVILT_ALWAYS_INLINE]] auto& backend() { return detail::BackendAccess::backend(self()); }
     static constexpr bool in_transaction() {
-        return ext::Provides<detail::BackendIn<Derived>, Capability::in_transaction>;
+        return ext::Provides<detail::BackendIn<Derived>, ext::Trait::in_transaction>;
     }
 
     [[KVILT_ALWAYS_INLINE]] Result<void> check_writable() {

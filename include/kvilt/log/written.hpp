@@ -44,7 +44,7 @@ struct Written {
     /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "log/1";
     /// Data persists across restarts and process crashes, and can be synced to disk.
-    static constexpr Capabilities provides{Capability::durable, Capability::syncs, Capability::survives_process};
+    static constexpr Capabilities provides{Capability::durable, Capability::syncs, ext::Trait::survives_process};
     /// By the time a commit returns, its data is in the kernel's page cache, so it survives a process crash.
     static constexpr bool survives_process = true;
 

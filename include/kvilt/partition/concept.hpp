@@ -35,8 +35,7 @@ namespace kvilt::inline KVILT_ABI {
 ///   order.
 ///
 /// A policy whose map is not ordered can still support ordered scans by defining
-/// `static constexpr bool scattered = true` and providing `Capability::ordered_placement`. A scan then merges the
-/// results from all nodes.
+/// `static constexpr bool scattered = true`. A scan then merges the results from all nodes.
 ///
 /// Nodes can join and leave a ring whose map defines `std::vector<double> shard_sizes() const`, which returns the
 /// expected fraction of all keys in each shard. Whole shards then move between the nodes.
@@ -62,6 +61,10 @@ namespace detail {
 /// Whether partition policy `P` supports ordered scans by merging the results from all nodes.
 template <class P>
 inline constexpr bool scatters = requires { requires P::scattered; };
+
+/// Whether a store with partition policy `P` can visit the keys of all shards in order.
+template <class P>
+inline constexpr bool scans_across_shards = P::Map::ordered || scatters<P>;
 
 /// Checks that the node list in `options` suits the replication factor. This is separate from `P::validate()`, which
 /// does not know the replication factor.

@@ -44,8 +44,8 @@ struct Range {
     static constexpr std::string_view name = "partition::Range";
     /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "range";
-    /// Keys are spread over several shards in key order, so ordered scans are supported.
-    static constexpr Capabilities provides{Capability::sharded, Capability::ordered_placement};
+    /// Keys are spread over several shards.
+    static constexpr Capabilities provides{Capability::sharded};
 
     /// Checks the options.
     /// @retval Errc::invalid_option There are too many split points, one is empty or exceeds 64 KiB, they are not in

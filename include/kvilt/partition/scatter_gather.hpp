@@ -28,8 +28,8 @@ struct ScatterGather {
     static constexpr std::string_view name = "partition::ScatterGather";
     /// The wrapper does not change the on-disk format of `P`.
     static constexpr std::string_view format = P::format;
-    /// Provides the capabilities of `P`, plus ordered scans.
-    static constexpr Capabilities provides = P::provides | Capabilities{Capability::ordered_placement};
+    /// Provides the capabilities of `P`.
+    static constexpr Capabilities provides = P::provides;
     /// Has the same requirements as `P`.
     static constexpr Capabilities needs = detail::needs_of<P>;
     /// Tells the store that a scan must merge the results from all nodes.

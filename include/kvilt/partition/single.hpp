@@ -28,8 +28,8 @@ struct Single {
     static constexpr std::string_view name = "partition::Single";
     /// The identifier of the on-disk format, which a store records at creation and checks on every open.
     static constexpr std::string_view format = "single";
-    /// A single shard trivially preserves key order, so ordered scans are supported.
-    static constexpr Capabilities provides{Capability::ordered_placement};
+    /// This policy adds no capabilities.
+    static constexpr Capabilities provides{};
 
     /// Checks the options.
     /// @retval Errc::invalid_option The node list is invalid.

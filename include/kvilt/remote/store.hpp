@@ -48,12 +48,6 @@ public:
     using EraseOptions = WriteOptions;               ///< The options of `erase()`.
     using WriteResult = Result<void>;                ///< The result of `put()`.
 
-    /// The capabilities of the engine, which determine the operations that are available.
-    static constexpr Capabilities provides = Backend::provides;
-    /// Whether the engine provides the capability `one`.
-    template <Capability one>
-    static constexpr bool has = provides.has(one);
-
     /// Connects to the servers listed in `options`.
     ///
     /// @retval Errc::invalid_option An option is invalid, a TLS file cannot be read, or the endpoints belong to

@@ -170,7 +170,7 @@ namespace kvilt::inline KVILT_ABI::unsafe {
 template <class Replication>
 struct volatile_replicas : Replication {
     /// The capabilities of `Replication`, plus a marker that waives the requirement for a durable, synced log.
-    static constexpr Capabilities provides = Replication::provides | Capabilities{Capability::volatile_replicas};
+    static constexpr Capabilities provides = Replication::provides | Capabilities{ext::Trait::volatile_replicas};
 };
 
 } // namespace kvilt::inline KVILT_ABI::unsafe

@@ -68,21 +68,21 @@ struct ClientBackend {
     using EraseOptions = RingWriteOptions;
     using WriteResult = Result<WriteSummary>;
     static constexpr Capabilities provides = Cluster::provides - Capabilities{Capability::conditional_writes,
-                                                                              Capability::schema_checks,
+                                                                              ext::Trait::schema_checks,
                                                                               Capability::batches,
-                                                                              Capability::conditional_batches,
+                                                                              ext::Trait::conditional_batches,
                                                                               Capability::range_erase,
-                                                                              Capability::deadlines,
+                                                                              ext::Trait::deadlines,
                                                                               Capability::snapshots,
                                                                               Capability::transactions,
-                                                                              Capability::partition_commits,
+                                                                              ext::Trait::partition_commits,
                                                                               Capability::ordered_keys,
-                                                                              Capability::ordered_placement,
+                                                                              Capability::scans,
                                                                               Capability::sharded,
                                                                               Capability::syncs,
                                                                               Capability::sstables,
-                                                                              Capability::embedded,
-                                                                              Capability::files};
+                                                                              ext::Trait::embedded,
+                                                                              ext::Trait::files};
 
     static constexpr bool offers(ConsistencyLevel level) noexcept { return Cluster::offers(level); }
 

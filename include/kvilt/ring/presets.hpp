@@ -79,7 +79,7 @@ namespace kvilt::inline KVILT_ABI {
 /// @retval Errc::invalid_argument The database holds another kind of store.
 /// @retval Errc::closed The database is closed.
 template <class S = presets::Mirrored, class Erased>
-    requires ext::Provides<Erased, Capability::type_erased>
+    requires ext::Provides<detail::BackendIn<Erased>, ext::Trait::type_erased>
 [[nodiscard]] Result<decltype(std::declval<S&>().cluster())> cluster_of(Erased& database) {
     using Cluster = detail::BackendIn<S>;
     KVILT_TRY(detail::BackendAccess::check(database));

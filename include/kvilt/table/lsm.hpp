@@ -42,8 +42,8 @@ struct LsmOf {
     /// Provides SSTables, plus compression and a block cache if the corresponding components are selected.
     static constexpr Capabilities provides =
         Capabilities{Capability::sstables} |
-        (Compression::kind == compression::Kind::none ? Capabilities{} : Capabilities{Capability::compression}) |
-        (std::same_as<Reads, reads::Mapped> ? Capabilities{} : Capabilities{Capability::block_cache});
+        (Compression::kind == compression::Kind::none ? Capabilities{} : Capabilities{ext::Trait::compression}) |
+        (std::same_as<Reads, reads::Mapped> ? Capabilities{} : Capabilities{ext::Trait::block_cache});
     /// This policy stores data in SSTables.
     static constexpr bool present = true;
 

@@ -70,8 +70,7 @@ private:
 // random. Writer 3 puts "erased 3 a", erases the range of both, and puts "erased 3 b" with the same number.
 template <class Store>
 class Stress {
-    static constexpr bool ordered =
-        Store::template has<Capability::ordered_keys> && Store::template has<Capability::ordered_placement>;
+    static constexpr bool ordered = Store::template has<Capability::scans>;
     static constexpr bool on_disk =
         Store::template has<Capability::durable> || Store::template has<Capability::sstables>;
     static constexpr std::size_t writers = 3;

@@ -8,7 +8,7 @@ using namespace kvilt::ext;
 namespace {
 
 // Has what every backend needs and nothing else, whatever it declares.
-template <Capability... declared>
+template <auto... declared>
 struct Minimal {
     using ReadPoint = NoReadPoint;
     using PutOptions = WriteOptions;
@@ -23,18 +23,19 @@ struct Minimal {
     std::shared_ptr<void> in_use{};
 };
 
-template <Capability... each>
+template <auto... each>
 constexpr bool each_is_refused = (!kvilt::ext::Backend<Minimal<each>> && ...);
 
 } // namespace
 
 TEST_CASE("a type that declares a capability without implementing it is not a backend") {
     using enum Capability;
+    using enum Trait;
     CHECK(kvilt::ext::Backend<Minimal<>>);
     CHECK(each_is_refused<conditional_writes, schema_checks, batches, conditional_batches, range_erase, multi_get,
                           snapshots, consistency_levels, replicated, expires, deadlines, transactions, syncs, sstables,
                           embedded, files, checkpoints, monitored, type_erased, lists_keys, pipelining, schema_guard>);
-    CHECK(!kvilt::ext::Backend<Minimal<ordered_keys, ordered_placement>>);
+    CHECK(!kvilt::ext::Backend<Minimal<ordered_keys, scans>>);
     CHECK(!kvilt::ext::Backend<Minimal<ordered_keys, sharded>>);
 }
 

@@ -171,10 +171,10 @@ bool valid_by_hand(const Facts& memtable, const Facts& log, const Facts& table, 
     const bool tables = table.has(Capability::sstables);
     const bool forgets = memtable.has(Capability::evicting);
     const bool keeps = log.has(Capability::durable) || tables;
-    const bool in_place = table.has(Capability::compression) && !table.has(Capability::block_cache);
+    const bool in_place = table.has(kvilt::ext::Trait::compression) && !table.has(kvilt::ext::Trait::block_cache);
     const bool torn = tables && !log.has(Capability::durable) && partition.has(Capability::sharded) && !scenario.copies;
     const bool unrepaired = scenario.copies && !memtable.has(Capability::ordered_keys);
-    const bool loses_acknowledged = scenario.linearizable && !log.has(Capability::survives_process);
+    const bool loses_acknowledged = scenario.linearizable && !log.has(kvilt::ext::Trait::survives_process);
     return !(forgets && keeps) && !in_place && !torn && !unrepaired && !loses_acknowledged && scenario.joins &&
            scenario.meets;
 }

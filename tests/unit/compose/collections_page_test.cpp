@@ -35,6 +35,7 @@ struct StoreKind {
     Facts conflict;
     Facts expiring; // the conflict policy that replaces it for TTL support
     bool holds_crdts = false;
+    bool scans_across_shards = false;
 };
 
 template <class... Policies>
@@ -49,7 +50,7 @@ std::string row_of(const StoreKind& kind) {
     const bool has_replicas = all.has(Capability::replicated);
     const bool has_collections = !all.has(evicting) && !kind.holds_crdts;
     const bool has_queries = has_collections && all.has(ordered_keys);
-    const bool has_scans = has_queries && (has_replicas || all.has(ordered_placement));
+    const bool has_scans = has_queries && (has_replicas || !all.has(sharded) || kind.scans_across_shards);
     const Facts expiring = kind.parts | kind.expiring;
     const bool can_expire = expiring.has(expires) && compose::explain(expiring).empty();
     std::string row = std::string("| ") + kind.store + " |";
@@ -75,7 +76,7 @@ TEST_CASE("the collections page lists which map and table operations each store 
          overwrite, expiring},
         {"`memtable::Cache`", parts_of<memtable::Cache<>, log::None, Single, replication::None>(), overwrite, expiring},
         {"sharded with `partition::Range` or `ScatterGather`",
-         parts_of<Art, log::Mapped, ScatterGather<Ring<>>, replication::None>(), overwrite, expiring},
+         parts_of<Art, log::Mapped, ScatterGather<Ring<>>, replication::None>(), overwrite, expiring, false, true},
         {"sharded with any other partition policy", parts_of<Art, log::Mapped, Ring<>, replication::None>(), overwrite,
          expiring},
         {"replicated without leaders", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), last_write,

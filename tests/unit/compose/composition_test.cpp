@@ -26,12 +26,11 @@ using Standard = compose::detail::Defaults<minimal::Ordered, minimal::VolatileLo
 } // namespace
 
 TEST_CASE("a composition provides the capabilities of all its policies") {
-    static_assert(Plain::has<Capability::ordered_keys> && Plain::has<Capability::durable>);
-    static_assert(Plain::has<Capability::ordered_placement> && Plain::has<Capability::total_order>);
-    static_assert(!Plain::has<Capability::threads_many> && !Plain::has<Capability::sstables>);
-    static_assert(Sharded::has<Capability::threads_many> && Sharded::has<Capability::sharded>);
-    static_assert(!Sharded::has<Capability::ordered_placement>);
-    static_assert(!Composed<minimal::Ordered>::has<Capability::durable>);
+    using enum Capability;
+    static_assert(Plain::provides.has({ordered_keys, durable, kvilt::ext::Trait::total_order}));
+    static_assert(!Plain::provides.has(threads_many) && !Plain::provides.has(sstables));
+    static_assert(Sharded::provides.has({threads_many, sharded}));
+    static_assert(!Composed<minimal::Ordered>::provides.has(durable));
 }
 
 TEST_CASE("options accept designated initializers and default the rest") {

@@ -15,8 +15,9 @@ namespace minimal {
 using namespace kvilt;
 using namespace kvilt::ext;
 using enum Capability;
+using enum kvilt::ext::Trait;
 
-template <class ThreadsOf, Capability... Provided>
+template <class ThreadsOf, auto... Provided>
 struct MemTable {
     using Threads = ThreadsOf;
     struct Options {
@@ -44,7 +45,7 @@ struct MemTable {
     };
 };
 
-template <Capability... Provided>
+template <auto... Provided>
 struct LogOf {
     struct Options {
         Sync sync = Sync::never;
@@ -73,7 +74,7 @@ struct LogOf {
     };
 };
 
-template <Capability... Provided>
+template <auto... Provided>
 struct TableOf {
     using Options = NoOptions;
     static constexpr Slot slot = Slot::table;
@@ -90,7 +91,7 @@ struct TableOf {
     };
 };
 
-template <std::size_t Copies, Capability... Provided>
+template <std::size_t Copies, auto... Provided>
 struct ReplicatedPolicy {
     using Options = NoOptions;
     static constexpr Slot slot = Slot::replication;
@@ -112,7 +113,7 @@ struct Stamped {
     static constexpr Slot slot = Slot::conflict;
     static constexpr std::string_view name = "minimal::Stamped";
     static constexpr std::string_view format = "minimal";
-    static constexpr Capabilities provides{Capability::total_order};
+    static constexpr Capabilities provides{};
     static constexpr Capabilities needs{replicated};
     static constexpr bool total_order = true;
     static constexpr std::size_t stamp_bytes = 8;

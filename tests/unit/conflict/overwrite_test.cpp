@@ -13,11 +13,6 @@ struct Undecided : conflict::Overwrite {
     static constexpr bool total_order = false;
 };
 
-// A wrong policy: it declares the capability of a total order that it denies having.
-struct Contradictory : conflict::Overwrite {
-    static constexpr bool total_order = false;
-};
-
 } // namespace
 
 TEST_CASE("Overwrite adds no bytes and has a total order") {
@@ -28,8 +23,4 @@ TEST_CASE("Overwrite adds no bytes and has a total order") {
 TEST_CASE("the laws reject a policy with neither stamps nor a total order") {
     CHECK(laws::check_conflict<Undecided>() ==
           "a policy without stamps cannot join cells, so total_order must be true");
-}
-
-TEST_CASE("the laws reject a policy whose capabilities contradict its total_order") {
-    CHECK(laws::check_conflict<Contradictory>() == "total_order disagrees with Capability::total_order");
 }

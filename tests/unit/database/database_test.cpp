@@ -35,7 +35,7 @@ using namespace kvilt::testing;
 namespace {
 
 using Shards = test_stores::MergedShards<test_stores::SharedFeedTree>;
-using Ordered = BasicDatabase<Capability::ordered_keys, Capability::ordered_placement, Capability::transactions>;
+using Ordered = BasicDatabase<Capability::scans, Capability::transactions>;
 
 struct Order {
     std::string user;
@@ -361,7 +361,7 @@ TEST_SUITE("database") {
     }
 
     TEST_CASE("indexes work behind a handle that does not list snapshots") {
-        BasicDatabase<Capability::ordered_keys, Capability::conditional_batches> db = Store<>();
+        BasicDatabase<Capability::ordered_keys, Capability::conditional_writes, Capability::batches> db = Store<>();
         auto orders = Orders::open(db, "orders").value();
         orders.put({"ann", 1, "open"}).value();
         CHECK(orders.verify().value() == 1);

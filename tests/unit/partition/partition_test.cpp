@@ -122,16 +122,12 @@ struct UnstableVersion : CorrectMap {
 };
 
 // Wrong partitions: their capabilities do not describe their maps.
-struct DeclaresOrder : CorrectPolicy {
-    static constexpr Capabilities provides{Capability::sharded, Capability::ordered_placement};
-};
 struct HidesShards : CorrectPolicy {
     static constexpr Capabilities provides{};
 };
 
 // A wrong partition: claims an order that it does not have.
 struct FalselyOrdered : CorrectPolicy {
-    static constexpr Capabilities provides{Capability::sharded, Capability::ordered_placement};
     struct Map : CorrectPolicy::Map {
         using CorrectPolicy::Map::Map;
         static constexpr bool ordered = true;
@@ -183,7 +179,6 @@ TEST_CASE("the laws catch a partition that falsely claims to be ordered") {
 }
 
 TEST_CASE("the laws catch capabilities that contradict the map") {
-    CHECK(laws::check_partition<DeclaresOrder>({}, seed()).starts_with("Map::ordered disagrees with"));
     CHECK(laws::check_partition<HidesShards>({.shards = 2}, seed()).starts_with("the map has several shards, but"));
 }
 

@@ -112,12 +112,11 @@ void matches_a_map(const typename S::Composition::Partition::Options& partition,
         for (int n = 60; n < 100; ++n) write(store, pairs, draw, round * 100 + n);
         agrees(store, pairs, draw);
         agrees(snapshot, then, draw);
-        if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::ordered_keys,
-                               Capability::ordered_placement>) {
+        if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::scans>) {
             scans_agree(store, pairs, draw);
             scans_agree(snapshot, then, draw);
         } else {
-            CHECK_FALSE(Partition::provides.has(Capability::ordered_placement));
+            CHECK_FALSE(Partition::Map::ordered);
         }
     }
 }

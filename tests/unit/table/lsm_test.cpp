@@ -152,7 +152,8 @@ TEST_CASE("the parts of Lsm can be given in any order and result in the same typ
     static_assert(std::is_same_v<table::Lsm<>, table::Lsm<reads::Mapped, compaction::Fluid<8, 3, 1>>>);
     static_assert(std::is_same_v<table::Lsm<filter::Bloom<10>, compaction::Tiered, reads::Cached>,
                                  table::Lsm<reads::Cached, compaction::Tiered, filter::Bloom<10>>>);
-    static_assert(table::Lsm<reads::Cached>::provides == Capabilities{Capability::sstables, Capability::block_cache});
+    static_assert(table::Lsm<reads::Cached>::provides ==
+                  Capabilities{Capability::sstables, kvilt::ext::Trait::block_cache});
     CHECK(table::Lsm<>::validate({}).has_value());
     CHECK(table::Lsm<>::validate({.file_bytes_max = 1}).error() == Errc::invalid_option);
     CHECK(table::Lsm<>::validate({.level_bytes_base = 1}).error() == Errc::invalid_option);

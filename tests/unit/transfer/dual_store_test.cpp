@@ -40,8 +40,9 @@ struct Distant {
         using EraseOptions = WriteOptions;
         using WriteResult = Result<void>;
         static constexpr Capabilities provides{
-            Capability::total_order,        Capability::threads_many, Capability::expires, Capability::deadlines,
-            Capability::conditional_writes, Capability::lists_keys,   Capability::remote};
+            kvilt::ext::Trait::total_order, Capability::threads_many,       Capability::expires,
+            kvilt::ext::Trait::deadlines,   Capability::conditional_writes, kvilt::ext::Trait::lists_keys,
+            kvilt::ext::Trait::remote};
 
         static Result<std::unique_ptr<Backend>> open(const Options&) { return std::make_unique<Backend>(); }
 

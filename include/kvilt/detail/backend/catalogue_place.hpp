@@ -24,9 +24,9 @@ struct CataloguePlace {
 // Only writable, local stores keep a copy, because only they can be salvaged.
 template <class B>
 CataloguePlace catalogue_place([[maybe_unused]] B& backend) {
-    if constexpr (Provides<B, Capability::type_erased>) {
+    if constexpr (Provides<B, Trait::type_erased>) {
         return backend.owner().catalogue_place();
-    } else if constexpr (Provides<B, Capability::embedded, Capability::checkpoints>) {
+    } else if constexpr (Provides<B, Trait::embedded, Capability::checkpoints>) {
         const auto& engine = backend.engine_at(backend.shard_index(map_catalogue_key));
         if (!engine.opened_read_only()) return {engine.disk().environment.files, engine.disk().directory};
     }

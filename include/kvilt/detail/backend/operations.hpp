@@ -16,7 +16,7 @@ template <class B>
 Result<void> check_may_close(const B& backend) {
     if (RunningTransaction::exists_for(detail::identity_of(backend))) // on any fiber
         return RunningTransaction::bypasses("close store", "close it later");
-    if constexpr (Provides<B, Capability::embedded>) KVILT_TRY(backend.check_may_close());
+    if constexpr (Provides<B, Trait::embedded>) KVILT_TRY(backend.check_may_close());
     if (RunningCallback::exists_for(detail::identity_of(backend))) return closed_by_callback();
     return {};
 }
@@ -56,7 +56,7 @@ template <class B>
                                                         StoredValue& stored) {
     return backend.read(key, at, [&](const Record& record) {
         stored.value = record.cell.value;
-        if constexpr (Provides<B, Capability::deadlines>) stored.deadline = DeadlineStamp::read(record.cell);
+        if constexpr (Provides<B, Trait::deadlines>) stored.deadline = DeadlineStamp::read(record.cell);
     });
 }
 
@@ -70,7 +70,7 @@ struct Comparison {
     [[KVILT_ALWAYS_INLINE]] Result<bool> read(const B& backend, Bytes key) {
         return backend.read(key, {}, [this](const Record& record) {
             equal = expected && *expected == record.cell.value;
-            if constexpr (Provides<B, Capability::deadlines>) deadline = DeadlineStamp::read(record.cell);
+            if constexpr (Provides<B, Trait::deadlines>) deadline = DeadlineStamp::read(record.cell);
         });
     }
 };
@@ -84,7 +84,7 @@ Result<void> read_one_by_one(const B& backend, std::span<const Bytes> keys, Read
 }
 template <class B, class Use>
 Result<void> read_many(const B& backend, std::span<const Bytes> keys, ReadAtOf<B> at, Use&& use) {
-    if constexpr (Provides<B, Capability::multi_get>)
+    if constexpr (Provides<B, Trait::multi_get>)
         return backend.read_many(keys, at, use);
     else
         return detail::read_one_by_one(backend, keys, at, use);
@@ -96,7 +96,7 @@ Result<void> read_many_stored(const B& backend, std::span<const Bytes> keys, Rea
                               std::optional<StoredValue>* found) {
     const auto keep = [found](std::size_t n, const Record& record) {
         found[n] = {std::string(record.cell.value)};
-        if constexpr (Provides<B, Capability::deadlines>) found[n]->deadline = DeadlineStamp::read(record.cell);
+        if constexpr (Provides<B, Trait::deadlines>) found[n]->deadline = DeadlineStamp::read(record.cell);
     };
     if (keys.size() <= 1) return detail::read_one_by_one(backend, keys, at, keep);
     return detail::read_many(backend, keys, at, keep);
@@ -117,7 +117,7 @@ Result<bool> all_equal(const B& backend, const AllEqual& condition) {
 // Estimates the bytes that the keys in `range` take, for stores, maps and tables.
 template <class B>
 Result<std::uint64_t> approximate_size([[maybe_unused]] const B& backend, [[maybe_unused]] const Range& range) {
-    constexpr bool estimates = Provides<B, Capability::embedded, Capability::ordered_keys>;
+    constexpr bool estimates = Provides<B, Trait::embedded, Capability::ordered_keys>;
     static_assert(estimates, "kvilt: approximate_size() needs a local store with ordered keys, such as memtable::Art, "
                              "and cannot be called through a transaction or a DualStore.");
     if constexpr (estimates)
@@ -210,7 +210,7 @@ template <class B>
 [[KVILT_COLD, KVILT_NOINLINE]] Result<void> commit_completed([[maybe_unused]] B& backend,
                                                              [[maybe_unused]] const Batch& batch,
                                                              [[maybe_unused]] const WriteOptions& options) {
-    if constexpr (Provides<B, Capability::conditional_batches>) {
+    if constexpr (Provides<B, Trait::conditional_batches>) {
         const auto read = [&](Bytes key, StoredValue& value) { return detail::read_stored(backend, key, {}, value); };
         const auto commit = [&](const Batch& completed, const AllEqual& unchanged, Bytes) {
             return backend.commit(completed, unchanged, options);

@@ -17,10 +17,10 @@ struct WriteCount {
 template <class B>
 WriteCount write_count([[maybe_unused]] B& backend) {
     WriteCount count;
-    if constexpr (!Provides<B, Capability::in_transaction> && !Provides<B, Capability::replicated>) {
-        if constexpr (Provides<B, Capability::type_erased>)
+    if constexpr (!Provides<B, Trait::in_transaction> && !Provides<B, Capability::replicated>) {
+        if constexpr (Provides<B, Trait::type_erased>)
             count = backend.owner().write_count();
-        else if constexpr (Provides<B, Capability::embedded, Capability::batches>)
+        else if constexpr (Provides<B, Trait::embedded, Capability::batches>)
             for (; count.shards < backend.engine_count(); ++count.shards)
                 count.records += backend.engine_at(count.shards).last_sequence();
     }

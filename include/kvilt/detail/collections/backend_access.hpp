@@ -23,31 +23,30 @@
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
 template <class S>
-inline constexpr bool ordered =
-    S::template has<Capability::ordered_keys> && S::template has<Capability::ordered_placement>;
+inline constexpr bool ordered = Has<S, Capability::scans>;
 template <class S>
-inline constexpr bool on_disk = S::template has<Capability::durable> || S::template has<Capability::sstables>;
+inline constexpr bool on_disk = Has<S, Capability::durable> || Has<S, Capability::sstables>;
 
 // Whether the backend supports conditional multi-key commits. Leaderless rings, Redis and DualStore do not.
 template <class Backend>
-concept CommitsRows = Provides<Backend, Capability::conditional_batches>;
+concept CommitsRows = Provides<Backend, Trait::conditional_batches>;
 
 // Whether this is a ring that cannot check a condition when it writes.
 template <class Store>
 inline constexpr bool is_per_key_ring =
-    Store::template has<Capability::replicated> && !Store::template has<Capability::conditional_writes>;
+    Has<Store, Capability::replicated> && !Has<Store, Capability::conditional_writes>;
 
 // Whether this is the backend of a transaction, which buffers all writes until it commits.
 template <class Backend>
-concept InTransaction = Provides<Backend, Capability::in_transaction>;
+concept InTransaction = Provides<Backend, Trait::in_transaction>;
 
 // Whether the store behind this backend can be one in which every call is a round trip.
 template <class Backend>
-concept MayBeRemote = Provides<Backend, Capability::remote> || Provides<Backend, Capability::type_erased>;
+concept MayBeRemote = Provides<Backend, Trait::remote> || Provides<Backend, Trait::type_erased>;
 
 template <class Backend>
 constexpr bool is_remote(const Backend& backend) noexcept {
-    return detail::actual_capabilities(backend).has(Capability::remote);
+    return detail::actual_capabilities(backend).has(Trait::remote);
 }
 
 // Reads `keys` in a transaction on a remote store, so that reading them one by one afterwards costs no round trips.
@@ -88,10 +87,10 @@ struct CanHoldCollections {
     static_assert(!HoldsCrdts<S>,
                   "kvilt: every value in a store with conflict::Crdt is a counter or a set, so it cannot hold maps or "
                   "tables: use kvilt::Counters or kvilt::Sets, or conflict::VectorClock with a merge function.");
-    static_assert(!S::template has<Capability::evicting>,
+    static_assert(!Has<S, Capability::evicting>,
                   "kvilt: a cache cannot hold maps or tables, because it could evict their catalogue. Use another "
                   "memtable, or store plain keys in the cache.");
-    static_assert(!S::template has<Capability::type_erased> || S::template has<Capability::conditional_writes>,
+    static_assert(!Has<S, Trait::type_erased> || Has<S, Capability::conditional_writes>,
                   "kvilt: maps and tables need a BasicDatabase with Capability::conditional_writes or "
                   "Capability::transactions.");
 };
@@ -120,7 +119,7 @@ struct NeedsOneStore {
 template <class Backend, class Options>
 typename Backend::WriteResult committed([[maybe_unused]] const Backend& backend,
                                         [[maybe_unused]] const Options& options) {
-    if constexpr (Provides<Backend, Capability::replicated, Capability::conditional_batches>)
+    if constexpr (Provides<Backend, Capability::replicated, Trait::conditional_batches>)
         return backend.summary_of(options.level);
     else
         return {};

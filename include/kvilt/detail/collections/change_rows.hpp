@@ -112,8 +112,8 @@ Result<std::uint64_t> change_rows(Backend& backend, [[maybe_unused]] const Defin
     std::uint64_t records = 0;
     if constexpr (CommitsRows<Backend> && !InTransaction<Backend>) {
         const Capabilities actual = detail::actual_capabilities(backend);
-        const bool batches = actual.has(Capability::conditional_batches) &&
-                             !actual.has(Capability::partition_commits) && !current.entry.builds_unique_index();
+        const bool batches = actual.has(Trait::conditional_batches) && !actual.has(Trait::partition_commits) &&
+                             !current.entry.builds_unique_index();
         BatchSize size(collections::is_remote(backend) ? remote_batch_rows_max : keys.size());
         while (batches && !keys.empty() && current.schema_check.holds()) {
             std::span<const std::string> some = keys.first(std::min(size.rows(), keys.size()));

@@ -19,7 +19,7 @@ template <class Backend, class Condition, class Options>
 [[KVILT_ALWAYS_INLINE]] inline auto write_checked(Backend& backend, [[maybe_unused]] const Definition& current,
                                                   Bytes key, std::optional<Bytes> value, const Condition& condition,
                                                   const Options& options) {
-    if constexpr (Provides<Backend, Capability::schema_checks>)
+    if constexpr (Provides<Backend, Trait::schema_checks>)
         return backend.write(key, value, condition, options, current.schema_check);
     else
         return backend.write(key, value, condition, options);
@@ -76,18 +76,18 @@ template <class S, class Options>
 [[KVILT_NOINLINE]] typename StoreTraits<S>::WriteResult put_over(BackendOf<S>& backend, const Collection& collection,
                                                                  const Definition& current, Bytes key,
                                                                  const std::string& plain, Options options) {
-    if constexpr (Provides<BackendOf<S>, Capability::schema_guard>) { // fast path: saves a round trip
+    if constexpr (Provides<BackendOf<S>, Trait::schema_guard>) { // fast path: saves a round trip
         KVILT_TRY_ASSIGN(written, backend.put_over_same_tag(key, plain, options));
         if (written) return {};
     }
     if constexpr (is_per_key_ring<S>) {
-        if constexpr (!S::template has<Capability::total_order>)
+        if constexpr (!Has<S, Trait::total_order>)
             if (options.context.empty()) // adds a sibling and replaces nothing
                 return backend.write(key, plain, Always(), options);
         KVILT_TRY_ASSIGN(row, collections::merge_over_siblings(backend, collection, current, key, plain));
         return backend.write(key, row, Always(), options);
     } else {
-        if constexpr (S::template has<Capability::expires>)
+        if constexpr (Has<S, Capability::expires>)
             // A put without a TTL must remove the row's current TTL, so pass an infinite one.
             if (!options.has_deadline()) options.expires_in = std::chrono::microseconds::max();
         for (;;) {
@@ -106,8 +106,7 @@ typename StoreTraits<S>::WriteResult put_value(BackendOf<S>& backend, const Coll
                                                const Definition& current, Bytes key, const Value& value,
                                                const Options& options) {
     using Backend = BackendOf<S>;
-    constexpr bool sees_changes =
-        Provides<Backend, Capability::schema_checks> || Provides<Backend, Capability::replicated>;
+    constexpr bool sees_changes = Provides<Backend, Trait::schema_checks> || Provides<Backend, Capability::replicated>;
     const auto row = current.encode(value);
     if constexpr (codec::has_schema<Value>)
         if (!sees_changes || current.has_unknown_fields) [[unlikely]]

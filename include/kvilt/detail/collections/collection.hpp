@@ -312,9 +312,8 @@ Result<Value> decode_row(const Collection& collection, Bytes key, Bytes stored) 
 
 // Stores without schema checks do not notice that a collection has been dropped.
 template <class Backend>
-concept MayLoseCollections =
-    (!Provides<Backend, Capability::replicated> || Provides<Backend, Capability::schema_checks>) &&
-    !Provides<Backend, Capability::lists_keys>;
+concept MayLoseCollections = (!Provides<Backend, Capability::replicated> || Provides<Backend, Trait::schema_checks>) &&
+                             !Provides<Backend, Trait::lists_keys>;
 
 template <class Backend>
 [[KVILT_ALWAYS_INLINE]] inline bool surely_exists(const Collection& collection, ReadAtOf<Backend> at) noexcept {

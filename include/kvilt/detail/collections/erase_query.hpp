@@ -85,7 +85,7 @@ private:
         // The caller syncs once, after all commits. A store that cannot sync must say so before the first one.
         if constexpr (!Provides<Backend, Capability::syncs>)
             if (options.sync) KVILT_TRY(detail::sync_unwritten(backend_, collection_.rows()));
-        if constexpr (!indexed && !Provides<Backend, Capability::partition_commits>) {
+        if constexpr (!indexed && !Provides<Backend, Trait::partition_commits>) {
             KVILT_TRY_ASSIGN(erased, collection_.write([&](const Definition& current) -> Result<bool> {
                 if (query.rows_max_ != query.no_limit || !current.unknown_indexes.empty()) return false;
                 KVILT_TRY(erase_range(query, selected, current.schema_check, options));

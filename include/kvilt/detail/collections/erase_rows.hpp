@@ -64,7 +64,7 @@ Result<void> erase_unused(Backend& backend, const Range& keys) {
 template <class S, class Backend>
 Result<void> erase_rows(Backend& backend, const Range& rows, const detail::SchemaCheck& schema_check,
                         const WriteOptions& options) {
-    static_assert(S::template has<Capability::ordered_keys>,
+    static_assert(Has<S, Capability::ordered_keys>,
                   "kvilt: the keys of this store are unordered, so it cannot find the rows of a single collection. Use "
                   "memtable::Art or remote::Etcd.");
     Batch batch;

@@ -60,10 +60,10 @@ public:
 
     // `rows_max` is the number of rows after which the caller is expected to stop.
     IndexBatch(Capabilities store, std::size_t rows_max) noexcept
-        : first_size_(store.has(Capability::remote) ? 16 : 1),
-          size_max_(store.has(Capability::remote)           ? 128
-                    : store.has(Capability::in_transaction) ? 1 // an unused entry would only cause conflicts
-                                                            : 32),
+        : first_size_(store.has(Trait::remote) ? 16 : 1),
+          size_max_(store.has(Trait::remote)           ? 128
+                    : store.has(Trait::in_transaction) ? 1 // an unused entry would only cause conflicts
+                                                       : 32),
           rows_left_(rows_max) {}
 
     const Found& current() const noexcept { return found_[at_]; }

@@ -191,7 +191,7 @@ public:
     // Erases all rows and index entries. `S` is the store type.
     template <class S, class Backend>
     Result<void> clear(Backend& backend, const Definition& current, const WriteOptions& options) const {
-        constexpr bool erases_ranges = !Provides<Backend, Capability::partition_commits>;
+        constexpr bool erases_ranges = !Provides<Backend, Trait::partition_commits>;
         if constexpr (erases_ranges)
             if (!has_entries(current))
                 return collections::erase_rows<S>(backend, kvilt::prefix(rows()), current.schema_check, options);

@@ -26,7 +26,7 @@ struct RowKey : detail::SmallBuffer<64> {
 // Returns the backend's cursor over `rows`.
 template <class S, class At>
 auto scan_stored(const BackendOf<S>& backend, const At& at, Range&& rows) {
-    constexpr bool ordered_keys = S::template has<Capability::ordered_keys>;
+    constexpr bool ordered_keys = Has<S, Capability::ordered_keys>;
     static_assert(ordered_keys, "kvilt: the keys of this store are unordered, so its maps do not support scans or "
                                 "queries. Use memtable::Art or remote::Etcd.");
     static_assert(!ordered_keys || ordered<S>,

@@ -20,7 +20,7 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 // object. See IndexSet for the invariants.
 template <class Backend>
 class RowCommit {
-    static constexpr bool expires = Provides<Backend, Capability::deadlines>;
+    static constexpr bool expires = Provides<Backend, Trait::deadlines>;
 
 public:
     RowCommit(Backend& backend, Bytes key) : backend_(backend), key_(key) {}

@@ -54,7 +54,7 @@ protected:
     auto check_write() const {
         static_cast<void>(sizeof(check()));
         static_assert(!is_snapshot<S>, "kvilt: a snapshot is read-only: write through the map or table itself.");
-        if constexpr (S::template has<Capability::replicated>)
+        if constexpr (Has<S, Capability::replicated>)
             if (at_.level != ConsistencyLevel::standard)
                 return Result<void>(failure(Errc::invalid_argument, "write",
                                             "at() sets the consistency level for reads only: write through the map or "
@@ -132,7 +132,7 @@ protected:
     template <class EncodeKey>
     auto fetch_values(EncodeKey encode_key) const {
         static_cast<void>(HasSiblings<S>());
-        if constexpr (S::template has<Capability::replicated>) return fetch_from_ring(encode_key);
+        if constexpr (Has<S, Capability::replicated>) return fetch_from_ring(encode_key);
     }
     template <class EncodeKey>
     auto fetch_from_ring(EncodeKey encode_key) const {
@@ -151,7 +151,7 @@ protected:
 
     template <class Key>
     Result<RemainingTtl> ttl_of(const std::optional<Key>& key) const {
-        static_assert(S::template has<Capability::expires>,
+        static_assert(Has<S, Capability::expires>,
                       "kvilt: this store does not support TTLs: add the policy conflict::Expiring. A ring needs "
                       "conflict::LastWriteWins, conflict::VectorClock or replication::LeaderFollower.");
         if (!key) return RemainingTtl();
@@ -232,7 +232,7 @@ protected:
 
     // Implements clear() on a ring that cannot erase a range.
     Result<void> clear_ring(const typename Traits::EraseOptions& options) {
-        static_assert(Provides<BackendOf<S>, Capability::embedded>,
+        static_assert(Provides<BackendOf<S>, Trait::embedded>,
                       "kvilt: a DualStore cannot clear a map or table, so clear it in both of its stores.");
         if (!options.context.empty())
             return failure(Errc::invalid_argument, "clear", "a context belongs to a single key: omit it");
@@ -249,7 +249,7 @@ protected:
             !is_per_key_ring<S>,
             "kvilt: this ring cannot migrate all rows at once, because it has no compare-and-set. Each row is "
             "converted the next time it is written.");
-        static_assert(S::template has<Capability::ordered_keys>,
+        static_assert(Has<S, Capability::ordered_keys>,
                       "kvilt: the keys of this store are unordered, so it cannot find the rows of a single collection. "
                       "Use memtable::Art or remote::Etcd.");
         auto&& erased = collections::erase_type(*backend_);
@@ -275,7 +275,7 @@ protected:
     // Call this from the callback of add_to_batch().
     Result<void> put_in_batch(Batch& batch, Bytes key, Bytes row, const typename Traits::PutOptions& options) const {
         KVILT_TRY(detail::check_options_in_batch(options));
-        if constexpr (Provides<BackendOf<S>, Capability::deadlines>)
+        if constexpr (Provides<BackendOf<S>, Trait::deadlines>)
             if (options.has_deadline()) return detail::add_put(*backend_, batch, key, row, options);
         batch.add_row({.key = key, .cell = {.kind = RecordKind::put, .value = row}}, detail::identity_of(*backend_));
         return {};
@@ -316,9 +316,9 @@ protected:
 
     template <ConsistencyLevel L>
     Rows at_level() const {
-        static_assert(S::template has<Capability::replicated>,
+        static_assert(Has<S, Capability::replicated>,
                       "kvilt: only a ring has consistency levels, and this store has no replicas.");
-        if constexpr (S::template has<Capability::replicated>) {
+        if constexpr (Has<S, Capability::replicated>) {
             static_assert(BackendOf<S>::offers(L),
                           "kvilt: the replication policy of this ring does not offer this consistency level.");
             return {backend_, collection_, {L}};

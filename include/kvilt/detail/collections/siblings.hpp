@@ -16,7 +16,7 @@ namespace detail::collections {
 
 template <class S>
 struct HasSiblings {
-    static_assert(S::template has<Capability::replicated>,
+    static_assert(Has<S, Capability::replicated>,
                   "kvilt: fetch() returns the concurrent values of a ring, and this store has no replicas: use get(), "
                   "or page() for a query.");
 };

@@ -54,6 +54,7 @@ struct StoreTraits {
     using EraseOptions = typename Backend::EraseOptions;
     using WriteResult = typename Backend::WriteResult;
     using At = std::conditional_t<Provides<Backend, Capability::replicated>, AtLevel<Backend>, AtNewest<Backend>>;
+    static constexpr Capabilities provides = Backend::provides;
 };
 
 // Map<K, V>::open(store) instantiates Map<K, V, Database> for any store type, even if database.hpp is not included.
@@ -65,21 +66,25 @@ struct StoreTraits<Database> {
     using EraseOptions = WriteOptions;
     using WriteResult = Result<void>;
     using At = AtNewest<Backend>;
+    static constexpr Capabilities provides = Backend::provides;
 };
 
 // A store's engine, router or other backend. Its address does not change when the store is moved.
 template <class S>
 using BackendOf = typename StoreTraits<S>::Backend;
 
+// Whether the backend behind `S` has all of `wanted`. Unlike `S::has`, this sees traits, and capabilities whose calls
+// `S` does not offer.
+template <class S, auto... wanted>
+concept Has = Provides<StoreTraits<S>, wanted...>;
+
 // Stands in for the store type in a collection that reads from a snapshot.
 template <class S>
-struct SnapshotOf {
-    template <Capability one>
-    static constexpr bool has = one != Capability::replicated && S::template has<one>;
-};
+struct SnapshotOf {};
 template <class S>
 struct StoreTraits<SnapshotOf<S>> : StoreTraits<S> {
     using At = AtSnapshot<BackendOf<S>>;
+    static constexpr Capabilities provides = BackendOf<S>::provides - Capability::replicated; // it takes no level
 };
 
 template <class S>

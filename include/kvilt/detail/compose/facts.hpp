@@ -22,7 +22,7 @@ struct Facts {
     std::size_t writes = 1;             ///< The write quorum, W.
     bool needs_current_value = false;   ///< Whether a write must read the replica's current value first.
 
-    constexpr bool has(Capability one) const noexcept { return provides.has(one); }
+    constexpr bool has(Capabilities all) const noexcept { return provides.has(all); }
 
     friend constexpr Facts operator|(const Facts& a, const Facts& b) noexcept {
         return {a.provides | b.provides,
@@ -38,10 +38,7 @@ struct Facts {
 /// Returns the facts that policy `P` contributes to a composition.
 template <Policy P>
 constexpr Facts facts_of() noexcept {
-    Facts facts{.provides = P::provides, .needs = needs_of<P>};
-    if constexpr (P::slot == Slot::memtable) {
-        if (P::Threads::many) facts.provides |= {Capability::threads_many};
-    }
+    Facts facts{.provides = provided_by<P>(), .needs = needs_of<P>};
     if constexpr (P::slot == Slot::replication) {
         facts.replication_factor = P::replication_factor;
         // Only quorum policies declare R and W; all others keep R = W = 1. So if a policy claims to be linearizable but

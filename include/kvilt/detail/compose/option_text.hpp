@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/duration.hpp>
+#include <kvilt/detail/codec/enumerator_names.hpp>
 #include <kvilt/detail/codec/members.hpp>
 
 #include <boost/hana/for_each.hpp>
@@ -27,12 +28,6 @@ void for_each_field(const T& object, Visitor visit) {
     codec::for_each_member(object, [&](const auto& value) { visit(*name++, value); });
 }
 
-// Returns "" for a value without a name.
-template <auto value>
-consteval auto enumerator_name() {
-    return codec::enumerator_in(codec::argument_in(KVILT_FUNCTION_SIGNATURE));
-}
-
 template <class Enum>
 std::string enum_text(Enum value) {
     std::string_view name;
@@ -41,7 +36,7 @@ std::string enum_text(Enum value) {
     if constexpr (requires { Enum{0}; } && !std::is_same_v<std::underlying_type_t<Enum>, bool>)
         boost::hana::for_each(boost::hana::range_c<int, 0, 16>, [&](auto number) {
             constexpr auto candidate = static_cast<Enum>(decltype(number)::value);
-            if (value == candidate) name = enumerator_name<candidate>();
+            if (value == candidate) name = codec::enumerator_name<candidate>();
         });
     return name.empty() ? std::to_string(+std::to_underlying(value)) : std::string(name);
 }

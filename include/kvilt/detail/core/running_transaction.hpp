@@ -12,7 +12,7 @@ namespace kvilt::inline KVILT_ABI::detail {
 // Returns the address that batches, transactions and callbacks use to identify a store.
 template <class B>
 const void* identity_of(const B& backend) noexcept {
-    if constexpr (B::provides.has(Capability::type_erased))
+    if constexpr (B::provides.has(Trait::type_erased))
         return backend.identity();
     else
         return &backend;

@@ -53,7 +53,7 @@ class BackendAdapter : public Interface {
     // A handle that can hold maps must also be able to migrate and drop them.
     static constexpr Capabilities wanted =
         Erased::provides | row_work_capabilities.when(Provides<Erased, Capability::conditional_writes>);
-    template <Capability... needed>
+    template <auto... needed>
     static constexpr bool forwards = Provides<B, needed...> && wanted.has(Capabilities{needed...});
 
 public:
@@ -81,7 +81,7 @@ public:
         std::abort();
     }
     Result<bool> commit_if(const Batch& batch, const AllEqual& condition, const WriteOptions& options) final {
-        if constexpr (forwards<Capability::conditional_batches>) return backend_.commit(batch, condition, options);
+        if constexpr (forwards<Trait::conditional_batches>) return backend_.commit(batch, condition, options);
         std::abort();
     }
     Result<void> erase_ranges(const std::size_t* shard, const Batch& ranges, const WriteOptions& options) final {
@@ -91,8 +91,7 @@ public:
         std::abort();
     }
     Result<Deadline> deadline_of(const ExpiringWriteOptions& options) final {
-        if constexpr (forwards<Capability::deadlines, Capability::expires>)
-            return backend_.deadline_of(narrow(options));
+        if constexpr (forwards<Trait::deadlines, Capability::expires>) return backend_.deadline_of(narrow(options));
         return no_deadline;
     }
 
@@ -103,7 +102,7 @@ public:
     // too large to inline.
     [[KVILT_FLATTEN]] Result<bool> view_newest(Bytes key, Callback<Bytes> use) const final {
         const UseValue<Callback<Bytes>> use_value{use};
-        if constexpr (Provides<B, Capability::embedded> && !Provides<B, Capability::replicated>)
+        if constexpr (Provides<B, Trait::embedded> && !Provides<B, Capability::replicated>)
             return backend_.read(key, {}, use_value);
         else
             return read(key, nullptr, Callback<const Record&>::to(use_value));
@@ -114,7 +113,7 @@ public:
     }
     Result<void> read_many(std::span<const Bytes> keys, const void* snapshot,
                            const Callback<std::size_t, const Record&>& use) const final {
-        if constexpr (Provides<Erased, Capability::multi_get>) {
+        if constexpr (Provides<Erased, Trait::multi_get>) {
             return detail::read_many(backend_, keys, at(snapshot), use);
         }
         std::abort();
@@ -125,7 +124,7 @@ public:
     }
 
     AnyCursor* cursor(Range&& range, const void* snapshot, KeySpace keys) const final {
-        if constexpr (forwards<Capability::ordered_keys, Capability::ordered_placement>)
+        if constexpr (forwards<Capability::scans>)
             return adapt([&] { return backend_.cursor(std::move(range), at(snapshot), keys); });
         std::abort();
     }
@@ -175,14 +174,14 @@ private:
     template <class Condition>
     [[KVILT_ALWAYS_INLINE]] auto write_checked(Bytes key, const std::optional<Bytes>& value, const Condition& condition,
                                                const ExpiringWriteOptions& options, const SchemaCheck* schema_check) {
-        if constexpr (forwards<Capability::schema_checks>)
+        if constexpr (forwards<Trait::schema_checks>)
             if (schema_check != nullptr) return backend_.write(key, value, condition, narrow(options), *schema_check);
         return backend_.write(key, value, condition, narrow(options));
     }
 
     template <class Open>
     static AnyCursor* adapt(Open open) {
-        constexpr bool has_deadlines = Provides<B, Capability::deadlines> && !Provides<B, Capability::in_transaction>;
+        constexpr bool has_deadlines = Provides<B, Trait::deadlines> && !Provides<B, Trait::in_transaction>;
         return new CursorAdapter<decltype(open()), has_deadlines>(open);
     }
 };
@@ -190,8 +189,8 @@ private:
 // One transaction attempt on a backend of type B.
 template <class B, class Erased>
 class TransactionAdapter final : public BackendAdapter<AnyTransaction, typename B::Transaction, Erased> {
-    static_assert(B::Transaction::provides.has(
-        Erased::provides - Capabilities{Capability::type_erased, Capability::multi_get, Capability::sharded}));
+    static_assert(B::Transaction::provides.has(Erased::provides - Capabilities{Trait::type_erased, Trait::multi_get,
+                                                                               Capability::sharded}));
 
 public:
     explicit TransactionAdapter(B& store) : TransactionAdapter::BackendAdapter(&transaction_), transaction_(store) {}
@@ -214,7 +213,7 @@ class StoreAdapter final : public BackendAdapter<AnyOwner, B, Erased> {
     static_assert(Backend<Erased>);
     using StoreAdapter::BackendAdapter::backend_;
 
-    template <Capability needed>
+    template <auto needed>
     static constexpr bool forwards = Provides<B, needed> && Provides<Erased, needed>;
     // Other handles, such as those of secondaries, are spared the time that backups, loads and feeds take to compile.
     static constexpr bool reaches_engines = forwards<Capability::checkpoints> && Provides<Erased, Capability::syncs>;
@@ -249,24 +248,24 @@ public:
         return {};
     }
     Result<void> compact() override {
-        if constexpr (forwards<Capability::embedded>) return backend_.compact();
+        if constexpr (forwards<Trait::embedded>) return backend_.compact();
         return {};
     }
     Result<void> compact_range(const Range& range) override {
-        if constexpr (forwards<Capability::embedded>) return backend_.compact_range(range);
+        if constexpr (forwards<Trait::embedded>) return backend_.compact_range(range);
         return {};
     }
     Result<std::uint64_t> approximate_size(const Range& range) const override {
-        if constexpr (forwards<Capability::embedded> && forwards<Capability::ordered_keys>)
+        if constexpr (forwards<Trait::embedded> && forwards<Capability::ordered_keys>)
             return backend_.approximate_size(range);
         return failure(Errc::invalid_argument, "estimate size", "a remote store has no size estimates: scan the range");
     }
     Result<std::uint64_t> verify() const override {
-        if constexpr (forwards<Capability::files>) return backend_.verify();
+        if constexpr (forwards<Trait::files>) return backend_.verify();
         return 0;
     }
     Result<void> resume() override {
-        if constexpr (forwards<Capability::files>) return backend_.resume();
+        if constexpr (forwards<Trait::files>) return backend_.resume();
         return {};
     }
     Result<void> checkpoint(const std::string& directory) override {
@@ -274,7 +273,7 @@ public:
         return failure(Errc::invalid_argument, "checkpoint", "remote and replicated stores do not support checkpoints");
     }
     Stats stats() const override {
-        if constexpr (forwards<Capability::embedded>) return backend_.stats();
+        if constexpr (forwards<Trait::embedded>) return backend_.stats();
         return {};
     }
 
@@ -313,7 +312,7 @@ public:
                   "{.change_feed = true}, or give the store log::WithHistory");
     }
     Result<void> read_metrics([[maybe_unused]] Metrics& metrics) const override {
-        if constexpr (Provides<B, Capability::monitored> || Provides<B, Capability::replicated, Capability::embedded>)
+        if constexpr (Provides<B, Trait::monitored> || Provides<B, Capability::replicated, Trait::embedded>)
             return backend_.read_metrics(metrics);
         return failure(Errc::invalid_argument, "read metrics",
                        "the database wraps a store without a monitor: use Database::open() with {.metrics = true}, "
@@ -328,7 +327,7 @@ public:
 
     Result<void> check_may_close() const override { return detail::check_may_close(backend_); }
     void stop_events() noexcept override {
-        if constexpr (Provides<B, Capability::monitored>)
+        if constexpr (Provides<B, Trait::monitored>)
             if (BackendAccess::lifetime(store_) != nullptr) backend_.stop_events(); // close() deletes the backend
     }
     Result<void> close() override { return store_.close(); }

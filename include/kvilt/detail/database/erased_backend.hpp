@@ -144,7 +144,7 @@ private:
 // The capabilities of the store behind `backend`, even if its type is erased.
 template <class B>
 constexpr Capabilities actual_capabilities([[maybe_unused]] const B& backend) noexcept {
-    if constexpr (Provides<B, Capability::type_erased>)
+    if constexpr (Provides<B, Trait::type_erased>)
         return backend.any().actual;
     else
         return B::provides;
@@ -218,9 +218,8 @@ public:
 
 // The backend type of Database. The capabilities are repeated here, rather than taken from Database's base class, so
 // that a map can name this type while Database is still incomplete.
-using DatabaseBackend =
-    ErasedBackend<Capability::ordered_keys, Capability::ordered_placement, Capability::durable, Capability::syncs,
-                  Capability::threads_many, Capability::expires, Capability::transactions>;
+using DatabaseBackend = ErasedBackend<Capability::scans, Capability::syncs, Capability::threads_many,
+                                      Capability::expires, Capability::transactions>;
 using DatabaseTransaction = ErasedTransaction<DatabaseBackend>;
 
 } // namespace kvilt::inline KVILT_ABI::detail

@@ -7,65 +7,60 @@
 namespace kvilt::inline KVILT_ABI::detail {
 
 // These capabilities change a backend's types or operations in ways that AnyBackend cannot express.
-inline constexpr Capabilities never_erased{
-    Capability::replicated,   Capability::siblings,         Capability::consistency_levels, Capability::in_transaction,
-    Capability::monitored,    Capability::lists_keys,       Capability::pipelining,         Capability::tagged_batches,
-    Capability::schema_guard, Capability::partition_commits};
+inline constexpr Capabilities never_erased{Capability::sharded, Capability::replicated, Capability::siblings};
 
 // The capabilities that index builds, migrations and drops use, if the store has them.
 inline constexpr Capabilities row_work_capabilities{
-    Capability::ordered_keys,  Capability::sharded, Capability::conditional_writes,
-    Capability::schema_checks, Capability::batches, Capability::conditional_batches,
-    Capability::range_erase};
+    Capability::ordered_keys, Capability::sharded,        Capability::conditional_writes, Trait::schema_checks,
+    Capability::batches,      Trait::conditional_batches, Capability::range_erase};
 
 // Adds the capabilities that a BasicDatabase's template arguments imply.
 constexpr Capabilities required_capabilities(Capabilities all) noexcept {
-    if (all.has(Capability::transactions)) all |= {Capability::snapshots, Capability::conditional_batches};
+    if (all.has(Capability::scans)) all |= Capability::ordered_keys;
+    if (all.has(Capability::syncs)) all |= Capability::durable;
+    if (all.has(Capability::transactions))
+        all |= {Capability::snapshots, Capability::conditional_writes, Capability::batches};
     if (all.has({Capability::transactions, Capability::ordered_keys})) all |= {Capability::range_erase};
-    if (all.has(Capability::conditional_batches))
-        all |= {Capability::batches, Capability::conditional_writes, Capability::schema_checks};
+    if (all.has({Capability::conditional_writes, Capability::batches}))
+        all |= {Trait::conditional_batches, Trait::schema_checks};
     if (all.has({Capability::conditional_writes, Capability::ordered_keys}))
         all |= {Capability::snapshots}; // index queries and Table::verify() read from a snapshot
-    if (all.has({Capability::expires, Capability::batches})) all |= {Capability::deadlines};
+    if (all.has({Capability::expires, Capability::batches})) all |= {Trait::deadlines};
     return all;
 }
 
 // Returns `all` plus the capabilities that the adapter can emulate for a store that lacks them.
 constexpr Capabilities erased_capabilities(Capabilities all) noexcept {
-    all |= {Capability::type_erased, Capability::multi_get, Capability::embedded};
+    all |= {Trait::type_erased, Trait::multi_get, Trait::embedded};
     if (all.has(Capability::ordered_keys)) all |= {Capability::sharded};
-    if (all.has(Capability::durable)) all |= {Capability::sstables, Capability::files, Capability::checkpoints};
+    if (all.has(Capability::durable)) all |= {Capability::sstables, Trait::files, Capability::checkpoints};
     return all;
 }
 
 constexpr Capabilities erased_transaction_capabilities(Capabilities store) noexcept {
-    return (store | Capabilities{Capability::in_transaction}) -
+    return (store | Capabilities{Trait::in_transaction}) -
            Capabilities{Capability::transactions, Capability::syncs, Capability::sstables,
-                        Capability::embedded,     Capability::files, Capability::checkpoints};
+                        Trait::embedded,          Trait::files,      Capability::checkpoints};
 }
 
-// Returns the first required capability that the store lacks, or Capability::count_ if there is none. Capabilities that
-// come directly from a policy are checked first, because their error messages suggest the clearest fix.
-constexpr Capability first_missing(Capabilities required, Capabilities store) noexcept {
+// Returns the capability to report as missing. The first enumerators come directly from a policy, so their messages
+// suggest the clearest fix. The only traits that a handle requires are refinements of `batches`.
+constexpr Capability first_of(Capabilities missing) noexcept {
+    if (missing.without_traits().empty()) return Capability::batches;
     unsigned number = 0;
-    while (Capability(number) != Capability::count_ && !(required - store).has(Capability(number))) ++number;
+    while (!missing.has(Capability(number))) ++number;
     return Capability(number);
 }
 
-// Produces one compile-time error about the capability `missing`. Capability::count_ means that nothing is missing, and
-// produces no error.
+// Produces one compile-time error about the capability `missing`.
 template <Capability missing>
 struct StoreLacks {
-    static constexpr Capabilities explained{
-        Capability::ordered_keys, Capability::ordered_placement, Capability::snapshots, Capability::durable,
-        Capability::syncs,        Capability::threads_many,      Capability::expires,   Capability::count_};
-
     static_assert(missing != Capability::ordered_keys,
                   "kvilt: this database needs ordered keys, so use memtable::Art in the store, or a BasicDatabase "
-                  "without Capability::ordered_keys.");
-    static_assert(missing != Capability::ordered_placement,
+                  "without Capability::ordered_keys and Capability::scans.");
+    static_assert(missing != Capability::scans,
                   "kvilt: this database needs scans across shards, so use partition::Range or ScatterGather in the "
-                  "store, or a BasicDatabase without Capability::ordered_placement.");
+                  "store, or a BasicDatabase without Capability::scans.");
     static_assert(missing != Capability::snapshots, "kvilt: this database needs snapshots, which caches, Redis and "
                                                     "rings other than presets::Mirrored lack, so use a BasicDatabase "
                                                     "without Capability::snapshots and Capability::transactions.");
@@ -78,7 +73,7 @@ struct StoreLacks {
     static_assert(missing != Capability::expires,
                   "kvilt: this database needs TTLs, so add conflict::Expiring to the store, or use a BasicDatabase "
                   "without Capability::expires.");
-    static_assert(explained.has(missing),
+    static_assert(missing <= Capability::expires,
                   "kvilt: the store lacks the capability that StoreLacks<...> names in this message, so use a "
                   "BasicDatabase that does not require it.");
 };
@@ -96,8 +91,8 @@ struct HidesNothing {
                   "kvilt: a store with TTLs needs a BasicDatabase with Capability::expires, so that its maps preserve "
                   "and clear TTLs correctly.");
     static_assert(
-        !hidden.has(Capability::schema_checks) || !Real::provides.has(Capability::remote),
-        "kvilt: a remote store needs a BasicDatabase with Capability::schema_checks or Capability::transactions, so "
+        !hidden.has(Trait::schema_checks) || !Real::provides.has(Trait::remote),
+        "kvilt: a remote store needs a BasicDatabase with Capability::batches or Capability::transactions, so "
         "that its maps notice schema changes made by other processes.");
 };
 

@@ -156,7 +156,7 @@ class EachEngine; // detail/shards/each_engine.hpp, which <kvilt/store.hpp> incl
 // Returns the maintenance interface of an unreplicated backend. See AnyOwner for its functions.
 template <class B>
 decltype(auto) maintenance_of(B& backend) noexcept {
-    if constexpr (Provides<B, Capability::type_erased>)
+    if constexpr (Provides<B, Trait::type_erased>)
         return backend.owner();
     else
         return EachEngine<B>(backend);

@@ -55,7 +55,7 @@ public:
     using Transaction = detail::TransactionBackend<Engine>;
     using Committer = OptimisticCommit<Engine>;
     static constexpr Capabilities provides =
-        P::provides | Capabilities{Capability::ordered_placement, Capability::multi_get};
+        P::provides | Trait::multi_get | Capabilities{Capability::scans}.when(P::ordered);
 
     static Result<std::unique_ptr<Engine>> open(EngineOptions<P> options)
         requires(!P::on_disk)

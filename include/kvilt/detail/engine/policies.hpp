@@ -52,19 +52,21 @@ struct EnginePolicies {
 
     // The capabilities of the four policies, plus those that every engine or router built from them has.
     static constexpr Capabilities provides =
-        MemTable::provides | LogKind::provides | Table::provides |
-        (Conflict::provides - Capabilities{Capability::expires}) | Capabilities{Capability::leader,
-                                                                                Capability::linearizable,
-                                                                                Capability::reads_see_writes,
-                                                                                Capability::conditional_writes,
-                                                                                Capability::schema_checks,
-                                                                                Capability::batches,
-                                                                                Capability::conditional_batches,
-                                                                                Capability::embedded} |
-        Capabilities{Capability::expires, Capability::deadlines}.when(expires) |
+        provided_by<MemTable>() | LogKind::provides | Table::provides |
+        (Conflict::provides - Capabilities{Capability::expires}) |
+        Capabilities{Capability::leader,
+                     Trait::total_order,
+                     Capability::linearizable,
+                     Capability::reads_see_writes,
+                     Capability::conditional_writes,
+                     Trait::schema_checks,
+                     Capability::batches,
+                     Trait::conditional_batches,
+                     Trait::embedded} |
+        Capabilities{Capability::expires, Trait::deadlines}.when(expires) |
         Capabilities{Capability::range_erase}.when(erases_ranges) |
         Capabilities{Capability::transactions}.when(MemTable::provides.has(Capability::snapshots) && !evicting) |
-        Capabilities{Capability::files, Capability::checkpoints}.when(on_disk);
+        Capabilities{Trait::files, Capability::checkpoints}.when(on_disk);
 };
 
 template <ThreadsTag Threads>

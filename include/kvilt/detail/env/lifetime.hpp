@@ -45,7 +45,7 @@ namespace kvilt::inline KVILT_ABI::detail {
 // Whether the calls to a backend are checked with an AccessFlag.
 template <class Backend>
 concept HasAccessFlag =
-    Backend::provides.has(Capability::transactions) && !Backend::provides.has(Capability::in_transaction);
+    Backend::provides.has(Capability::transactions) && !Backend::provides.has(Trait::in_transaction);
 
 // Tracks whether a backend is still open, and keeps the list of its leases.
 class Lifetime {
@@ -144,7 +144,7 @@ private:
                 return true;
             return admits_exactly(access);
         } else { // a store without transactions still has migrations
-            return is_open() && (access != Access::write || Backend::provides.has(Capability::in_transaction) ||
+            return is_open() && (access != Access::write || Backend::provides.has(Trait::in_transaction) ||
                                  RunningTransaction::admits(detail::identity_of(*backend_), access));
         }
     }
@@ -302,7 +302,7 @@ private:
         if constexpr (leaks_in_child) count_forks();
         const void* const watched = HasAccessFlag<Backend> ? detail::identity_of(backend) : nullptr;
         if (watched != nullptr) access_.open(watched);
-        return Lifetime::make(leaks_in_child || Backend::provides.has(Capability::in_transaction), watched);
+        return Lifetime::make(leaks_in_child || Backend::provides.has(Trait::in_transaction), watched);
     }
 
     [[KVILT_COLD, KVILT_NOINLINE]] bool admits_exactly(Access access) const {
@@ -319,8 +319,8 @@ private:
         // Stop event delivery first. In a monitored backend, which may be hidden behind type erasure, another thread
         // may be running the event hook, and the hook may use handles.
         constexpr Capabilities provides = Backend::provides;
-        if constexpr (provides.has(Capability::monitored) ||
-                      (provides.has(Capability::type_erased) && !provides.has(Capability::in_transaction)))
+        if constexpr (provides.has(Trait::monitored) ||
+                      (provides.has(Trait::type_erased) && !provides.has(Trait::in_transaction)))
             if (owns_) backend_->stop_events();
         lifetime_->end();
     }

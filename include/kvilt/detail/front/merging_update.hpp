@@ -29,7 +29,7 @@ struct CollectUnmerged {
 // Returns whether the call is valid, so that an invalid one produces a single diagnostic.
 template <class B, class Value, class Merge>
 consteval bool can_update_merged() {
-    constexpr bool has_siblings = Provides<B, Capability::siblings> || Provides<B, Capability::merged_siblings>;
+    constexpr bool has_siblings = Provides<B, Capability::siblings> || Provides<B, Trait::merged_siblings>;
     constexpr bool merges = std::is_invocable_r_v<Value, Merge&, std::vector<Value>&> || MergesEncoded<Merge, Value>;
     static_assert(has_siblings, "kvilt: update() with a merge function needs a ring with conflict::VectorClock. "
                                 "Other stores return no siblings to merge.");

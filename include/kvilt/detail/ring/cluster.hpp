@@ -78,15 +78,15 @@ public:
     using Committer = RingCommitter<Ring>;
     // Only a ring with one group has a global commit order. Others have no snapshots, even though their memtables do.
     static constexpr Capabilities provides =
-        (P::MemTable::provides - Capabilities{Capability::snapshots}) | P::LogKind::provides | P::Table::provides |
-        Ring::Partition::provides | Ring::Replication::provides | C::provides |
-        Capabilities{Capability::consistency_levels, Capability::embedded, Capability::ordered_placement} |
-        Capabilities{Capability::files}.when(P::on_disk) |
-        Capabilities{Capability::conditional_writes,  Capability::schema_checks, Capability::batches,
-                     Capability::conditional_batches, Capability::deadlines,     Capability::transactions}
+        (provided_by<typename P::MemTable>() - Capabilities{Capability::snapshots}) | P::LogKind::provides |
+        P::Table::provides | Ring::Partition::provides | provided_by<typename Ring::Replication>() | provided_by<C>() |
+        Capabilities{Trait::consistency_levels, Trait::embedded} | Capabilities{Capability::scans}.when(P::ordered) |
+        Capabilities{Trait::files}.when(P::on_disk) |
+        Capabilities{Capability::conditional_writes, Trait::schema_checks, Capability::batches,
+                     Trait::conditional_batches,     Trait::deadlines,     Capability::transactions}
             .when(Ring::has_commits) |
         Capabilities{Capability::snapshots, Capability::range_erase}.when(Ring::commits_any_keys) |
-        Capabilities{Capability::partition_commits}.when(Ring::has_commits && !Ring::commits_any_keys);
+        Capabilities{Trait::partition_commits}.when(Ring::has_commits && !Ring::commits_any_keys);
 
     static constexpr bool offers(ConsistencyLevel level) noexcept {
         using enum ConsistencyLevel;

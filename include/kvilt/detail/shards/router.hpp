@@ -45,7 +45,9 @@ public:
     using ShardCursor = engine::Scan<P>;
     using Transaction = detail::TransactionBackend<Router>;
     using Committer = engine::OptimisticCommit<Router>;
-    static constexpr Capabilities provides = P::provides | Partition::provides | Capabilities{Capability::sharded};
+    static constexpr Capabilities provides =
+        P::provides | Partition::provides | Capability::sharded |
+        Capabilities{Capability::scans}.when(P::ordered && scans_across_shards<Partition>);
 
     static Result<std::unique_ptr<Router>> open(engine::EngineOptions<P> options,
                                                 const typename Partition::Options& partition)

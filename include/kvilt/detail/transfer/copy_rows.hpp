@@ -69,13 +69,13 @@ struct CopyState {
 
 // A ring with a single group is copied like an unreplicated store.
 template <class S>
-inline constexpr bool is_ring = Provides<BackendOf<S>, Capability::replicated, Capability::embedded> &&
-                                !Provides<BackendOf<S>, Capability::range_erase>;
+inline constexpr bool is_ring =
+    Provides<BackendOf<S>, Capability::replicated, Trait::embedded> && !Provides<BackendOf<S>, Capability::range_erase>;
 
 template <class S>
 consteval bool holds_local_indexes() {
     if constexpr (is_ring<S> && CommitsRows<BackendOf<S>>)
-        return !BackendOf<S>::Ring::Partition::Map::ordered && S::template has<Capability::linearizable>;
+        return !BackendOf<S>::Ring::Partition::Map::ordered && collections::Has<S, Capability::linearizable>;
     return false;
 }
 
@@ -110,15 +110,14 @@ ReadAtOf<BackendOf<S>> newest_of([[maybe_unused]] S& store) {
 template <class S>
 struct StoreKeys {
     // A handle with fewer capabilities may hide TTLs, replicas, keys or files, which a copy would then silently ignore.
-    static_assert(!Provides<BackendOf<S>, Capability::type_erased> ||
-                      Provides<BackendOf<S>, Capability::ordered_keys, Capability::transactions, Capability::durable,
-                               Capability::syncs>,
+    static_assert(!Provides<BackendOf<S>, Trait::type_erased> ||
+                      Provides<BackendOf<S>, Capability::ordered_keys, Capability::transactions, Capability::syncs>,
                   "kvilt: this BasicDatabase may hide data that a copy must preserve. Pass the store itself, or add "
-                  "Capability::ordered_keys, transactions, durable and syncs.");
+                  "Capability::ordered_keys, transactions and syncs.");
 
     // Redis can list its keys, but not in order.
-    static constexpr bool listed = Provides<BackendOf<S>, Capability::lists_keys>;
-    static constexpr bool can_be_found = listed || S::template has<Capability::ordered_keys>;
+    static constexpr bool listed = Provides<BackendOf<S>, Trait::lists_keys>;
+    static constexpr bool can_be_found = listed || collections::Has<S, Capability::ordered_keys>;
 
     static std::size_t shards(S& store) { return collections::shard_count(detail::BackendAccess::backend(store)); }
     static auto scan(S& store, std::size_t shard, Range range) {
@@ -151,7 +150,7 @@ struct StoreKeys {
 // second pass finds any that occurred in between. Remote servers check their own files.
 template <class S>
 Result<void> verify_source([[maybe_unused]] const S& from) {
-    if constexpr (Provides<BackendOf<const S>, Capability::files>) {
+    if constexpr (Provides<BackendOf<const S>, Trait::files>) {
         const auto verified = detail::BackendAccess::backend(from).verify();
         // A ring reports the nodes that are down, but the copy does not read those.
         const bool is_replicated =
@@ -196,7 +195,7 @@ Deadline system_deadline(Backend& backend, const Cell& cell) {
 // A ring needs a second read to report a TTL, which a copy skips if the ring has never stored one.
 template <class Backend>
 bool may_have_ttls([[maybe_unused]] Backend& backend) {
-    if constexpr (Provides<Backend, Capability::replicated> && Provides<Backend, Capability::embedded>)
+    if constexpr (Provides<Backend, Capability::replicated> && Provides<Backend, Trait::embedded>)
         return backend.ttl_state().in_use();
     return true;
 }
@@ -204,9 +203,9 @@ bool may_have_ttls([[maybe_unused]] Backend& backend) {
 // Adds the cursor's current key to the batch, together with `value` and its deadline.
 template <class S, class Cursor>
 Result<void> add_scanned(S& from, Cursor& rows, Bytes value, Batch& to) {
-    if constexpr (!S::template has<Capability::expires>) {
+    if constexpr (!collections::Has<S, Capability::expires>) {
         to.add({.key = rows.key(), .cell = {.value = value}});
-    } else if constexpr (Provides<BackendOf<S>, Capability::deadlines>) {
+    } else if constexpr (Provides<BackendOf<S>, Trait::deadlines>) {
         const DeadlineStamp stamp(collections::system_deadline(detail::BackendAccess::backend(from), rows.cell()));
         to.add({.key = rows.key(), .cell = {.stamp = stamp.bytes(), .value = value}});
     } else if (!collections::may_have_ttls(detail::BackendAccess::backend(from))) {
@@ -227,13 +226,13 @@ Result<void> read_part(S& from, CopyState& state, Batch& records, [[maybe_unused
                        std::size_t bytes_max) {
     for (; state.shard < StoreKeys<S>::shards(from); ++state.shard, state.next.clear()) {
         auto rows = StoreKeys<S>::scan(from, state.shard, {state.next, std::nullopt});
-        if constexpr (S::template has<Capability::siblings>) rows.keep_siblings();
+        if constexpr (collections::Has<S, Capability::siblings>) rows.keep_siblings();
         while (rows.next()) {
             if (records.bytes().size() >= bytes_max) return {};
             state.next.assign(rows.key()).push_back('\0');
             if (rows.key() == copy_state_key) continue; // the source is itself an unfinished copy
             Bytes value = rows.value();
-            if constexpr (S::template has<Capability::siblings>)
+            if constexpr (collections::Has<S, Capability::siblings>)
                 rows.read_siblings([&, is_first = true](Bytes one) mutable {
                     if (std::exchange(is_first, false))
                         value = one;
@@ -280,17 +279,17 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
     const auto take = [&](std::size_t n, const Record& record) {
         values[n] = {std::string(record.cell.value), collections::system_deadline(backend, record.cell)};
     };
-    if constexpr (Provides<BackendOf<S>, Capability::pipelining>) {
+    if constexpr (Provides<BackendOf<S>, Trait::pipelining>) {
         const std::vector<Bytes> bytes(keys.begin(), keys.end());
         KVILT_TRY(backend.read_each(std::span<const Bytes>(bytes), take));
         return values;
     }
     for (std::size_t n = 0; n < keys.size(); ++n) {
-        if constexpr (Provides<BackendOf<S>, Capability::deadlines>) {
+        if constexpr (Provides<BackendOf<S>, Trait::deadlines>) {
             KVILT_TRY(backend.read(keys[n], {}, [&](const Record& record) { take(n, record); }));
         } else {
             const auto at = collections::newest_of(from);
-            if constexpr (S::template has<Capability::siblings>) {
+            if constexpr (collections::Has<S, Capability::siblings>) {
                 std::vector<std::string>& all = values[n].siblings;
                 KVILT_TRY(backend.read_siblings(keys[n], at, [&](Bytes one) { all.emplace_back(one); }));
                 if (all.empty()) continue;
@@ -300,7 +299,7 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
             } else {
                 KVILT_TRY(detail::view_value(backend, keys[n], at, [&](Bytes value) { values[n].value = value; }));
             }
-            if constexpr (S::template has<Capability::expires>) {
+            if constexpr (collections::Has<S, Capability::expires>) {
                 if (!collections::may_have_ttls(backend)) continue;
                 KVILT_TRY_ASSIGN(left, backend.ttl(keys[n], at));
                 if (left)
@@ -339,11 +338,10 @@ Result<void> check_collections_fit([[maybe_unused]] From& from) {
 template <class S>
 class CopyTarget {
     using Backend = BackendOf<S>;
-    static constexpr bool type_erased = Provides<Backend, Capability::type_erased>;
-    static constexpr bool commits =
-        Provides<Backend, Capability::embedded, Capability::batches, Capability::range_erase>;
+    static constexpr bool type_erased = Provides<Backend, Trait::type_erased>;
+    static constexpr bool commits = Provides<Backend, Trait::embedded, Capability::batches, Capability::range_erase>;
     static constexpr bool has_batches = Provides<Backend, Capability::batches>;
-    static constexpr bool pipelined = Provides<Backend, Capability::pipelining>;
+    static constexpr bool pipelined = Provides<Backend, Trait::pipelining>;
 
 public:
     explicit CopyTarget(S& store) : store_(store), backend_(detail::BackendAccess::backend(store)) {}
@@ -416,7 +414,7 @@ public:
     Result<void> make_durable() {
         if constexpr (Provides<Backend, Capability::syncs>)
             return backend_.sync();
-        else if constexpr (S::template has<Capability::sstables>)
+        else if constexpr (collections::Has<S, Capability::sstables>)
             return backend_.flush();
         else
             return {};
@@ -424,7 +422,7 @@ public:
 
 private:
     // A remote server limits the batch size, even when it is hidden behind a Database.
-    bool commits_any_size() const { return commits && detail::actual_capabilities(backend_).has(Capability::embedded); }
+    bool commits_any_size() const { return commits && detail::actual_capabilities(backend_).has(Trait::embedded); }
 
     bool keeps_siblings() const {
         if constexpr (is_ring<S>) return decltype(backend_.bulk())::keeps_siblings;
@@ -502,10 +500,10 @@ private:
     // Prepares the target for values with a TTL. An on-disk store has to change its format before it stores the first
     // one.
     Result<void> begin_deadlines() {
-        if constexpr (!S::template has<Capability::expires>)
+        if constexpr (!collections::Has<S, Capability::expires>)
             return failure(Errc::incompatible, "copy store",
                            "the source has values with a TTL: give the new store the policy conflict::Expiring");
-        else if constexpr (Provides<Backend, Capability::deadlines>)
+        else if constexpr (Provides<Backend, Trait::deadlines>)
             KVILT_TRY(backend_.deadline_of({.expires_in = std::chrono::microseconds::max()}));
         return {};
     }
@@ -550,7 +548,7 @@ private:
             return {};
         }
         typename S::PutOptions put{};
-        if constexpr (S::template has<Capability::expires>)
+        if constexpr (collections::Has<S, Capability::expires>)
             if (const Deadline deadline = DeadlineStamp::read(record.cell()); deadline != no_deadline)
                 put.expires_at.emplace(std::chrono::microseconds(static_cast<std::int64_t>(deadline)));
         KVILT_TRY(backend_.write(record.key(), record.value(), Always(), put));

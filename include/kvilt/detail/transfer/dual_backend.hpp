@@ -69,21 +69,21 @@ public:
     using ShardCursor = typename CursorsOf<First>::Shard;
     // The second store is updated one key at a time, so multi-key writes are not offered.
     static constexpr Capabilities provides =
-        First::provides - Capabilities{Capability::batches,          Capability::conditional_batches,
-                                       Capability::range_erase,      Capability::transactions,
-                                       Capability::embedded,         Capability::files,
-                                       Capability::monitored,        Capability::type_erased,
-                                       Capability::lists_keys,       Capability::pipelining,
-                                       Capability::tagged_batches,   Capability::schema_guard,
-                                       Capability::partition_commits};
+        First::provides - Capabilities{Capability::batches,     Trait::conditional_batches,
+                                       Capability::range_erase, Capability::transactions,
+                                       Trait::embedded,         Trait::files,
+                                       Trait::monitored,        Trait::type_erased,
+                                       Trait::lists_keys,       Trait::pipelining,
+                                       Trait::tagged_batches,   Trait::schema_guard,
+                                       Trait::partition_commits};
 
     static Result<std::unique_ptr<DualBackend>> open(From& from, To& to) {
         static_assert(Backend<DualBackend>);
         KVILT_TRY(detail::BackendAccess::check(from));
         KVILT_TRY(detail::BackendAccess::check(to));
         // Reject a type-erased remote store, because its maps would miss schema changes made by other processes.
-        if constexpr (Provides<First, Capability::type_erased>)
-            if (detail::actual_capabilities(detail::BackendAccess::backend(from)).has(Capability::remote))
+        if constexpr (Provides<First, Trait::type_erased>)
+            if (detail::actual_capabilities(detail::BackendAccess::backend(from)).has(Trait::remote))
                 return failure(Errc::invalid_argument, "write to both",
                                "this Database wraps a remote store: pass the remote store itself as the first store");
         KVILT_TRY(collections::check_collections_fit<To>(from));

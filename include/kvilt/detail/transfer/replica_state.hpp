@@ -107,9 +107,8 @@ private:
                 KVILT_TRY(rows.status());
             }
             return true;
-        } else if constexpr (Provides<Backend, Capability::embedded> && !Provides<Backend, Capability::replicated> &&
-                             !Provides<Backend, Capability::in_transaction> &&
-                             !Provides<Backend, Capability::type_erased>) {
+        } else if constexpr (Provides<Backend, Trait::embedded> && !Provides<Backend, Capability::replicated> &&
+                             !Provides<Backend, Trait::in_transaction> && !Provides<Backend, Trait::type_erased>) {
             for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
                 if (backend.engine_at(shard).may_hold_key(is_data)) return false;
             return true;

@@ -38,10 +38,10 @@ template <class Store>
 class TransactionBackend {
     using Monitor = TransactionMonitor<Store>;
     using Base = typename Monitor::Unmonitored;
-    static constexpr bool expires = Provides<Base, Capability::deadlines>;
+    static constexpr bool expires = Provides<Base, Trait::deadlines>;
     static constexpr bool sharded = Provides<Base, Capability::sharded>;
     static constexpr bool ordered = Provides<Base, Capability::ordered_keys>;
-    static constexpr bool remote = Provides<Base, Capability::remote>;
+    static constexpr bool remote = Provides<Base, Trait::remote>;
 
 public:
     // A read point consists of the transaction's snapshot, which never changes, and the writes that the transaction had
@@ -55,12 +55,11 @@ public:
     using EraseOptions = WriteOptions;
     using WriteResult = Result<void>;
     static constexpr Capabilities provides =
-        (Base::provides - Capabilities{Capability::syncs, Capability::sstables, Capability::embedded, Capability::files,
-                                       Capability::checkpoints, Capability::transactions, Capability::multi_get,
-                                       Capability::consistency_levels, Capability::range_erase,
-                                       Capability::replicated}) |
-        Capabilities{Capability::in_transaction} | Capabilities{Capability::range_erase}.when(ordered) |
-        Capabilities{Capability::multi_get}.when(remote);
+        (Base::provides - Capabilities{Capability::syncs, Capability::sstables, Trait::embedded, Trait::files,
+                                       Capability::checkpoints, Capability::transactions, Trait::multi_get,
+                                       Trait::consistency_levels, Capability::range_erase, Capability::replicated}) |
+        Capabilities{Trait::in_transaction} | Capabilities{Capability::range_erase}.when(ordered) |
+        Capabilities{Trait::multi_get}.when(remote);
 
     explicit TransactionBackend(Store& store) : monitor_(store), store_(&store), commit_(Monitor::unmonitored(store)) {
         static_assert(TransactionOf<TransactionBackend, Store>);
@@ -189,7 +188,7 @@ public:
     std::size_t shard_index(Bytes key) const
         requires sharded
     {
-        if constexpr (Provides<Base, Capability::partition_commits>) reads_.add(key); // names the partition of a scan
+        if constexpr (Provides<Base, Trait::partition_commits>) reads_.add(key); // names the partition of a scan
         return commit_.backend().shard_index(key);
     }
     ShardCursor shard_cursor(std::size_t shard, Range range, ReadAt<ReadPoint> at) const
@@ -222,7 +221,7 @@ public:
 private:
     Result<bool> commit_writes(const WriteOptions& options) {
         if (writes_.empty()) { // a read-only transaction is serialized at its snapshot
-            if constexpr (Provides<Base, Capability::partition_commits>) KVILT_TRY(commit_.check_read_only(reads_));
+            if constexpr (Provides<Base, Trait::partition_commits>) KVILT_TRY(commit_.check_read_only(reads_));
             if (options.sync) KVILT_TRY(commit_.backend().commit(Batch(), Always(), options));
             return true;
         }

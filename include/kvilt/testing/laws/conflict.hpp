@@ -143,8 +143,6 @@ std::string check_conflict(const std::vector<detail::OwnedCell>& samples) {
 /// @return An empty string on success; otherwise the violated law.
 template <ConflictPolicy C>
 std::string check_conflict(std::uint64_t seed = 1) {
-    if (C::total_order != C::provides.has(Capability::total_order))
-        return "total_order disagrees with Capability::total_order";
     if constexpr (C::provides.has(Capability::expires))
         if (std::string wrong = detail::check_deadlines<C>(); !wrong.empty()) return wrong;
     if constexpr (C::stamp_bytes == 0) {

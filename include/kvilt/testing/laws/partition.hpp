@@ -43,8 +43,6 @@ private:
         if (map_.placement_version() != twin_.placement_version())
             return "identical options produce different placement versions";
         if (Map::ordered && scatters<P>) return "an ordered map declares `scattered`";
-        if ((Map::ordered || scatters<P>) != P::provides.has(Capability::ordered_placement))
-            return "Map::ordered disagrees with Capability::ordered_placement";
         if (map_.shards() > 1 && !P::provides.has(Capability::sharded))
             return "the map has several shards, but the policy lacks Capability::sharded";
         return {};

@@ -62,7 +62,7 @@ public:
 private:
     using Rows = Table<Row, PrimaryKey<&Row::branch, &Row::id>, Index<&Row::branch, &Row::tag>,
                        UniqueIndex<&Row::branch, &Row::version>, S>;
-    static constexpr bool is_partitioned = S::template has<Capability::partition_commits>;
+    static constexpr bool is_partitioned = S::template has<Capability::sharded>;
     static constexpr bool always_syncs = S::Composition::must_sync;
     static constexpr int branch = 7, ids = 5, tags = 3;
 

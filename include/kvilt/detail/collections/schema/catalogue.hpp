@@ -175,7 +175,7 @@ private:
     template <class S>
     static Result<bool> swap_in(void* erased, Bytes key, const Value& expected, Bytes desired) {
         auto& backend = *static_cast<BackendOf<S>*>(erased);
-        if constexpr (S::template has<Capability::replicated>) {
+        if constexpr (Has<S, Capability::replicated>) {
             const RingLock lock(backend.collections_in_use());
             KVILT_TRY_ASSIGN(levels, backend.prepare_metadata_write(key));
             if constexpr (CommitsRows<BackendOf<S>>) // renames and upgrades do not take the lock
@@ -203,7 +203,7 @@ private:
         constexpr auto needs_sync = [](Capabilities store) {
             return store.has({Capability::sharded, Capability::syncs}) && !store.has(Capability::replicated);
         };
-        if constexpr (Provides<BackendOf<S>, Capability::type_erased> || needs_sync(BackendOf<S>::provides)) {
+        if constexpr (Provides<BackendOf<S>, Trait::type_erased> || needs_sync(BackendOf<S>::provides)) {
             auto& shards = *static_cast<BackendOf<S>*>(backend);
             if (needs_sync(detail::actual_capabilities(shards))) return shards.sync();
         }
@@ -215,17 +215,17 @@ private:
     // otherwise combine the new entry with rows from before the processing.
     template <class S>
     static Result<void> settle_shards(void* backend) {
-        if constexpr (Provides<BackendOf<S>, Capability::type_erased> ||
+        if constexpr (Provides<BackendOf<S>, Trait::type_erased> ||
                       Provides<BackendOf<S>, Capability::sharded, Capability::checkpoints>)
             static_cast<BackendOf<S>*>(backend)->wait_for_checkpoint();
-        if constexpr (Provides<BackendOf<S>, Capability::partition_commits, Capability::syncs>)
+        if constexpr (Provides<BackendOf<S>, Trait::partition_commits, Capability::syncs>)
             return static_cast<BackendOf<S>*>(backend)->sync();
         return sync_shards<S>(backend);
     }
 
     template <class S>
     static Result<Deadline> time_in([[maybe_unused]] void* backend) {
-        if constexpr (MayBeRemote<BackendOf<S>> && Provides<BackendOf<S>, Capability::deadlines, Capability::expires>)
+        if constexpr (MayBeRemote<BackendOf<S>> && Provides<BackendOf<S>, Trait::deadlines, Capability::expires>)
             return static_cast<BackendOf<S>*>(backend)->deadline_of(
                 typename BackendOf<S>::PutOptions{.expires_in = std::chrono::microseconds(1)});
         else

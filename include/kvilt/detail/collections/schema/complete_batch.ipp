@@ -17,7 +17,7 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 template <class = void>
 class BatchCompleter {
 public:
-    static constexpr Capabilities provides{Capability::deadlines};
+    static constexpr Capabilities provides{Trait::deadlines};
     using ReadPoint = NoReadPoint;
 
     explicit BatchCompleter(const detail::BatchTarget& target) : target_(target) {}

@@ -45,11 +45,10 @@ Result<void> erase_number_on_ring(const RowWork& work, std::uint64_t number) {
 template <class S>
 Result<bool> drop(S& store, std::string_view kind, std::string_view name) {
     static_cast<void>(CanHoldCollections<S>());
-    constexpr bool is_ring = Provides<BackendOf<S>, Capability::replicated, Capability::embedded> &&
+    constexpr bool is_ring = Provides<BackendOf<S>, Capability::replicated, Trait::embedded> &&
                              !Provides<BackendOf<S>, Capability::range_erase>;
     static_assert(is_ring || Provides<BackendOf<S>, Capability::batches> ||
-                      Provides<BackendOf<S>, Capability::type_erased> ||
-                      !Provides<BackendOf<S>, Capability::ordered_keys>,
+                      Provides<BackendOf<S>, Trait::type_erased> || !Provides<BackendOf<S>, Capability::ordered_keys>,
                   "kvilt: a DualStore cannot drop a map or table, so drop it in both of its stores.");
     KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
     auto& backend = detail::BackendAccess::backend(store);

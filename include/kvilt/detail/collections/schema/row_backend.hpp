@@ -11,8 +11,7 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 class RowBackend : public detail::ErasedOperations {
 public:
     static constexpr Capabilities provides =
-        detail::row_work_capabilities |
-        Capabilities{Capability::type_erased, Capability::deadlines, Capability::multi_get};
+        detail::row_work_capabilities | Capabilities{Trait::type_erased, Trait::deadlines, Trait::multi_get};
     using PutOptions = WriteOptions;
 
     using ErasedOperations::ErasedOperations;
@@ -21,7 +20,7 @@ public:
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         return ErasedOperations::read(key, at, [&](Record record) {
-            if (!any().actual.has(Capability::deadlines)) record.cell.stamp = {};
+            if (!any().actual.has(Trait::deadlines)) record.cell.stamp = {};
             use(record);
         });
     }
@@ -33,7 +32,7 @@ public:
     // Callers use unconditional batches only to save commits, so a partitioned ring gets one for each partition key.
     template <class = void>
     Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
-        if (!any().actual.has(Capability::partition_commits)) return any().commit(batch, options);
+        if (!any().actual.has(Trait::partition_commits)) return any().commit(batch, options);
         Batch part;
         for (const auto& schema_check : batch.schema_checks()) part.require(*schema_check);
         Bytes partition;
@@ -53,14 +52,14 @@ public:
 template <class B>
 struct RowOperations {
     static constexpr Capabilities provides =
-        RowBackend::provides - Capabilities{Capability::multi_get}.when(!Provides<B, Capability::remote>);
+        RowBackend::provides - Capabilities{Trait::multi_get}.when(!Provides<B, Trait::remote>);
 };
 
 // Returns the AnyBackend through which a RowBackend calls `backend`. This is a new adapter or, if `backend` is already
 // type-erased, a reference to its existing AnyBackend.
 template <class B>
 decltype(auto) erase_type(B& backend) {
-    if constexpr (Provides<B, Capability::type_erased>)
+    if constexpr (Provides<B, Trait::type_erased>)
         return backend.any();
     else
         return detail::BackendAdapter<detail::AnyBackend, B, RowOperations<B>>(&backend);

@@ -76,7 +76,7 @@ public:
     using ScanCursor = MonitoredScan<typename Local::ScanCursor, Monitor, is_optional>;
     using ShardCursor = MonitoredScan<engine::Scan<P>, Monitor, is_optional>;
     using Transaction = detail::TransactionBackend<MonitoredBackend>;
-    static constexpr Capabilities provides = Local::provides | Capabilities{Capability::monitored};
+    static constexpr Capabilities provides = Local::provides | Capabilities{Trait::monitored};
 
     // For an on-disk store, the last two arguments in `where` are the directory and the environment.
     template <class... Where>

@@ -47,7 +47,7 @@ private:
             if (place.shard)
                 return same_entries(backend_.shard_cursor(*place.shard, range, earlier_),
                                     backend_.shard_cursor(*place.shard, range, later_));
-        if constexpr (Provides<B, Capability::ordered_placement>)
+        if constexpr (Provides<B, Capability::scans>)
             return same_entries(backend_.cursor(range, earlier_, place.rows),
                                 backend_.cursor(range, later_, place.rows));
         else

@@ -43,26 +43,26 @@ public:
     using Transaction = detail::TransactionBackend<DriverBackend>;
     class Committer;
     static constexpr Capabilities provides = Capabilities{Capability::ordered_keys,
-                                                          Capability::ordered_placement,
+                                                          Capability::scans,
                                                           Capability::snapshots,
-                                                          Capability::total_order,
+                                                          Trait::total_order,
                                                           Capability::threads_many,
                                                           Capability::linearizable,
                                                           Capability::reads_see_writes,
-                                                          Capability::survives_process,
+                                                          Trait::survives_process,
                                                           Capability::durable,
                                                           Capability::syncs,
                                                           Capability::expires,
-                                                          Capability::deadlines,
+                                                          Trait::deadlines,
                                                           Capability::conditional_writes,
-                                                          Capability::schema_checks,
+                                                          Trait::schema_checks,
                                                           Capability::batches,
-                                                          Capability::conditional_batches,
+                                                          Trait::conditional_batches,
                                                           Capability::range_erase,
-                                                          Capability::multi_get,
+                                                          Trait::multi_get,
                                                           Capability::transactions,
-                                                          Capability::remote} |
-                                             Capabilities{Capability::consistency_levels}.when(ReadsStale<D>);
+                                                          Trait::remote} |
+                                             Capabilities{Trait::consistency_levels}.when(ReadsStale<D>);
 
     static Result<std::unique_ptr<DriverBackend>> open(const typename D::Options& options) {
         KVILT_TRY_ASSIGN(driver, D::open(options));

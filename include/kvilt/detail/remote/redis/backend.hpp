@@ -29,19 +29,19 @@ public:
     using WriteResult = Result<void>;
     using ReadPoint = NoReadPoint;
     static constexpr Capabilities provides{Capability::sharded,
-                                           Capability::total_order,
+                                           Trait::total_order,
                                            Capability::threads_many,
-                                           Capability::survives_process,
-                                           Capability::volatile_replicas,
+                                           Trait::survives_process,
+                                           Trait::volatile_replicas,
                                            Capability::expires,
                                            Capability::conditional_writes,
-                                           Capability::multi_get,
-                                           Capability::consistency_levels,
-                                           Capability::remote,
-                                           Capability::lists_keys,
-                                           Capability::pipelining,
-                                           Capability::tagged_batches,
-                                           Capability::schema_guard};
+                                           Trait::multi_get,
+                                           Trait::consistency_levels,
+                                           Trait::remote,
+                                           Trait::lists_keys,
+                                           Trait::pipelining,
+                                           Trait::tagged_batches,
+                                           Trait::schema_guard};
 
     static Result<std::unique_ptr<Backend>> open(const Options& options) {
         if (options.prefix.find_first_of("{}") != std::string::npos)

@@ -10,7 +10,7 @@ namespace kvilt::inline KVILT_ABI::detail {
 
 // Returns a client that uses the store's front end, which reaches every node. The overload returns `client` itself.
 template <class S>
-    requires Provides<S, Capability::replicated>
+    requires(std::is_base_of_v<Maintenance<S>, S> && S::provides.has(Capability::replicated))
 auto client_of(const S& store) {
     BackendAccess::check(store).value();
     return store.via(BackendAccess::backend(store).front());

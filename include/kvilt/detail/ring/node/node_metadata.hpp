@@ -231,7 +231,7 @@ public:
     // Returns a token for this boot and incarnation, or 0 if the WAL can lose writes at process exit or reboots cannot
     // be detected.
     static std::uint64_t end_of_run(const Clock& clock, std::uint64_t incarnation) {
-        if constexpr (P::LogKind::provides.has(Capability::survives_process))
+        if constexpr (P::LogKind::provides.has(Trait::survives_process))
             return clock.boot_id() == 0 ? 0 : mix(clock.boot_id(), incarnation);
         return 0;
     }

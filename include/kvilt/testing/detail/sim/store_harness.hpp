@@ -184,7 +184,7 @@ public:
             if (!value.has_value()) return says("get fails", value.error());
             if (*value) content.emplace(key, std::move(**value));
         }
-        if constexpr (Provides<Backend, Capability::ordered_keys, Capability::ordered_placement>) {
+        if constexpr (Provides<Backend, Capability::scans>) {
             Content scanned;
             auto walked = store.scan(all(), [&](Bytes key, Bytes value) { scanned.emplace(key, value); });
             if (!walked) return says("scan fails", walked.error());
