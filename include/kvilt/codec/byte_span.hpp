@@ -28,8 +28,6 @@ namespace kvilt::inline KVILT_ABI {
     return {reinterpret_cast<const std::byte*>(bytes.data()), bytes.size()};
 }
 
-/// @cond
-
 namespace detail {
 
 template <class T>
@@ -44,6 +42,7 @@ struct SpanOwnsNothing {
 
 } // namespace detail
 
+/// @cond
 template <detail::ByteOfSpan Byte, std::size_t extent>
 struct KeyCodec<std::span<Byte, extent>> {
     using Refusal = detail::SpanOwnsNothing<std::span<Byte, extent>>;
@@ -54,6 +53,7 @@ template <detail::ByteOfSpan Byte, std::size_t extent>
 struct ValueCodec<std::span<Byte, extent>> {
     using Refusal = detail::SpanOwnsNothing<std::span<Byte, extent>>;
 };
+/// @endcond
 
 namespace detail {
 
@@ -62,7 +62,6 @@ class ValueBytes<std::span<Byte, extent>> : public ValueBytes<Bytes> {
 public:
     explicit ValueBytes(std::span<Byte, extent> value) noexcept : ValueBytes<Bytes>(to_bytes(value)) {}
 };
-/// @endcond
 
 } // namespace detail
 

@@ -146,6 +146,9 @@ public:
     /// On a ring with vector clocks, the write replaces only the values covered by `options.context` and becomes a
     /// sibling of any others. With conflict::Version, overwriting a value requires its current context. See fetch().
     ///
+    /// In a transaction, it is safe to ignore the result: if the call fails, transact() commits nothing and returns the
+    /// error.
+    ///
     /// @retval Errc::invalid_argument The key is outside the range of `Key`, or `options.context` was not read from
     ///     this key.
     /// @retval Errc::conflict On a ring, `options.context` is missing or out of date (conflict::Version), or refers to
@@ -161,20 +164,14 @@ public:
     [[nodiscard]] WriteResult put(const K& key, ValueArgument value, const PutOptions& options = {}) {
         return put_row(key, value, options);
     }
-    /// Stores `value` under `key` within a transaction.
-    ///
-    /// It is safe to ignore the result: if the call fails, transact() commits nothing and returns the error.
-    ///
-    /// @retval Errc::invalid_argument The key is outside the range of `Key`.
-    /// @retval Errc::closed The store is closed.
-    /// @retval other The common write errors (see Map) that can occur before the commit: Errc::invalid_argument,
-    ///     Errc::incompatible, Errc::locked, Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption,
-    ///     Errc::unavailable.
+    /// @cond
+    // In a transaction, the result may be ignored.
     template <class K = BracedKey>
         requires detail::collections::is_transaction<S>
     WriteResult put(const K& key, ValueArgument value, const PutOptions& options = {}) {
         return put_row(key, value, options);
     }
+    /// @endcond
 
     /// Atomically stores `value` under `key` unless the key already exists. A ring needs leaders for this.
     ///
@@ -263,6 +260,8 @@ public:
 
     /// Removes `key` and its value. Erasing a key that does not exist is not an error.
     ///
+    /// In a transaction, it is safe to ignore the result, as with put().
+    ///
     /// @retval Errc::conflict On a ring with conflict::Version or vector clocks, `options.context` is missing or does
     ///     not match the stored version. Fetch the key again.
     /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
@@ -275,17 +274,14 @@ public:
     [[nodiscard]] WriteResult erase(const K& key, const EraseOptions& options = {}) {
         return erase_row(key, options);
     }
-    /// Removes `key` within a transaction. As with put(), it is safe to ignore the result.
-    ///
-    /// @retval Errc::closed The store is closed.
-    /// @retval other The common write errors (see Map) that can occur before the commit: Errc::invalid_argument,
-    ///     Errc::incompatible, Errc::locked, Errc::not_found, Errc::read_only, Errc::io, Errc::corruption,
-    ///     Errc::unavailable.
+    /// @cond
+    // In a transaction, the result may be ignored.
     template <class K = BracedKey>
         requires detail::collections::is_transaction<S>
     WriteResult erase(const K& key, const EraseOptions& options = {}) {
         return erase_row(key, options);
     }
+    /// @endcond
 
     /// Removes the entries that a query selects: `links.erase(links.query().prefix("k3"))`. A ring needs leaders for
     /// this.

@@ -196,6 +196,9 @@ public:
     ///
     /// If the table has indexes, the old row is read first so that its index entries can be removed.
     ///
+    /// In a transaction, it is safe to ignore the result: if the call fails, transact() commits nothing and returns the
+    /// error. To recover from a unique index violation and still commit, use put_if_absent() or update() instead.
+    ///
     /// @retval Errc::exists The row would violate a unique index.
     /// @retval Errc::invalid_argument The table has AutoIncrement and the row's id is 0. Call insert().
     /// @retval Errc::conflict On a ring, `options.context` is missing or out of date (conflict::Version), or refers to
@@ -211,21 +214,14 @@ public:
     {
         return put_row(row, options);
     }
-    /// Inserts or replaces `row` within a transaction.
-    ///
-    /// It is safe to ignore the result: if the call fails, transact() commits nothing and returns the error. To recover
-    /// from a unique index violation and still commit, use put_if_absent() or update() instead.
-    ///
-    /// @retval Errc::exists The row would violate a unique index.
-    /// @retval Errc::closed The store is closed.
-    /// @retval other The common write errors (see Map) that can occur before the commit: Errc::invalid_argument,
-    ///     Errc::incompatible, Errc::locked, Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption,
-    ///     Errc::unavailable.
+    /// @cond
+    // In a transaction, the result may be ignored.
     WriteResult put(const Row& row, const PutOptions& options = {})
         requires detail::collections::is_transaction<S>
     {
         return put_row(row, options);
     }
+    /// @endcond
 
     /// Atomically inserts `row` unless a row with the same primary key exists. A ring needs leaders for this.
     ///
@@ -316,6 +312,8 @@ public:
 
     /// Removes a row and its index entries. Erasing a row that does not exist is not an error.
     ///
+    /// In a transaction, it is safe to ignore the result, as with put().
+    ///
     /// @retval Errc::conflict On a ring with conflict::Version or vector clocks, `options.context` is missing or does
     ///     not match the stored version. Fetch the key again.
     /// @retval Errc::clock_ahead On a ring, the write's timestamp is more than `drift_max` ahead of a node's clock.
@@ -329,18 +327,15 @@ public:
         KVILT_TRY(this->check_write());
         return erase_row(find_key(first, rest...), options);
     }
-    /// Removes a row within a transaction. As with put(), it is safe to ignore the result.
-    ///
-    /// @retval Errc::closed The store is closed.
-    /// @retval other The common write errors (see Map) that can occur before the commit: Errc::invalid_argument,
-    ///     Errc::incompatible, Errc::locked, Errc::not_found, Errc::read_only, Errc::io, Errc::corruption,
-    ///     Errc::unavailable.
+    /// @cond
+    // In a transaction, the result may be ignored.
     WriteResult erase(Argument<partition> first, Argument<sort>... rest, const EraseOptions& options = {})
         requires detail::collections::is_transaction<S>
     {
         KVILT_TRY(this->check_write());
         return erase_row(find_key(first, rest...), options);
     }
+    /// @endcond
 
     /// Removes the rows that a query selects: `readings.erase(readings.query("attic").below(day))`.
     ///

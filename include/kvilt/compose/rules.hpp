@@ -12,6 +12,7 @@
 
 namespace kvilt::inline KVILT_ABI::compose {
 
+/// @cond
 namespace detail {
 
 /// Fails to compile, with the rule's diagnostic, for each rule that `Composition` breaks.
@@ -32,7 +33,14 @@ public:
 #undef KVILT_RULE
 };
 
+#define KVILT_RULE(...) +1
+inline constexpr std::size_t rule_count = std::size_t{}
+#include <kvilt/detail/compose/rules.def>
+;
+#undef KVILT_RULE
+
 } // namespace detail
+/// @endcond
 
 /// A composition rule. Both strings have static storage duration.
 struct Rule {
@@ -40,20 +48,18 @@ struct Rule {
     std::string_view diagnostic{}; ///< States the problem and how to fix it.
 };
 
-#define KVILT_RULE(...) +1
-/// The number of composition rules.
-inline constexpr std::size_t rule_count = std::size_t{}
-#include <kvilt/detail/compose/rules.def>
-;
-#undef KVILT_RULE
-
 /// The rules that a composition breaks, in the order of rules.def.
 class BrokenRules {
 public:
+    /// Returns the number of broken rules.
     constexpr std::size_t size() const noexcept { return count_; }
+    /// Returns true if the composition is valid.
     constexpr bool empty() const noexcept { return count_ == 0; }
+    /// Returns an iterator to the first broken rule.
     constexpr const Rule* begin() const noexcept { return rules_.data(); }
+    /// Returns the iterator past the last broken rule.
     constexpr const Rule* end() const noexcept { return rules_.data() + count_; }
+    /// Returns the broken rule at `index`, which must be less than size().
     constexpr const Rule& operator[](std::size_t index) const noexcept { return rules_[index]; }
 
     /// Returns whether the rule called `name` is broken.
@@ -63,14 +69,17 @@ public:
         return false;
     }
 
+    /// @cond
     constexpr void add(const Rule& rule) noexcept { rules_[count_++] = rule; }
+    /// @endcond
 
 private:
-    std::array<Rule, rule_count> rules_{};
+    std::array<Rule, detail::rule_count> rules_{};
     std::size_t count_ = 0;
 };
 
-/// Returns the rules that the composition described by `c` breaks. The result is empty for a valid composition.
+/// @cond
+// Returns the rules that the composition described by `c` breaks. The result is empty for a valid composition.
 constexpr BrokenRules explain(const detail::Facts& c) noexcept {
     using enum Capability;
     using enum ext::Trait;
@@ -81,6 +90,7 @@ constexpr BrokenRules explain(const detail::Facts& c) noexcept {
 #undef KVILT_RULE
     return broken;
 }
+/// @endcond
 
 /// Returns the rules that `Policies` break, without causing a compile-time error.
 ///

@@ -23,10 +23,13 @@ namespace ext {
 
 /// @cond
 struct AllEqual;
+/// @endcond
 
 } // namespace ext
 
+/// @cond
 class Batch;
+/// @endcond
 
 namespace detail {
 
@@ -43,11 +46,7 @@ struct BatchTarget {
 // Reads the rows that a batch replaces, and commits a batch that has their unknown fields and index entries too.
 using BatchCompletion = Result<void> (*)(const Batch&, const BatchTarget&);
 
-/// @endcond
-
-/// @cond
 [[KVILT_COLD]] KVILT_DECL std::unexpected<Error> too_large(std::size_t key_bytes, std::size_t value_bytes);
-/// @endcond
 
 /// Checks the sizes of a key and a value, in bytes, against the store's limits.
 ///

@@ -355,8 +355,6 @@ namespace ext {
 /// normalization.
 KVILT_DECL bool is_within(std::string_view path, std::string_view directory) noexcept;
 
-/// @cond
-
 } // namespace ext
 
 namespace detail {
@@ -368,8 +366,6 @@ KVILT_DECL bool lies_within(const FileSystem& files, const std::string& path, co
 } // namespace detail
 
 namespace ext {
-
-/// @endcond
 
 /// Recursively removes a file or directory, like `rm -r`. Symbolic links are removed and never followed. `path` must
 /// not end with a slash.

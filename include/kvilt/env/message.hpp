@@ -13,8 +13,6 @@
 
 namespace kvilt::inline KVILT_ABI {
 
-/// @cond
-
 namespace detail {
 
 struct SchemaCheck;
@@ -22,8 +20,6 @@ struct SchemaCheck;
 } // namespace detail
 
 namespace ext {
-
-/// @endcond
 
 /// The operation that a Message requests.
 ///

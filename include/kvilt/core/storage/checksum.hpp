@@ -6,7 +6,9 @@
 #include <kvilt/core/bytes.hpp>
 
 #ifndef XXH_INLINE_ALL
+/// @cond
 #define XXH_INLINE_ALL
+/// @endcond
 #endif
 #include <xxhash.h>
 

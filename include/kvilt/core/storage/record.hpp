@@ -56,8 +56,6 @@ struct Record {
     Cell cell{};           ///< The value or tombstone.
 };
 
-/// @cond
-
 } // namespace ext
 
 namespace detail {
@@ -72,8 +70,6 @@ namespace detail {
 } // namespace detail
 
 namespace ext {
-
-/// @endcond
 
 /// A record as it is laid out in a WAL segment; see docs/formats/log.md.
 ///

@@ -156,13 +156,13 @@ struct FaultStep {
 
 // Sorts the steps by time. At equal times, ends come before starts.
 KVILT_DECL std::vector<FaultStep> steps_of(const Faults& faults);
+/// @endcond
 
 namespace detail {
 
 // Applies a step to the simulated network. The caller handles all other effects: reopening stores, discarding their
 // files, and disturbing disks, clocks and failure detectors.
 KVILT_DECL void apply(const FaultStep& step, Network& network);
-/// @endcond
 
 } // namespace detail
 
