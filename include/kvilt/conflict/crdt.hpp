@@ -180,7 +180,7 @@ struct Crdt : VectorClock<> {
         const detail::NewSibling added{.actor = sums, .counter = std::max(last + 1, fence_epoch), .value = bytes};
         const auto is_final = [&](const detail::JoinedSibling& old) { return final_part(old.value).has_value(); };
         return *detail::join_without(detail::JoinInput(shorter), detail::JoinInput(Bytes()), added, is_final,
-                                     stamp_bytes_max, value_bytes_max, scratch);
+                                     ext::stamp_bytes_max, value_bytes_max, scratch);
     }
 
 private:

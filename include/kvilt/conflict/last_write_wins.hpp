@@ -56,7 +56,7 @@ struct LastWriteWins {
 
     /// Checks the options of the clock.
     /// @retval Errc::invalid_option `drift_max` is negative or more than 24 hours.
-    static Result<void> validate(const Options& options) { return clocks::validate_options(options); }
+    static Result<void> validate(const Options& options) { return ext::validate_options(options); }
 
     /// Returns the winner of the two cells.
     static Cell join(const Cell& a, const Cell& b, std::string&) noexcept { return compare(a, b) < 0 ? b : a; }

@@ -85,11 +85,11 @@ struct VectorClock {
 
     /// The maximum size of a stamp after a put, in bytes. This limit leaves extra room in the record, because a later
     /// join can lengthen the varints that encode the dots.
-    static constexpr std::size_t written_stamp_bytes_max = stamp_bytes_max / 16;
+    static constexpr std::size_t written_stamp_bytes_max = ext::stamp_bytes_max / 16;
 
     /// The maximum size of a stamp after an erase, in bytes. It is higher than the limit for puts, so that a key that
     /// has reached that limit can still be erased.
-    static constexpr std::size_t erased_stamp_bytes_max = stamp_bytes_max / 2;
+    static constexpr std::size_t erased_stamp_bytes_max = ext::stamp_bytes_max / 2;
 
     /// A stamp needs pruning once its version vector has more than this many idle entries, which are entries that no
     /// current sibling refers to. A key written by three nodes reaches this limit after each node has crashed about ten

@@ -18,14 +18,19 @@ using Bytes = std::string_view;
 
 /// The maximum size of a key: 64 KiB.
 inline constexpr std::size_t key_bytes_max = 64 * 1024;
-/// The maximum size, in bytes, of the internal prefix that a replicated store adds to each key.
-inline constexpr std::size_t key_prefix_bytes_max = 16;
 /// The maximum size of an encoded value: 1 GiB.
 inline constexpr std::size_t value_bytes_max = std::size_t{1} << 30;
-/// The maximum size, in bytes, of the version stamp that a conflict policy stores with a value.
-inline constexpr std::size_t stamp_bytes_max = (std::size_t{1} << 15) - 1;
 /// The maximum size of a batch or transaction, including record headers: 2 GiB.
 inline constexpr std::size_t batch_bytes_max = std::size_t{1} << 31;
+
+namespace ext {
+
+/// The maximum size, in bytes, of the internal prefix that a replicated store adds to each key.
+inline constexpr std::size_t key_prefix_bytes_max = 16;
+/// The maximum size, in bytes, of the version stamp that a conflict policy stores with a value.
+inline constexpr std::size_t stamp_bytes_max = (std::size_t{1} << 15) - 1;
+
+} // namespace ext
 
 namespace detail {
 

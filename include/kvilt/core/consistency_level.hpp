@@ -26,6 +26,8 @@ constexpr std::string_view name_of(ConsistencyLevel level) noexcept {
     return names[static_cast<std::size_t>(level)];
 }
 
+namespace ext {
+
 /// Returns how many of the `replication_factor` replicas must respond at `level`.
 ///
 /// `standard` is the replication policy's own quorum size, which the standard and linearizable levels both use.
@@ -46,6 +48,8 @@ constexpr std::size_t required_answers(ConsistencyLevel level, std::size_t repli
     }
     return standard;
 }
+
+} // namespace ext
 
 /// The options of a read from a replicated store.
 struct ReadOptions {

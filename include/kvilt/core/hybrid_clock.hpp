@@ -26,7 +26,7 @@ namespace kvilt::inline KVILT_ABI::clocks {
 
 /// Options for a hybrid logical clock.
 struct Options {
-    /// How far a new write's timestamp may be ahead of a node's clock, from zero to `drift_limit`.
+    /// How far a new write's timestamp may be ahead of a node's clock, from zero to one day.
     ///
     /// A node rejects a write with Errc::clock_ahead if the timestamp is more than `drift_max` ahead of both its wall
     /// clock and the highest timestamp that it has seen. A higher limit tolerates more clock skew, but lets a node with
@@ -34,23 +34,21 @@ struct Options {
     Duration drift_max = 500ms;
 };
 
-/// The largest allowed value of Options::drift_max. No working clock is off by more than a day.
-inline constexpr std::chrono::microseconds drift_limit = 24h;
+} // namespace kvilt::inline KVILT_ABI::clocks
 
-/// Checks the options of a clock.
+namespace kvilt::inline KVILT_ABI::ext {
+
+/// Checks the options of a clock. A custom conflict policy can call this from its `validate()`.
 ///
-/// @retval Errc::invalid_option `drift_max` is negative or exceeds `drift_limit`.
-inline Result<void> validate_options(const Options& options) {
+/// @retval Errc::invalid_option `drift_max` is negative or exceeds a day. No working clock is off by more.
+inline Result<void> validate_options(const clocks::Options& options) {
+    constexpr std::chrono::microseconds drift_limit = 24h;
     if (options.drift_max.count() < 0) return failure(Errc::invalid_option, "open", "drift_max must not be negative");
     if (options.drift_max.count() <= drift_limit.count()) return {};
     return failure(Errc::invalid_option, "open",
                    "drift_max is " + std::to_string(options.drift_max.count()) +
                        " us, more than a day; correct the clocks of the nodes instead");
 }
-
-} // namespace kvilt::inline KVILT_ABI::clocks
-
-namespace kvilt::inline KVILT_ABI::ext {
 
 /// A hybrid logical clock (HLC): it tracks the wall clock, never goes backwards, and stays ahead of every timestamp it
 /// has seen.

@@ -60,7 +60,7 @@ class BasicDatabase : public Reads<BasicDatabase<listed...>>,
     using Owner = detail::BackendOwner<Backend, true>;
 
 public:
-    /// The options of put(): ExpiringWriteOptions with Capability::expires, otherwise WriteOptions.
+    /// The options of put(): a BasicWriteOptions, which can have a TTL with Capability::expires.
     using PutOptions = typename Backend::PutOptions;
     /// The options of erase().
     using EraseOptions = WriteOptions;

@@ -37,7 +37,7 @@ struct Art {
 
     /// Checks the options.
     /// @retval Errc::invalid_option `bytes_max` is less than 64 KiB.
-    static Result<void> validate(const Options& options) { return validate_options(options); }
+    static Result<void> validate(const Options& options) { return ext::validate_options(options); }
 
     /// The radix tree. MemTablePolicy describes its operations.
     class Index : public detail::ArtIndex<Threads> {

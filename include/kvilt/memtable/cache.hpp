@@ -37,7 +37,7 @@ struct Cache {
 
     /// Checks the options.
     /// @retval Errc::invalid_option `bytes_max` is less than 64 KiB.
-    static Result<void> validate(const Options& options) { return validate_options(options); }
+    static Result<void> validate(const Options& options) { return ext::validate_options(options); }
 
     /// A hash table with a use count per key, and the fingerprints of recently evicted keys. The index only tracks use;
     /// the engine does the evicting. Only the writer may call promote(), second_chance() and bytes_needed().

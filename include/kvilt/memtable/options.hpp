@@ -22,18 +22,19 @@ struct Options {
     std::size_t entries_max = 0;
 };
 
-/// The smallest allowed value of Options::bytes_max. It equals the default size of the first log segment.
-inline constexpr std::size_t bytes_max_least = 64_KiB;
+} // namespace kvilt::inline KVILT_ABI::memtable
+
+namespace kvilt::inline KVILT_ABI::ext {
 
 /// Checks memtable options. A custom memtable policy can call this from its `validate()`.
-/// @retval Errc::invalid_option `bytes_max` is less than 64 KiB.
-inline Result<void> validate_options(const Options& options) {
-    if (options.bytes_max >= bytes_max_least) return {};
+/// @retval Errc::invalid_option `bytes_max` is less than 64 KiB, the default size of the first log segment.
+inline Result<void> validate_options(const memtable::Options& options) {
+    if (options.bytes_max >= 64_KiB) return {};
     return failure(Errc::invalid_option, "open",
                    "memtable.bytes_max is " + std::to_string(options.bytes_max) +
                        ", which is too small to hold one log segment; set it to at least 64_KiB (65536)");
 }
 
-} // namespace kvilt::inline KVILT_ABI::memtable
+} // namespace kvilt::inline KVILT_ABI::ext
 
 #include <kvilt/detail/core/restore_macros.def>

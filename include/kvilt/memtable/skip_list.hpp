@@ -41,7 +41,7 @@ struct SkipList {
 
     /// Checks the options.
     /// @retval Errc::invalid_option `bytes_max` is less than 64 KiB.
-    static Result<void> validate(const Options& options) { return validate_options(options); }
+    static Result<void> validate(const Options& options) { return ext::validate_options(options); }
 
     class Index;
 };

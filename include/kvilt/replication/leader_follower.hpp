@@ -103,10 +103,10 @@ struct LeaderFollower {
     /// @retval Errc::invalid_argument `level` is `linearizable` and `ack` is `Ack::async`.
     static Result<WritePlan> write_plan(ConsistencyLevel level, const Options&) {
         KVILT_TRY(check(level));
-        return WritePlan{.needed = required_answers(level, N,
-                                                    ack == Ack::async      ? 1
-                                                    : ack == Ack::majority ? majority
-                                                                           : N)};
+        return WritePlan{.needed = ext::required_answers(level, N,
+                                                         ack == Ack::async      ? 1
+                                                         : ack == Ack::majority ? majority
+                                                                                : N)};
     }
 
     /// Returns the plan for a read. A replica counts toward `needed` only if it confirms the leader's term and has the
@@ -115,7 +115,7 @@ struct LeaderFollower {
     /// @retval Errc::invalid_argument `level` is `linearizable` and `ack` is `Ack::async`.
     static Result<ReadPlan> read_plan(ConsistencyLevel level, const Options&) {
         KVILT_TRY(check(level));
-        return ReadPlan{.needed = required_answers(level, N, ack == Ack::async ? 1 : majority)};
+        return ReadPlan{.needed = ext::required_answers(level, N, ack == Ack::async ? 1 : majority)};
     }
 
 private:

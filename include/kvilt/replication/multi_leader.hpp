@@ -115,14 +115,14 @@ struct MultiLeader {
     /// @retval Errc::invalid_argument `level` is not supported; see #offers.
     static Result<WritePlan> write_plan(ConsistencyLevel level, const Options&) {
         KVILT_TRY(check(level));
-        return WritePlan{.needed = required_answers(level, N, writes)};
+        return WritePlan{.needed = ext::required_answers(level, N, writes)};
     }
 
     /// Returns the plan for a read, with replicas counted per site.
     /// @retval Errc::invalid_argument `level` is not supported; see #offers.
     static Result<ReadPlan> read_plan(ConsistencyLevel level, const Options& options) {
         KVILT_TRY(check(level));
-        ReadPlan plan{.needed = required_answers(level, N, reads)};
+        ReadPlan plan{.needed = ext::required_answers(level, N, reads)};
         plan.write_back = level == ConsistencyLevel::standard && options.read_repair == ReadRepair::before;
         plan.write_back_needed = writes;
         plan.agreement_is_enough = 2 * plan.needed > N;

@@ -126,7 +126,7 @@ struct Quorum {
     /// @retval Errc::invalid_argument `level` is not supported; see #offers.
     static Result<WritePlan> write_plan(ConsistencyLevel level, const Options&) {
         KVILT_TRY(check(level));
-        WritePlan plan{.needed = required_answers(level, N, W), .uses_fallback_nodes = is_sloppy};
+        WritePlan plan{.needed = ext::required_answers(level, N, W), .uses_fallback_nodes = is_sloppy};
         plan.version_first =
             is_linearizable && (level == ConsistencyLevel::standard || level == ConsistencyLevel::linearizable);
         plan.versions_needed = plan.version_first ? R : 0;
@@ -137,7 +137,7 @@ struct Quorum {
     /// @retval Errc::invalid_argument `level` is not supported; see #offers.
     static Result<ReadPlan> read_plan(ConsistencyLevel level, const Options& options) {
         KVILT_TRY(check(level));
-        ReadPlan plan{.needed = required_answers(level, N, R), .uses_fallback_nodes = is_sloppy};
+        ReadPlan plan{.needed = ext::required_answers(level, N, R), .uses_fallback_nodes = is_sloppy};
         const bool full = level == ConsistencyLevel::standard || level == ConsistencyLevel::linearizable;
         plan.write_back = full && (is_linearizable || options.read_repair == ReadRepair::before);
         plan.write_back_needed = W;

@@ -120,8 +120,8 @@ TEST_CASE("the type of a clock defines whether coordinators share it") {
     static_assert(ClockPolicy<clocks::Hybrid> && ClockPolicy<clocks::ProcessWide>);
     CHECK_FALSE(clocks::Hybrid::shared);
     CHECK(clocks::ProcessWide::shared);
-    CHECK(clocks::validate_options({}));
-    CHECK_FALSE(clocks::validate_options({.drift_max = clocks::drift_limit + 1us}));
-    CHECK_FALSE(clocks::validate_options({.drift_max = std::chrono::hours::max()}));
-    CHECK_FALSE(clocks::validate_options({.drift_max = -1ms}));
+    CHECK(ext::validate_options(clocks::Options{}));
+    CHECK_FALSE(ext::validate_options(clocks::Options{.drift_max = 24h + 1us}));
+    CHECK_FALSE(ext::validate_options(clocks::Options{.drift_max = std::chrono::hours::max()}));
+    CHECK_FALSE(ext::validate_options(clocks::Options{.drift_max = -1ms}));
 }
