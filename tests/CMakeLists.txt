@@ -398,6 +398,21 @@ set_tests_properties(compile_fail_check_sees_acceptance_${compiler_name}
 set_tests_properties(compile_fail_check_sees_another_reason_${compiler_name}
     PROPERTIES PASS_REGULAR_EXPRESSION "Compilation failed, but without")
 
+# Each call must be refused unless the front end claims its capability. See conformance/claims.hpp.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS conformance/calls.def)
+file(STRINGS ${CMAKE_CURRENT_SOURCE_DIR}/conformance/calls.def calls REGEX "^CALL")
+list(GET compilers -1 fastest)
+foreach(call IN LISTS calls)
+    string(REGEX MATCH "^CALL[(]([a-z_]+), ([a-z_]+), (.*)[)]$" match "${call}")
+    set(source ${compile_fail_dir}/unclaimed_${CMAKE_MATCH_1}.cpp)
+    file(CONFIGURE OUTPUT ${source} @ONLY CONTENT [[
+// expect: static assertion failed
+#include "@CMAKE_CURRENT_SOURCE_DIR@/conformance/claims.hpp"
+auto refused(conformance::Claiming<kvilt::Capability::@CMAKE_MATCH_2@, false>& front_end) { return @CMAKE_MATCH_3@; }
+]])
+    kvilt_compile_fail(unclaimed_${CMAKE_MATCH_1} ${fastest} ${source})
+endforeach()
+
 # An unsupported platform or language standard must produce a clear message before any other compiler error.
 set(platforms "a 64-bit system=-m32" "C++23=-std=c++20")
 if(NOT CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64")

@@ -38,8 +38,6 @@ public:
     static constexpr kvilt::Capabilities provides{Capability::ordered_keys,       Capability::scans,
                                                   kvilt::ext::Trait::total_order, Capability::expires,
                                                   kvilt::ext::Trait::deadlines,   Capability::batches};
-    template <Capability one>
-    static constexpr bool has = provides.has(one);
 
     explicit Directory(std::unique_ptr<Store> store) : backend_(std::make_unique<Backend>(std::move(store))) {}
     Result<void> close() { return backend_->close(); }

@@ -46,6 +46,7 @@ template <class From, class To>
         To::provides;
     }
 [[nodiscard]] Result<CopyProgress> copy(From& from, To& to, const CopyOptions& options = {}) {
+    static_cast<void>(sizeof(detail::AreWholeStores<From, To>));
     detail::CopyInParts<From, To> parts(from, to, options);
     KVILT_TRY(parts.resume("copy", [] { return Result<std::string>(); }));
     const auto count_writes = [&] { return detail::write_count(detail::BackendAccess::backend(parts.from())).records; };
@@ -83,6 +84,7 @@ template <class A, class B>
         B::provides;
     }
 [[nodiscard]] Result<Differences> compare(A& a, B& b) {
+    static_cast<void>(sizeof(detail::AreWholeStores<A, B>));
     static_cast<void>(sizeof(detail::CanBeCopied<A>) + sizeof(detail::CanBeCopied<B>));
     KVILT_TRY(detail::BackendAccess::check(a));
     KVILT_TRY(detail::BackendAccess::check(b));

@@ -44,20 +44,29 @@ namespace detail {
 // Instantiated first, so that these messages are the first compiler errors.
 template <class S>
 struct CanHoldTransactions {
-    static_assert(!collections::is_transaction<S>,
+private:
+    static constexpr bool claims = Provides<S, Capability::transactions>;
+    static constexpr bool is_nested = collections::is_transaction<S>;
+    static constexpr bool is_cache = collections::Has<S, Capability::evicting>;
+    static constexpr bool is_per_key_ring = collections::is_per_key_ring<S>;
+    static constexpr bool is_unversioned = !is_nested && !is_cache && !is_per_key_ring &&
+                                           !collections::Has<S, Capability::snapshots> &&
+                                           !collections::Has<S, Trait::type_erased>;
+
+    static_assert(claims || !is_nested,
                   "kvilt: transactions cannot be nested. Pass the open transaction to the code that needs one.");
-    static_assert(!detail::collections::Has<S, Capability::replicated> ||
-                      detail::collections::Has<S, Capability::transactions>,
+    static_assert(claims || !is_per_key_ring,
                   "kvilt: this ring has no transactions, because it cannot write several keys atomically. Use "
                   "presets::Mirrored, or presets::DynamoDb for transactions within one partition key.");
-    static_assert(!detail::collections::Has<S, Capability::evicting>,
+    static_assert(claims || !is_cache,
                   "kvilt: a cache has no transactions, because it could evict entries that a transaction has read. Use "
                   "a different memtable.");
-    static_assert(detail::collections::Has<S, Capability::evicting> ||
-                      detail::collections::Has<S, Capability::replicated> ||
-                      detail::collections::Has<S, Capability::snapshots>,
+    static_assert(claims || !is_unversioned,
                   "kvilt: this engine has no transactions, because it keeps no old versions. Keep related data in a "
                   "single value and update it with compare_and_set(), or use remote::Etcd.");
+    static_assert(claims || is_nested || is_per_key_ring || is_cache || is_unversioned,
+                  "kvilt: a transaction cannot begin on a snapshot, a DualStore, or a BasicDatabase without "
+                  "Capability::transactions. Pass the store itself, or list that capability.");
 };
 /// @endcond
 

@@ -2,6 +2,7 @@
 // docs/design/backend.md.
 #pragma once
 
+#include "claims.hpp"
 #include "collections.hpp"
 #include "keys.hpp"
 #include "options.hpp"
@@ -9,9 +10,10 @@
 
 namespace conformance {
 
-// Runs all tests of the operations that the front end offers, and checks its row of the table.
+// Checks the front end's claims, runs all tests of the operations that it offers, and checks its row of the table.
 template <class F>
 void test_all(Suite<F> suite) {
+    static_assert(claims_compile<typename F::FrontEnd>);
     test_bytes(suite);
     test_reads(suite);
     test_types(suite);

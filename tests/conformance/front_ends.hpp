@@ -19,8 +19,11 @@ using Open = std::function<S()>;
 template <class S, class F>
 struct Fixture {
     using Store = S;
+    using FrontEnd = F;
     using Capability = kvilt::Capability;
-    static constexpr kvilt::Capabilities declared = kvilt::detail::BackendIn<F>::provides;
+    // The claims of the front end select the tests. Some tests also depend on the traits of the backend.
+    static constexpr kvilt::Capabilities of_backend = kvilt::detail::BackendIn<F>::provides;
+    static constexpr kvilt::Capabilities declared = F::provides | (of_backend - of_backend.without_traits());
     // The suite commits keys of several partitions together.
     static constexpr kvilt::Capabilities provides =
         declared -
@@ -61,7 +64,6 @@ struct OfSnapshot : Fixture<S, decltype(std::declval<S&>().snapshot())> {
 template <class S>
 struct OfTransaction : Fixture<S, kvilt::Transaction<S>> {
     using OfTransaction::Fixture::Fixture;
-    static constexpr bool thread_safe = false;
 
     kvilt::Transaction<S>& writer() { return transaction; }
     const kvilt::Transaction<S>& reader() { return transaction; }

@@ -2,6 +2,7 @@
 #include <kvilt/testing/laws/driver.hpp>
 
 #include "../conformance/conformance.hpp"
+#include "../conformance/features.hpp"
 #include "../from_environment.hpp"
 #include "etcd/etcd_servers.hpp"
 
@@ -35,4 +36,8 @@ TEST_CASE("the driver for etcd keeps its promises") {
     };
     CHECK(laws::check_driver<remote::etcd::detail::Driver>(new_store, {.races = from_environment("KVILT_RACES", 12)}) ==
           "");
+}
+
+TEST_CASE("the presets page lists the capabilities of remote::Etcd") {
+    conformance::check_presets_page({conformance::features_of<remote::Etcd>("`remote::Etcd`")});
 }

@@ -8,6 +8,7 @@
 
 #include "../compositions/collections/transactions_of_threads.hpp"
 #include "../conformance/conformance.hpp"
+#include "../conformance/features.hpp"
 #include "../from_environment.hpp"
 #include "postgres/postgres_servers.hpp"
 
@@ -47,4 +48,8 @@ TEST_CASE("the driver for PostgreSQL has no write skew or phantom, and keeps its
 TEST_CASE("concurrent transactions on PostgreSQL are serializable") {
     if (!has_postgres_uri()) return;
     CHECK(transactions::play(remote::Postgres::open(new_store()).value(), transactions::run_count(5)) == "");
+}
+
+TEST_CASE("the presets page lists the capabilities of remote::Postgres") {
+    conformance::check_presets_page({conformance::features_of<remote::Postgres>("`remote::Postgres`")});
 }

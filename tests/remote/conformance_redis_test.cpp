@@ -1,6 +1,7 @@
 #include <kvilt/redis.hpp>
 
 #include "../conformance/conformance.hpp"
+#include "../conformance/features.hpp"
 #include "redis/redis_servers.hpp"
 
 using namespace kvilt;
@@ -27,3 +28,7 @@ TEST_CASE("a store on a Redis Cluster passes the conformance suite") {
 }
 
 static_assert(std::same_as<assemble<remote::Redis>, remote::Redis>); // the spelling of kvilt 0.17
+
+TEST_CASE("the presets page lists the capabilities of remote::Redis") {
+    conformance::check_presets_page({conformance::features_of<remote::Redis>("`remote::Redis`")});
+}

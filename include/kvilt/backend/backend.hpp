@@ -51,7 +51,7 @@ using RemainingTtl = std::optional<std::chrono::microseconds>;
 
 // ---- capabilities
 
-/// Satisfied if the backend `B` declares all of `wanted`, which are Capability and Trait values.
+/// Satisfied if `B::provides` contains all of `wanted`. Only a backend has Trait values; a front end never does.
 template <class B, auto... wanted>
 concept Provides = B::provides.has(Capabilities{wanted...});
 

@@ -28,7 +28,7 @@ std::string to_string(Set set) {
     return text.empty() ? "-" : text;
 }
 
-/// Describes `S`, a Composition or a Store, with one line per slot and a final line for the combined capabilities.
+/// Describes `S`, a Composition or a Store, with one line per slot and a final line for `S::provides`.
 ///
 ///     memtable     memtable::Art                     ordered_keys, snapshots
 template <class S>

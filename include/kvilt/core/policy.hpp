@@ -111,6 +111,8 @@ enum class Trait : std::uint8_t {
     monitored,
     /// The backend wraps another backend, whose address `identity()` returns.
     type_erased,
+    /// The backend has the operations of Capability::sharded, although its store may have a single engine.
+    emulated_shards,
     /// Each operation is a round trip to servers that other processes may also use.
     remote,
     /// `for_each_key()` visits every key, in no particular order.

@@ -28,9 +28,11 @@ public:
     /// @retval Errc::corruption A record in the WAL is damaged.
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> flush() {
-        static_assert(offers(Capability::sstables), "kvilt: this store has no SSTables to flush to: add table::Lsm.");
+        static_assert(ext::Provides<Derived, Capability::sstables>,
+                      "kvilt: this store has no SSTables to flush to: add table::Lsm.");
         KVILT_TRY(detail::BackendAccess::check(self()));
-        if constexpr (offers(Capability::sstables)) return detail::BackendAccess::backend(self()).flush();
+        if constexpr (ext::Provides<Derived, Capability::sstables>)
+            return detail::BackendAccess::backend(self()).flush();
     }
 
     /// Rewrites all data to reclaim the space of overwritten, erased and expired records, and waits for it to finish.
@@ -113,11 +115,11 @@ public:
     /// @retval Errc::corruption A file of the store is damaged.
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> checkpoint(const Path& directory) {
-        static_assert(offers(Capability::checkpoints),
+        static_assert(ext::Provides<Derived, Capability::checkpoints>,
                       "kvilt: checkpoint() needs an on-disk store without replication. Use <kvilt/backup.hpp> for a "
                       "ring, or <kvilt/copy.hpp> for any store.");
         KVILT_TRY(detail::BackendAccess::check(self()));
-        if constexpr (offers(Capability::checkpoints))
+        if constexpr (ext::Provides<Derived, Capability::checkpoints>)
             return detail::BackendAccess::backend(self()).checkpoint(directory);
     }
 
@@ -195,7 +197,7 @@ public:
 private:
     Derived& self() noexcept { return static_cast<Derived&>(*this); }
     const Derived& self() const noexcept { return static_cast<const Derived&>(*this); }
-    static constexpr bool offers(Capabilities wanted) { return detail::BackendIn<Derived>::provides.has(wanted); }
+    static constexpr bool offers(ext::Trait wanted) { return detail::BackendIn<Derived>::provides.has(wanted); }
 };
 
 } // namespace kvilt::inline KVILT_ABI

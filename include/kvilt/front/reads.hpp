@@ -85,7 +85,9 @@ Answer<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B>
     return answer;
 }
 
-// Returns the capabilities of `FrontEnd`: those of its backend for which it has the calls.
+// Returns the capabilities of `FrontEnd`: those of its backend for which it has the calls. The calls themselves test
+// this set, and not the backend's, so a call cannot compile unless it is claimed. tests/conformance/calls.def lists
+// them.
 template <class FrontEnd>
 consteval Capabilities claims_of() {
     using enum Capability;
@@ -97,7 +99,7 @@ consteval Capabilities claims_of() {
            Capabilities{conditional_writes, batches, range_erase, syncs, transactions}.when(!writes) -
            Capabilities{sstables, checkpoints}.when(!maintains) - Capabilities{replicated}.when(!fetches) -
            Capabilities{threads_many}.when(Provides<B, Trait::in_transaction>) -
-           Capabilities{sharded}.when(Provides<B, Trait::type_erased>); // it has a shard count, which may be 1
+           Capabilities{sharded}.when(Provides<B, Trait::emulated_shards>);
 }
 
 } // namespace detail
@@ -251,7 +253,7 @@ public:
     /// Errc::history_unavailable.
     template <class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<ext::RemainingTtl> ttl(KeyView key, Level level = {}) const {
-        constexpr bool expires = ext::Provides<detail::BackendIn<Self>, Capability::expires>;
+        constexpr bool expires = ext::Provides<Self, Capability::expires>;
         static_assert(expires, "kvilt: this store does not support TTLs. Add "
                                "conflict::Expiring. A ring needs conflict::LastWriteWins, "
                                "conflict::VectorClock or replication::LeaderFollower.");
@@ -275,7 +277,7 @@ public:
     template <class Key = Bytes, class Value = Bytes, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] auto scan(Range range = all(), Level level = {}) const {
-        constexpr bool ordered = ext::Provides<detail::BackendIn<Self>, Capability::scans>;
+        constexpr bool ordered = ext::Provides<Self, Capability::scans>;
         static_assert(ordered, "kvilt: scan() needs ordered keys. Use memtable::Art (with partition::ScatterGather if "
                                "the shards are hashed) or remote::Etcd.");
         detail::BackendAccess::check(self(), detail::Access::read).value();
@@ -318,7 +320,7 @@ public:
     template <class Key = Bytes, class Value = Bytes, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] auto cursor(Range range = all(), Level level = {}) const {
-        constexpr bool ordered = ext::Provides<detail::BackendIn<Self>, Capability::scans>;
+        constexpr bool ordered = ext::Provides<Self, Capability::scans>;
         static_assert(ordered, "kvilt: cursor() needs ordered keys. Use memtable::Art (with partition::ScatterGather "
                                "if the shards are hashed) or remote::Etcd.");
         if constexpr (ordered) {
@@ -333,11 +335,12 @@ public:
     [[nodiscard]] auto snapshot() const {
         using B = detail::BackendIn<Derived>;
         static_assert(
-            ext::Provides<B, Capability::snapshots>,
+            ext::Provides<Derived, Capability::snapshots>,
             "kvilt: this store has no snapshots, because its keys have no common commit order or it keeps no old "
             "versions. Keep related data in a single value, or use a store such as Database or presets::Mirrored.");
         detail::BackendAccess::check(self(), detail::Access::read).value();
-        if constexpr (ext::Provides<B, Capability::snapshots>) return Snapshot<B>(detail::BackendAccess::ref(self()));
+        if constexpr (ext::Provides<Derived, Capability::snapshots>)
+            return Snapshot<B>(detail::BackendAccess::ref(self()));
     }
 
 protected:

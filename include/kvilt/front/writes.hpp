@@ -209,7 +209,7 @@ public:
     template <class AnyBatch = Batch>
     [[nodiscard]] Result<void> apply(const AnyBatch& batch, const WriteOptions& options = {}) {
         constexpr bool commits = std::derived_from<AnyBatch, Batch>
-                                     ? ext::Provides<detail::BackendIn<Derived>, Capability::batches>
+                                     ? ext::Provides<Derived, Capability::batches>
                                      : ext::Provides<detail::BackendIn<Derived>, ext::Trait::tagged_batches>;
         static_assert(commits,
                       "kvilt: this store cannot apply this batch atomically, because its keys may be on different "
@@ -234,7 +234,7 @@ public:
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
     ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Result<void> erase_range(const Range& range, const WriteOptions& options = {}) {
-        constexpr bool erases = ext::Provides<detail::BackendIn<Derived>, Capability::range_erase>;
+        constexpr bool erases = ext::Provides<Derived, Capability::range_erase>;
         static_assert(
             erases,
             "kvilt: this store cannot erase a range of keys. That needs presets::Mirrored, remote::Etcd, or table::Lsm "
@@ -260,7 +260,7 @@ public:
     /// @retval Errc::unavailable A remote server could not be reached.
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> sync() {
-        constexpr bool syncs = ext::Provides<detail::BackendIn<Derived>, Capability::syncs>;
+        constexpr bool syncs = ext::Provides<Derived, Capability::syncs>;
         static_assert(syncs, "kvilt: there is nothing to sync here: call sync() on a store with a write-ahead log, "
                              "such as log::Mapped, or pass {.sync = true} to transact().");
         KVILT_TRY(detail::BackendAccess::check(self()));
@@ -286,8 +286,8 @@ private:
     // The common path of all single-key writes. Passing NoValue erases the key.
     template <class Value, class Condition, class Options>
     [[KVILT_ALWAYS_INLINE]] auto write(Bytes key, const Value& value, Condition condition, const Options& options) {
-        constexpr bool possible = std::same_as<Condition, ext::Always> ||
-                                  ext::Provides<detail::BackendIn<Derived>, Capability::conditional_writes>;
+        constexpr bool possible =
+            std::same_as<Condition, ext::Always> || ext::Provides<Derived, Capability::conditional_writes>;
         static_assert(possible,
                       "kvilt: this ring has no conditional writes. Pass the context from fetch() to put(), or use a "
                       "ring with leaders and conflict::Overwrite, such as presets::Mirrored or presets::DynamoDb.");

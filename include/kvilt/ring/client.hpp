@@ -36,6 +36,7 @@ namespace detail {
 // Sends requests through the coordinator on node `via`.
 template <class Ring>
 struct RingRequests {
+    static constexpr bool is_shareable = true; // between threads, if the ring is
     using PutOptions = RingPutOptions<typename Ring::Conflict>;
 
     Result<WriteSummary> put(Bytes key, Bytes value, const PutOptions& options) const {
@@ -67,22 +68,24 @@ struct ClientBackend {
     using PutOptions = RingPutOptions<Conflict>;
     using EraseOptions = RingWriteOptions;
     using WriteResult = Result<WriteSummary>;
-    static constexpr Capabilities provides = Cluster::provides - Capabilities{Capability::conditional_writes,
-                                                                              ext::Trait::schema_checks,
-                                                                              Capability::batches,
-                                                                              ext::Trait::conditional_batches,
-                                                                              Capability::range_erase,
-                                                                              ext::Trait::deadlines,
-                                                                              Capability::snapshots,
-                                                                              Capability::transactions,
-                                                                              ext::Trait::partition_commits,
-                                                                              Capability::ordered_keys,
-                                                                              Capability::scans,
-                                                                              Capability::sharded,
-                                                                              Capability::syncs,
-                                                                              Capability::sstables,
-                                                                              ext::Trait::embedded,
-                                                                              ext::Trait::files};
+    static constexpr Capabilities provides = Cluster::provides -
+                                             Capabilities{Capability::conditional_writes,
+                                                          ext::Trait::schema_checks,
+                                                          Capability::batches,
+                                                          ext::Trait::conditional_batches,
+                                                          Capability::range_erase,
+                                                          ext::Trait::deadlines,
+                                                          Capability::snapshots,
+                                                          Capability::transactions,
+                                                          ext::Trait::partition_commits,
+                                                          Capability::ordered_keys,
+                                                          Capability::scans,
+                                                          Capability::sharded,
+                                                          Capability::syncs,
+                                                          Capability::sstables,
+                                                          ext::Trait::embedded,
+                                                          ext::Trait::files} -
+                                             Capabilities{Capability::threads_many}.when(!Requests::is_shareable);
 
     static constexpr bool offers(ConsistencyLevel level) noexcept { return Cluster::offers(level); }
 

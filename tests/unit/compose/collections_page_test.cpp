@@ -3,7 +3,6 @@
 // the others in tests/compile_fail/.
 #include <kvilt/compose/rules.hpp>
 #include <kvilt/conflict/crdt.hpp>
-#include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/log/mapped.hpp>
@@ -33,7 +32,6 @@ struct StoreKind {
     const char* store;
     Facts parts; // all but the conflict policy
     Facts conflict;
-    Facts expiring; // the conflict policy that replaces it for TTL support
     bool holds_crdts = false;
     bool scans_across_shards = false;
 };
@@ -51,12 +49,9 @@ std::string row_of(const StoreKind& kind) {
     const bool has_collections = !all.has(evicting) && !kind.holds_crdts;
     const bool has_queries = has_collections && all.has(ordered_keys);
     const bool has_scans = has_queries && (has_replicas || !all.has(sharded) || kind.scans_across_shards);
-    const Facts expiring = kind.parts | kind.expiring;
-    const bool can_expire = expiring.has(expires) && compose::explain(expiring).empty();
     std::string row = std::string("| ") + kind.store + " |";
-    for (const bool works :
-         {has_collections, has_scans, has_collections, has_queries, has_scans, has_queries && !has_replicas,
-          has_queries && !has_replicas, has_collections && !has_replicas, can_expire})
+    for (const bool works : {has_collections, has_scans, has_collections, has_queries, has_scans,
+                             has_queries && !has_replicas, has_queries && !has_replicas})
         row += works ? " yes |" : " - |";
     return row + "\n";
 }
@@ -67,26 +62,22 @@ TEST_CASE("the collections page lists which map and table operations each store 
     using partition::Ring, partition::ScatterGather, partition::Single;
     using Art = memtable::Art<>;
     const Facts overwrite = facts_of<conflict::Overwrite>();
-    const Facts expiring = facts_of<conflict::Expiring>();
     const Facts last_write = facts_of<conflict::LastWriteWins<>>();
     const Facts crdts = facts_of<conflict::Crdt>();
     const StoreKind kinds[] = {
-        {"single engine", parts_of<Art, log::Mapped, Single, replication::None>(), overwrite, expiring},
+        {"single engine", parts_of<Art, log::Mapped, Single, replication::None>(), overwrite},
         {"single engine with `memtable::Hash`", parts_of<memtable::Hash<>, log::Mapped, Single, replication::None>(),
-         overwrite, expiring},
-        {"`memtable::Cache`", parts_of<memtable::Cache<>, log::None, Single, replication::None>(), overwrite, expiring},
+         overwrite},
+        {"`memtable::Cache`", parts_of<memtable::Cache<>, log::None, Single, replication::None>(), overwrite},
         {"sharded with `partition::Range` or `ScatterGather`",
-         parts_of<Art, log::Mapped, ScatterGather<Ring<>>, replication::None>(), overwrite, expiring, false, true},
-        {"sharded with any other partition policy", parts_of<Art, log::Mapped, Ring<>, replication::None>(), overwrite,
-         expiring},
-        {"replicated without leaders", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), last_write,
-         last_write},
-        {"replicated with `conflict::Crdt`", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), crdts, crdts,
-         true},
+         parts_of<Art, log::Mapped, ScatterGather<Ring<>>, replication::None>(), overwrite, false, true},
+        {"sharded with any other partition policy", parts_of<Art, log::Mapped, Ring<>, replication::None>(), overwrite},
+        {"replicated without leaders", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), last_write},
+        {"replicated with `conflict::Crdt`", parts_of<Art, log::Mapped, Ring<>, replication::Quorum<>>(), crdts, true},
     };
     std::string table = "| Store | Maps | Map scans | Tables | Queries | Table scans | Indexes | "
-                        "Erase by query | Transactions | TTL |\n"
-                        "| --- | --- | --- | --- | --- | --- | --- | --- | --- | --- |\n";
+                        "Erase by query |\n"
+                        "| --- | --- | --- | --- | --- | --- | --- | --- |\n";
     for (const StoreKind& kind : kinds) table += row_of(kind);
 
     std::ostringstream page;

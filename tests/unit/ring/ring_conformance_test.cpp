@@ -64,3 +64,10 @@ TEST_CASE("a client and a session pass the conformance suite") {
     test_ring<OfClient<RingClient>>("`RingClient`", holes);
     test_ring<OfClient<Session>>("`Session`", holes);
 }
+
+TEST_CASE("a session does not claim to be thread-safe, and a transaction hides the replicas") {
+    using Ring = detail::RingOf<ring::Leaders>;
+    CHECK(RingClient<Ring>::has<Capability::threads_many>);
+    CHECK_FALSE(Session<Ring>::has<Capability::threads_many>);
+    CHECK_FALSE(Transaction<ring::Leaders>::has<Capability::replicated>);
+}

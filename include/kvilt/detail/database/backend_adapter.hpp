@@ -190,7 +190,8 @@ private:
 template <class B, class Erased>
 class TransactionAdapter final : public BackendAdapter<AnyTransaction, typename B::Transaction, Erased> {
     static_assert(B::Transaction::provides.has(Erased::provides - Capabilities{Trait::type_erased, Trait::multi_get,
-                                                                               Capability::sharded}));
+                                                                               Capability::sharded,
+                                                                               Trait::emulated_shards}));
 
 public:
     explicit TransactionAdapter(B& store) : TransactionAdapter::BackendAdapter(&transaction_), transaction_(store) {}

@@ -32,7 +32,7 @@ constexpr Capabilities required_capabilities(Capabilities all) noexcept {
 // Returns `all` plus the capabilities that the adapter can emulate for a store that lacks them.
 constexpr Capabilities erased_capabilities(Capabilities all) noexcept {
     all |= {Trait::type_erased, Trait::multi_get, Trait::embedded};
-    if (all.has(Capability::ordered_keys)) all |= {Capability::sharded};
+    if (all.has(Capability::ordered_keys)) all |= {Capability::sharded, Trait::emulated_shards};
     if (all.has(Capability::durable)) all |= {Capability::sstables, Trait::files, Capability::checkpoints};
     return all;
 }

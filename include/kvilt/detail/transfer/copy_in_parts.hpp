@@ -18,6 +18,14 @@ struct CanBeCopied {
                   "memtable::Art.");
 };
 
+// Snapshots, transactions and clients have `provides` too.
+template <class... Stores>
+struct AreWholeStores {
+    static_assert((requires(std::remove_const_t<Stores>& owner) { owner.close(); } && ...),
+                  "kvilt: copy() and compare() take whole stores, not snapshots, transactions, clients or a DualStore. "
+                  "Pass the store itself.");
+};
+
 // Reads the source in chunks, and records its progress in the target.
 template <class From, class To>
 class CopyInParts : CanBeCopied<From> {

@@ -75,7 +75,8 @@ public:
                                        Trait::monitored,        Trait::type_erased,
                                        Trait::lists_keys,       Trait::pipelining,
                                        Trait::tagged_batches,   Trait::schema_guard,
-                                       Trait::partition_commits};
+                                       Trait::partition_commits} -
+        Capabilities{Capability::threads_many}.when(!Has<To, Capability::threads_many>);
 
     static Result<std::unique_ptr<DualBackend>> open(From& from, To& to) {
         static_assert(Backend<DualBackend>);

@@ -22,6 +22,8 @@ class SessionRequests {
     using Replication = typename Ring::Replication;
 
 public:
+    static constexpr bool is_shareable = false; // no lock protects the stamps
+
     SessionRequests(const RingRequests<Ring>& requests, std::size_t keys_max)
         : requests_(requests), memory_(std::make_unique<Memory>()), keys_max_(keys_max) {}
 
