@@ -99,7 +99,10 @@ KVILT_DECL Result<bool> NodeOwner::is_external() const {
         if (*id == store) return false;
         if (identity_ != 0 && has_manifest(ancestor))
             if (const auto other = Manifest::read({.files = &files_}, ancestor))
-                if (other->identity() == identity_) return owned_by_other("the store in " + ancestor);
+                if (other->identity() == identity_) {
+                    const std::string plain = lexically_normal(ancestor); // differs if the path has a symbolic link
+                    return owned_by_other("the store in " + (files_.identify(plain) == *id ? plain : ancestor));
+                }
         below = std::move(id);
     }
     return true;
