@@ -81,6 +81,14 @@ TEST_CASE("a node added only to the options is rejected and the error points to 
     CHECK(refusal(world, on_disks()) == "opened");
 }
 
+TEST_CASE("a ring that is opened without the directories of its nodes asks for them") {
+    MemoryWorld world;
+    make(world);
+    CHECK(has(refusal(world, small<Slotted>(0)), "created with directories in partition.nodes, list them again"));
+    auto store = Slotted::open("ring", on_disks(), world.environment()).value();
+    CHECK(missing(store) == 0);
+}
+
 TEST_CASE("disks with swapped mount points are rejected even after a node has joined") {
     MemoryWorld world;
     make(world);

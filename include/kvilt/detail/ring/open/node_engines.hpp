@@ -115,10 +115,7 @@ public:
                 detail::remove_own(*environment.files, detail::join_path(directory_of(node), "ballast")))
                 engine = Engine::open(options, directory_of(node), environment); // after a crash on a full disk
             if (engine && fresh) KVILT_TRY(directories_.claim(node));
-            if (!engine && !fresh && engine.error() == Errc::not_found)
-                return failure(Errc::not_found, "open node",
-                               directory_of(node) + " contains no data for node " + std::to_string(node.number) +
-                                   ": mount its disk there, or rebuild() the node");
+            if (!engine && !fresh && engine.error() == Errc::not_found) return std::unexpected(no_data_error(node));
             if (engine && !fresh) // a node that cannot start must not prevent the others from starting
                 if (auto readable = NodeMetadata<P>(**engine).check_readable(); !readable)
                     return std::unexpected(std::move(readable).error());
@@ -416,6 +413,17 @@ private:
         ReplicaSource source(node, std::move(access));
         KVILT_TRY(source.load_metadata());
         return ring_identity_->load_salvaged(node, source.identity(), directory_of(node));
+    }
+
+    // Until the membership changes, only the options say where the nodes are.
+    Error no_data_error(NodeId node) const {
+        const bool may_be_elsewhere = !root_->members() && !root_->is_restored() && is_in(node, {});
+        return {Errc::not_found, 0, "open node",
+                directory_of(node) + " contains no data for node " + std::to_string(node.number) + ": " +
+                    (may_be_elsewhere
+                         ? "if the ring was created with directories in partition.nodes, list them again; otherwise "
+                         : "") +
+                    "mount its disk there, or rebuild() the node"};
     }
 
     static Error incomplete_error(NodeId node) {

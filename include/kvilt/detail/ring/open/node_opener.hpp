@@ -33,11 +33,11 @@ Result<void> compare_ring_formats(const RingDirectory& root, engine::OptionsOf<t
                 if (slot == layout && stored_slot == layout && stored != format)
                     if (auto nodes = Ring::Partition::Map::nodes_of(stored)) {
                         if (nodes->size() != partition.nodes.size() && !partition.nodes.empty())
-                            return failure(Errc::incompatible, "open store",
-                                           root.path() + " was created with " + std::to_string(nodes->size()) +
-                                               " nodes, but the options list " +
-                                               std::to_string(partition.nodes.size()) +
-                                               ": omit .nodes, and add nodes with join() while the store is open");
+                            return failure(
+                                Errc::incompatible, "open store",
+                                root.path() + " was created with " + std::to_string(nodes->size()) +
+                                    " nodes, but the options list " + std::to_string(partition.nodes.size()) +
+                                    ": restore the original .nodes, and add nodes with join() while the store is open");
                         if (!partition.nodes.empty()) continue;
                         partition.nodes = std::move(*nodes);
                         format = stored;
