@@ -7,6 +7,8 @@
 
 #include <cstdint>
 #include <string>
+#include <system_error>
+#include <type_traits>
 #include <utility>
 
 namespace kvilt::inline KVILT_ABI {
@@ -91,6 +93,13 @@ constexpr const char* name_of(Errc code) noexcept {
     return "unnamed error";
 }
 
+/// Converts `code` to a `std::error_code`, for interfaces that report errors that way. An Errc also converts
+/// implicitly.
+///
+/// The category is named "kvilt", and the message is name_of(`code`). The executable and its shared libraries use the
+/// same category object, so their codes compare equal. Thread-safe, and usable before and after `main()`.
+KVILT_DECL std::error_code make_error_code(Errc code) noexcept;
+
 /// Describes a failed operation. Compare it directly with a code: `result.error() == Errc::full`.
 struct Error {
     /// The kind of error.
@@ -131,6 +140,11 @@ inline constexpr const char* damage_cure =
 inline std::string to_string(const Error& error) { return error.message(); }
 
 } // namespace kvilt::inline KVILT_ABI
+
+/// @cond
+template <>
+struct std::is_error_code_enum<kvilt::Errc> : std::true_type {};
+/// @endcond
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/core/error.ipp>

@@ -108,3 +108,13 @@ TEST_CASE("an error prints its message and can be moved out of an exception") {
     CHECK(stream.str() == "open store: not found: shop holds no store");
     CHECK(std::move(exception).error().message() == stream.str());
 }
+
+TEST_CASE("an Errc converts to a std::error_code of its own category") {
+    const std::error_code code = refused().error().code;
+    CHECK(code == Errc::not_found);
+    CHECK(code != Errc::exists);
+    CHECK(code != std::error_code(code.value(), std::generic_category()));
+    CHECK(std::string(code.category().name()) == "kvilt");
+    CHECK(code.message() == "not found");
+    CHECK(code.category().message(256 + code.value()) == "unnamed error");
+}

@@ -13,4 +13,5 @@ const Plugin plugin{.own_process_state = []() -> const void* { return &detail::T
                         },
                     .open_numbers = [](Database& db) { return Plugin::Numbers::open(db, "numbers").value(); },
                     .put = [](Plugin::Numbers& numbers) { return numbers.put(1, 1); },
-                    .close = [](Database& db) { return db.close(); }};
+                    .close = [](Database& db) { return db.close(); },
+                    .error_code = [](Errc code) { return make_error_code(code); }};

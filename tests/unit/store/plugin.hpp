@@ -15,4 +15,5 @@ struct Plugin {
     Numbers (*open_numbers)(kvilt::Database&);
     kvilt::Result<void> (*put)(Numbers&);
     kvilt::Result<void> (*close)(kvilt::Database&);
+    std::error_code (*error_code)(kvilt::Errc);
 };

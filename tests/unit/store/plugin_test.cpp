@@ -56,6 +56,12 @@ TEST_CASE("a plugin refuses the store and the maps of another build") {
     CHECK(plugin->put(numbers));
 }
 
+TEST_CASE("a plugin's error codes equal those of its host and outlive the plugin") {
+    const std::error_code code = LoadedPlugin()->error_code(Errc::locked);
+    CHECK(code == Errc::locked);
+    CHECK(code.message() == "locked");
+}
+
 TEST_CASE("a pin in a plugin belongs to its own thread") {
     const LoadedPlugin plugin;
     Epochs<threads::Many> epochs;

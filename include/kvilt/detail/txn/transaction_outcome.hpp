@@ -31,12 +31,12 @@ inline constexpr bool is_unexpected<std::unexpected<E>> = true;
 // Matches types that exist to report errors. The category() test matches std::error_code, std::error_condition and
 // their Boost equivalents. The ok() test matches the Status types of Abseil, gRPC, LevelDB and RocksDB.
 template <class T>
-concept ErrorLike = std::same_as<T, Error> || std::same_as<T, Errc> || std::same_as<T, std::exception_ptr> ||
-                    std::convertible_to<T*, const std::exception*> || is_unexpected<T> ||
-                    std::is_error_code_enum_v<T> || std::is_error_condition_enum_v<T> ||
-                    requires(const T& code) { code.category().message(code.value()); } || requires(const T& status) {
-                        { status.ok() } -> std::same_as<bool>;
-                    };
+concept ErrorLike =
+    std::same_as<T, Error> || std::same_as<T, std::exception_ptr> || std::convertible_to<T*, const std::exception*> ||
+    is_unexpected<T> || std::is_error_code_enum_v<T> || std::is_error_condition_enum_v<T> ||
+    requires(const T& code) { code.category().message(code.value()); } || requires(const T& status) {
+        { status.ok() } -> std::same_as<bool>;
+    };
 
 // True if a T can carry an error that flatten() would miss, either directly or inside an optional, variant, pair or
 // tuple. A container of errors does not count, because it may be an ordinary result, such as a list of the rows that an

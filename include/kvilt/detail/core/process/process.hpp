@@ -60,6 +60,8 @@ struct Process {
     // Held while an object is created on first use.
     alignas(64) SpinLock creating{};
     void* directory_locks = nullptr;                  // see PosixDirectoryLock
+    std::atomic<const void*> error_category{nullptr}; // see make_error_code()
+    alignas(void*) std::byte error_category_storage[2 * sizeof(void*)]{};
     std::atomic<std::int64_t> expired_leases{0};      // see WorkTimer
     std::atomic<std::uint64_t> last_thread_id{0};     // see ThreadState
     std::atomic<std::uint64_t> thread_numbers[256]{}; // see ThreadNumber
