@@ -17,6 +17,7 @@
 #include <algorithm>
 #include <atomic>
 #include <future>
+#include <thread>
 
 using namespace kvilt;
 using namespace kvilt::testing;

@@ -10,6 +10,7 @@
 #include <memory>
 #include <mutex>
 #include <sstream>
+#include <thread>
 
 using namespace kvilt;
 using namespace kvilt::testing;

@@ -17,10 +17,10 @@
 #include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/core/schema_check.hpp>
+#include <kvilt/detail/env/os/chrono.hpp>
 
 #include <concepts>
 #include <memory>
-#include <mutex> // provides the std::chrono duration types, and compiles faster than <chrono>
 #include <optional>
 #include <span>
 #include <string>

@@ -8,10 +8,10 @@
 #include <kvilt/core/duration.hpp>
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/write_options.hpp>
+#include <kvilt/detail/env/os/chrono.hpp>
 #include <kvilt/detail/env/system_clock.hpp>
 
 #include <algorithm>
-#include <condition_variable> // declares the std::chrono clocks, and compiles faster than <chrono>
 #include <optional>
 
 namespace kvilt::inline KVILT_ABI {

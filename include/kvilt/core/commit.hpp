@@ -7,8 +7,8 @@
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/env/os/chrono.hpp>
 
-#include <condition_variable> // provides the clocks, and compiles faster than <chrono>
 #include <optional>
 #include <string>
 #include <type_traits>

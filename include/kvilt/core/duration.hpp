@@ -6,11 +6,11 @@
 
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/core/floats.hpp>
+#include <kvilt/detail/env/os/chrono.hpp>
 
 #include <algorithm>
 #include <cstdint>
 #include <limits>
-#include <mutex> // provides the clocks, and compiles faster than <chrono>
 #include <ratio>
 #include <type_traits>
 

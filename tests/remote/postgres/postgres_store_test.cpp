@@ -19,6 +19,7 @@
 #include <barrier>
 #include <future>
 #include <random>
+#include <thread>
 
 using namespace kvilt;
 using namespace kvilt::testing;

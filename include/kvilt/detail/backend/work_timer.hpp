@@ -3,10 +3,10 @@
 #pragma once
 
 #include <kvilt/detail/core/process/process.hpp>
+#include <kvilt/detail/env/os/chrono.hpp>
 
 #include <algorithm>
 #include <atomic>
-#include <mutex> // provides the clocks, and compiles faster than <chrono>
 
 namespace kvilt::inline KVILT_ABI::detail {
 

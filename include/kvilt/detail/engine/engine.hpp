@@ -18,10 +18,10 @@
 #include <kvilt/detail/engine/read/scan.hpp>
 #include <kvilt/detail/engine/recovery.hpp>
 #include <kvilt/detail/engine/write/range_eraser.hpp>
+#include <kvilt/detail/env/os/chrono.hpp>
 
 #include <algorithm>
 #include <concepts>
-#include <condition_variable> // provides the durations, and compiles faster than <chrono>
 #include <memory>
 #include <mutex>
 #include <optional>

@@ -1,10 +1,10 @@
 // The deadline of a remote call.
 #pragma once
 
+#include <kvilt/detail/env/os/chrono.hpp>
 #include <kvilt/detail/remote/namespaces.hpp>
 
 #include <algorithm>
-#include <condition_variable> // provides the clocks, and compiles faster than <chrono>
 
 namespace kvilt::inline KVILT_ABI::remote::detail {
 

@@ -2,13 +2,13 @@
 // docs/decisions/0067-request-whole-ranges-of-mapped-sstables-that-are-not-in-memory.md
 #pragma once
 
+#include <kvilt/detail/env/os/chrono.hpp>
 #include <kvilt/env/clock.hpp>
 #include <kvilt/env/file_system.hpp>
 
 #include <algorithm>
 #include <atomic>
 #include <cstdint>
-#include <mutex> // provides the std::chrono duration types, and compiles faster than <chrono>
 
 namespace kvilt::inline KVILT_ABI::detail::sstable {
 

@@ -12,10 +12,10 @@
 #include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/env/os/chrono.hpp>
 #include <kvilt/front/snapshot.hpp>
 
 #include <algorithm>
-#include <chrono>
 #include <map>
 #include <optional>
 #include <span>

@@ -2,11 +2,11 @@
 #pragma once
 
 #include <kvilt/detail/core/namespaces.hpp>
+#include <kvilt/detail/env/os/chrono.hpp>
 #include <kvilt/detail/env/os/scheduling.hpp>
 
 #include <algorithm>
 #include <cstdint>
-#include <mutex> // provides the std::chrono clocks, and compiles faster than <chrono>
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 

@@ -19,9 +19,9 @@
 
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/env/no_wait.hpp>
+#include <kvilt/detail/env/os/chrono.hpp>
 
 #include <atomic>
-#include <condition_variable> // provides the clocks, and compiles faster than <chrono>
 #include <cstdint>
 #include <mutex>
 

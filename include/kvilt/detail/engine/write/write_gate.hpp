@@ -7,10 +7,11 @@
 #include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/core/process/process.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
+#include <kvilt/detail/env/os/chrono.hpp>
 
 #include <algorithm>
 #include <atomic>
-#include <condition_variable> // provides the clocks, and compiles faster than <chrono>
+#include <condition_variable>
 #include <cstdint>
 #include <mutex>
 #include <utility>

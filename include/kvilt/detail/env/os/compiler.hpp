@@ -22,6 +22,9 @@
 #if defined(__GNUC__) || defined(__clang__)
 #define KVILT_GNU
 #endif
+#ifdef __GLIBCXX__
+#define KVILT_LIBSTDCXX
+#endif
 #if defined(KVILT_GNU) && !defined(KVILT_WITHOUT_BUILTINS)
 #define KVILT_BUILTINS
 #endif
@@ -112,7 +115,7 @@
 // ---- Expressions.
 
 #ifdef KVILT_GNU
-#define KVILT_FUNCTION_SIGNATURE __PRETTY_FUNCTION__ // parsed in detail/codec/signatures.hpp
+#define KVILT_FUNCTION_SIGNATURE __PRETTY_FUNCTION__ // parsed in detail/core/reflection/signatures.hpp
 #define KVILT_FRAME_ADDRESS() __builtin_frame_address(0)
 #else
 #define KVILT_FUNCTION_SIGNATURE __FUNCSIG__

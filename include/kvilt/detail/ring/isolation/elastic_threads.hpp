@@ -4,6 +4,7 @@
 #include <kvilt/detail/ring/isolation/steady_time.hpp>
 #include <kvilt/env/thread_executor.hpp>
 
+#include <condition_variable>
 #include <vector>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {

@@ -6,6 +6,7 @@
 #include <kvilt/detail/ring/protocol/owned_message.hpp>
 
 #include <atomic>
+#include <condition_variable>
 #include <deque>
 #include <memory>
 

@@ -16,6 +16,7 @@
 #include <kvilt/detail/ring/protocol/refuse_when_down.hpp>
 #include <kvilt/env/network.hpp>
 
+#include <condition_variable>
 #include <deque>
 #include <vector>
 

@@ -2,9 +2,10 @@
 #pragma once
 
 #include <kvilt/core/duration.hpp>
+#include <kvilt/detail/env/os/chrono.hpp>
 
 #include <algorithm>
-#include <condition_variable> // provides the clocks, and compiles faster than <chrono>
+#include <condition_variable>
 #include <cstdint>
 #include <mutex>
 
