@@ -43,7 +43,7 @@ typename S::Options store_options(const DatabaseOptions& options, const compress
         chosen.log.sync_interval = options.sync_interval;
     }
     if (options.sync_every_write) chosen.log.sync = Sync::every_write;
-    engine::OpenOptions::of(options).copy_to(chosen);
+    OpenOptions::of(options).copy_to(chosen);
     return chosen;
 }
 

@@ -38,7 +38,7 @@ inline constexpr kvilt::Capabilities with_calls{
 class FeatureTable {
 public:
     explicit FeatureTable(bool of_calls) : start_(of_calls ? "| Calls |" : "| Guarantees |") {
-        for (std::size_t n = 0; n < kvilt::detail::codec::enumerator_names<kvilt::Capability>.size(); ++n)
+        for (std::size_t n = 0; n < kvilt::detail::reflection::count_enumerators<kvilt::Capability>(); ++n)
             if (const auto one = static_cast<kvilt::Capability>(n); with_calls.has(one) == of_calls)
                 columns_.push_back(one);
     }

@@ -10,6 +10,7 @@
 #include "fault_planted.hpp"
 #include "redis/redis_servers.hpp"
 #include "server_faults.hpp"
+#include <thread>
 
 using namespace kvilt;
 using namespace kvilt::testing;

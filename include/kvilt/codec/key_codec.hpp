@@ -70,6 +70,10 @@ struct KeyCodec<T> {
             "ambiguous. Pass std::string_view(key), make the conversion explicit, or specialize kvilt::KeyCodec.");
     };
 };
+
+template <class T>
+    requires(!detail::CodableKey<T> && detail::codec::OversizedStruct<T>)
+struct detail::NeedsKeyCodec<T> : detail::codec::TooManyMembers<T> {};
 /// @endcond
 
 } // namespace kvilt::inline KVILT_ABI

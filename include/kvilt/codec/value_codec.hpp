@@ -130,6 +130,10 @@ struct ValueCodec<T> {
         return detail::codec::refuse_member<T>(detail::codec::is_part_of_value, members...);
     }))::type;
 };
+
+template <class T>
+    requires(!detail::CodableValue<T> && detail::codec::OversizedStruct<T>)
+struct detail::NeedsValueCodec<T> : detail::codec::TooManyMembers<T> {};
 /// @endcond
 
 } // namespace kvilt::inline KVILT_ABI

@@ -5,8 +5,9 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/compose/composition.hpp>
-#include <kvilt/detail/codec/enumerator_names.hpp>
 #include <kvilt/detail/compose/option_text.hpp>
+#include <kvilt/detail/core/open_options.hpp>
+#include <kvilt/detail/core/reflection/enumerators.hpp>
 
 #include <boost/hana/for_each.hpp>
 
@@ -19,9 +20,9 @@ template <std::same_as<Capabilities> Set = Capabilities>
 std::string to_string(Set set) {
     std::string text;
     const auto add = [&]<class Enum>(Enum) {
-        std::uint8_t number = 0;
-        for (const std::string_view name : detail::codec::enumerator_names<Enum>)
-            if (set.has(Enum{number++})) text.append(text.empty() ? "" : ", ").append(name);
+        for (std::uint8_t number = 0; number < detail::reflection::count_enumerators<Enum>(); ++number)
+            if (set.has(Enum{number}))
+                text.append(text.empty() ? "" : ", ").append(detail::reflection::enumerator_at<Enum>(number));
     };
     add(Capability());
     add(ext::Trait());
@@ -80,10 +81,7 @@ std::string describe(const typename S::Options& options) {
     });
     line("memory_bytes_max", options.memory_bytes_max);
     if constexpr (std::is_same_v<decltype(options.metrics), bool>) line("metrics", options.metrics);
-    line("read_only", options.read_only);
-    line("create", options.create);
-    line("error_if_exists", options.error_if_exists);
-    line("lock_timeout", options.lock_timeout);
+    detail::for_each_field(detail::OpenOptions::of(options), line);
     return text;
 }
 
@@ -96,7 +94,7 @@ using compose::describe;
 /// Returns the name of `capability`, such as "ordered_keys".
 template <std::same_as<Capability> Enum>
 constexpr std::string_view name_of(Enum capability) noexcept {
-    return detail::codec::enumerator_names<Enum>[static_cast<std::size_t>(capability)];
+    return detail::reflection::enumerator_name(capability);
 }
 
 } // namespace kvilt::inline KVILT_ABI

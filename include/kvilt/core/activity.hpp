@@ -3,7 +3,6 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
-#include <cstddef>
 #include <cstdint>
 
 namespace kvilt::inline KVILT_ABI {
@@ -25,13 +24,6 @@ enum class StallCause : std::uint8_t {
     /// The operation waited for the disk to make writes durable.
     sync,
 };
-
-namespace detail {
-
-/// The number of StallCause values.
-inline constexpr std::size_t stall_causes = 7;
-
-} // namespace detail
 
 /// A kind of background work.
 enum class BackgroundTask : std::uint8_t {

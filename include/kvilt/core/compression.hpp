@@ -5,6 +5,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/bytes.hpp>
+#include <kvilt/detail/core/reflection/enumerators.hpp>
 
 #include <cstdint>
 #include <string>
@@ -22,10 +23,7 @@ enum class Kind : std::uint8_t {
 inline constexpr std::uint8_t kinds = 3;
 
 /// Returns the lowercase name of an algorithm, such as `"lz4"`.
-constexpr std::string_view name_of(Kind kind) noexcept {
-    constexpr std::string_view names[] = {"none", "lz4", "zstd"};
-    return names[static_cast<std::size_t>(kind)];
-}
+constexpr std::string_view name_of(Kind kind) noexcept { return detail::reflection::enumerator_name(kind); }
 
 /// A set of compression algorithms, for code that chooses among them at run time. See Libraries.
 class Codecs {

@@ -3,6 +3,8 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/detail/core/reflection/enumerators.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <string_view>
@@ -22,8 +24,7 @@ enum class ConsistencyLevel : std::uint8_t {
 
 /// Returns the name of `level`, such as "quorum".
 constexpr std::string_view name_of(ConsistencyLevel level) noexcept {
-    constexpr std::string_view names[] = {"standard", "one", "two", "quorum", "all", "linearizable"};
-    return names[static_cast<std::size_t>(level)];
+    return detail::reflection::enumerator_name(level);
 }
 
 namespace ext {

@@ -4,6 +4,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/core/reflection/enumerators.hpp>
 #include <kvilt/detail/core/requirements.hpp>
 
 #include <concepts>
@@ -23,10 +24,7 @@ enum class Slot : std::uint8_t {
 };
 
 /// Returns the name of `slot`, such as "memtable".
-constexpr std::string_view name_of(Slot slot) noexcept {
-    constexpr std::string_view names[] = {"memtable", "log", "table", "partition", "replication", "conflict"};
-    return names[static_cast<std::size_t>(slot)];
-}
+constexpr std::string_view name_of(Slot slot) noexcept { return detail::reflection::enumerator_name(slot); }
 
 /// An operation or guarantee of a store. Test for one with `MyStore::has<Capability::snapshots>`.
 ///

@@ -75,33 +75,9 @@ struct Stats {
     /// Returns the memory used by the memtables, the log, old versions and the block cache.
     std::uint64_t memory_bytes() const noexcept { return memtable_bytes + log_bytes + snapshot_bytes + cache_bytes; }
 
-    /// Calls `visit(name, value)` for each numeric field of `self` except `shards`.
+    /// Calls `visit(name, value)` for each numeric field of `self`, in the order of their declaration.
     template <class Self, class Visitor>
-    static void for_each(Self& self, Visitor visit) {
-        visit("memtable_keys", self.memtable_keys);
-        visit("memtable_bytes", self.memtable_bytes);
-        visit("frozen_memtables", self.frozen_memtables);
-        visit("log_bytes", self.log_bytes);
-        visit("log_disk_bytes", self.log_disk_bytes);
-        visit("live_bytes", self.live_bytes);
-        visit("snapshot_bytes", self.snapshot_bytes);
-        visit("sstables", self.sstables);
-        visit("runs", self.runs);
-        visit("sstable_bytes", self.sstable_bytes);
-        visit("sstable_entries", self.sstable_entries);
-        visit("sstable_tombstones", self.sstable_tombstones);
-        visit("compaction_debt_bytes", self.compaction_debt_bytes);
-        visit("cache_bytes", self.cache_bytes);
-        visit("cache_hits", self.cache_hits);
-        visit("cache_misses", self.cache_misses);
-        visit("snapshots", self.snapshots);
-        visit("sequence", self.sequence);
-        visit("flushes", self.flushes);
-        visit("compactions", self.compactions);
-        visit("cleaned_segments", self.cleaned_segments);
-        visit("stalls", self.stalls);
-        visit("recovery_bytes_cut", self.recovery_bytes_cut);
-    }
+    static void for_each(Self& self, Visitor visit);
 
     /// Adds the statistics of another shard to these.
     KVILT_DECL void add(const Stats& other);
@@ -119,6 +95,48 @@ struct Stats {
         return stream;
     }
 };
+
+/// @cond
+namespace detail {
+
+// Reflection would make every store 1.5 % slower to compile, so only a test uses it, to check this table.
+inline constexpr struct StatsField {
+    const char* name;
+    std::uint64_t Stats::* value;
+} stats_fields[] = {
+    {"memtable_keys", &Stats::memtable_keys},
+    {"memtable_bytes", &Stats::memtable_bytes},
+    {"frozen_memtables", &Stats::frozen_memtables},
+    {"log_bytes", &Stats::log_bytes},
+    {"log_disk_bytes", &Stats::log_disk_bytes},
+    {"live_bytes", &Stats::live_bytes},
+    {"snapshot_bytes", &Stats::snapshot_bytes},
+    {"sstables", &Stats::sstables},
+    {"runs", &Stats::runs},
+    {"sstable_bytes", &Stats::sstable_bytes},
+    {"sstable_entries", &Stats::sstable_entries},
+    {"sstable_tombstones", &Stats::sstable_tombstones},
+    {"compaction_debt_bytes", &Stats::compaction_debt_bytes},
+    {"cache_bytes", &Stats::cache_bytes},
+    {"cache_hits", &Stats::cache_hits},
+    {"cache_misses", &Stats::cache_misses},
+    {"snapshots", &Stats::snapshots},
+    {"sequence", &Stats::sequence},
+    {"flushes", &Stats::flushes},
+    {"compactions", &Stats::compactions},
+    {"cleaned_segments", &Stats::cleaned_segments},
+    {"stalls", &Stats::stalls},
+    {"recovery_bytes_cut", &Stats::recovery_bytes_cut},
+    {"shards", &Stats::shards},
+};
+
+} // namespace detail
+
+template <class Self, class Visitor>
+void Stats::for_each(Self& self, Visitor visit) {
+    for (const detail::StatsField& field : detail::stats_fields) visit(field.name, self.*field.value);
+}
+/// @endcond
 
 } // namespace kvilt::inline KVILT_ABI
 

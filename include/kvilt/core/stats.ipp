@@ -2,16 +2,12 @@
 #pragma once
 
 #include <kvilt/core/stats.hpp>
+#include <kvilt/detail/core/prometheus_text.hpp>
 
 namespace kvilt::inline KVILT_ABI {
 
 KVILT_DECL void Stats::add(const Stats& other) {
-    std::uint64_t values[32];
-    std::size_t count = 0;
-    for_each(other, [&](std::string_view, std::uint64_t value) { values[count++] = value; });
-    count = 0;
-    for_each(*this, [&](std::string_view, std::uint64_t& value) { value += values[count++]; });
-    shards += other.shards;
+    for (const detail::StatsField& field : detail::stats_fields) this->*field.value += other.*field.value;
     writable = writable && other.writable;
     if (last_error.empty()) last_error = other.last_error;
 }
@@ -21,22 +17,20 @@ KVILT_DECL std::string Stats::to_string() const {
     for_each(*this, [&](std::string_view name, std::uint64_t value) {
         text.append(name).append(" ").append(std::to_string(value)).append("\n");
     });
-    text.append("shards ").append(std::to_string(shards)).append("\n");
     text.append("writable ").append(writable ? "yes" : "no").append("\n");
     if (!last_error.empty()) text.append("last_error ").append(last_error).append("\n");
     return text;
 }
 
 KVILT_DECL std::string Stats::prometheus(std::string_view prefix) const {
-    std::string text;
+    detail::PrometheusText text(prefix);
     const auto gauge = [&](std::string_view name, std::uint64_t value) {
-        text.append("# TYPE ").append(prefix).append(name).append(" gauge\n");
-        text.append(prefix).append(name).append(" ").append(std::to_string(value)).append("\n");
+        text.begin(name, "gauge");
+        text.count({}, value);
     };
     for_each(*this, gauge);
-    gauge("shards", shards);
     gauge("writable", writable ? 1 : 0);
-    return text;
+    return text.take();
 }
 
 } // namespace kvilt::inline KVILT_ABI

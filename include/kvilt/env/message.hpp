@@ -7,6 +7,7 @@
 #include <kvilt/core/node_id.hpp>
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/storage/record.hpp>
+#include <kvilt/detail/core/reflection/enumerators.hpp>
 
 #include <optional>
 #include <span>
@@ -99,29 +100,7 @@ enum class MessageKind : std::uint8_t {
 };
 
 /// Returns the name of the enumerator, such as `"read_page"`.
-constexpr const char* name_of(MessageKind kind) noexcept {
-    constexpr const char* names[] = {"reply",
-                                     "read",
-                                     "write",
-                                     "update",
-                                     "read_page",
-                                     "digests",
-                                     "keys",
-                                     "exchange",
-                                     "list_tombstones",
-                                     "confirm_tombstones",
-                                     "fence",
-                                     "drop_tombstones",
-                                     "group_status",
-                                     "request_vote",
-                                     "begin_term",
-                                     "append_write",
-                                     "read_catch_up",
-                                     "apply_catch_up",
-                                     "read_members",
-                                     "adopt_members"};
-    return names[static_cast<std::size_t>(kind)];
-}
+constexpr std::string_view name_of(MessageKind kind) noexcept { return detail::reflection::enumerator_name(kind); }
 
 /// A request or reply between two nodes. MessageKind describes which fields each request uses.
 ///

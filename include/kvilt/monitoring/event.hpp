@@ -6,6 +6,7 @@
 
 #include <kvilt/core/activity.hpp>
 #include <kvilt/core/duration.hpp>
+#include <kvilt/detail/core/reflection/enumerators.hpp>
 
 #include <array>
 #include <cstdint>
@@ -36,31 +37,11 @@ enum class EventKind : std::uint8_t {
     resumed,
 };
 
-namespace detail {
-
-/// The name of each EventKind, indexed by its value.
-inline constexpr std::array<std::string_view, 9> event_names{"opened", "flush", "compaction", "cleaning", "load",
-                                                             "stall",  "error", "read_only",  "resumed"};
-
-} // namespace detail
-
 /// Returns the name of `kind`, such as "flush".
-constexpr std::string_view name_of(EventKind kind) noexcept {
-    return detail::event_names[static_cast<std::size_t>(kind)];
-}
-
-namespace detail {
-
-/// The name of each StallCause, indexed by its value.
-inline constexpr std::array<std::string_view, stall_causes> stall_names{
-    "memtables_full", "compaction_behind", "cleaning_behind", "device_full", "log_file", "maintenance", "sync"};
-
-} // namespace detail
+constexpr std::string_view name_of(EventKind kind) noexcept { return detail::reflection::enumerator_name(kind); }
 
 /// Returns the name of `cause`, such as "memtables_full".
-constexpr std::string_view name_of(StallCause cause) noexcept {
-    return detail::stall_names[static_cast<std::size_t>(cause)];
-}
+constexpr std::string_view name_of(StallCause cause) noexcept { return detail::reflection::enumerator_name(cause); }
 
 /// A kind of operation, on a store or on its maps and tables, whose latency a monitored store measures.
 enum class StoreCall : std::uint8_t {
@@ -88,16 +69,15 @@ enum class StoreCall : std::uint8_t {
 
 namespace detail {
 
-/// The name of each StoreCall, indexed by its value.
-inline constexpr std::array<std::string_view, 10> call_names{
-    "get", "get_many", "put", "erase", "compare_and_set", "batch", "transaction", "scan", "scan_step", "sync"};
+// The number of values of each enum that indexes an array of Metrics.
+inline constexpr std::size_t store_calls = reflection::count_enumerators<StoreCall>();
+inline constexpr std::size_t stall_causes = reflection::count_enumerators<StallCause>();
+inline constexpr std::size_t background_tasks = reflection::count_enumerators<BackgroundTask>();
 
 } // namespace detail
 
 /// Returns the name of `call`, such as "get".
-constexpr std::string_view name_of(StoreCall call) noexcept {
-    return detail::call_names[static_cast<std::size_t>(call)];
-}
+constexpr std::string_view name_of(StoreCall call) noexcept { return detail::reflection::enumerator_name(call); }
 
 /// The outcome of looking up a key in one SSTable. With effective filters, `not_found` is rare.
 enum class TableSearch : std::uint8_t {
@@ -111,10 +91,8 @@ enum class TableSearch : std::uint8_t {
 
 namespace detail {
 
-/// The name of each TableSearch outcome, indexed by its value.
-inline constexpr std::array<std::string_view, 3> search_names{"found", "skipped", "not_found"};
 /// A count for each TableSearch outcome, indexed by its value.
-using TableSearches = std::array<std::uint64_t, search_names.size()>;
+using TableSearches = std::array<std::uint64_t, reflection::count_enumerators<TableSearch>()>;
 
 } // namespace detail
 

@@ -7,6 +7,7 @@
 #include <kvilt/core/error.hpp>
 #include <kvilt/core/histogram.hpp>
 #include <kvilt/core/stats.hpp>
+#include <kvilt/detail/core/prometheus_text.hpp>
 #include <kvilt/monitoring/event.hpp>
 
 #include <array>
@@ -21,9 +22,6 @@ namespace kvilt::inline KVILT_ABI {
 
 namespace detail {
 
-/// The name of each BackgroundTask, indexed by its value.
-inline constexpr std::array<std::string_view, 4> task_names{"flush", "compaction", "cleaning", "load"};
-
 /// The size of Metrics::errors, which is indexed by Errc value.
 inline constexpr std::size_t error_codes = [] {
     // Count the codes that name_of() has a name for. The compiler checks that name_of() handles every Errc, so the
@@ -33,48 +31,12 @@ inline constexpr std::size_t error_codes = [] {
     return code;
 }();
 
-// Writes the text format of Prometheus, version 0.0.4.
-class PrometheusText {
-public:
-    using Labels = std::initializer_list<std::pair<std::string_view, std::string_view>>;
-
-    explicit PrometheusText(std::string_view prefix) : prefix_(prefix) {}
-
-    // Starts a metric family. Its samples follow.
-    void begin(std::string_view name, std::string_view type, std::string_view help) {
-        name_ = std::string(prefix_).append(name);
-        text_.append("# HELP ").append(name_).append(" ").append(help).append("\n");
-        text_.append("# TYPE ").append(name_).append(" ").append(type).append("\n");
-    }
-    void sample(Labels labels, double value, std::string_view suffix = {}) {
-        text_.append(name_).append(suffix);
-        char before = '{';
-        for (const auto& [label, content] : labels) {
-            if (content.empty()) continue; // Prometheus treats an empty label as absent
-            text_.append(1, before).append(label).append("=\"").append(content).append("\"");
-            before = ',';
-        }
-        text_.append(before == ',' ? "} " : " ").append(number(value)).append("\n");
-    }
-    void count(Labels labels, std::uint64_t value, std::string_view suffix = {}) {
-        sample(labels, static_cast<double>(value), suffix);
-    }
-    // Writes a histogram with one bucket per power of two, from 256 ns to 17 s.
-    KVILT_DECL void histogram(std::string_view label, std::string_view content, const Histogram& histogram);
-    // Writes the whole family of error counters.
-    KVILT_DECL void errors(const std::array<std::uint64_t, error_codes>& counts);
-
-    static double seconds(std::chrono::duration<double> time) noexcept { return time.count(); }
-
-    std::string take() noexcept { return std::move(text_); }
-
-private:
-    KVILT_DECL static std::string number(double value);
-
-    std::string_view prefix_;
-    std::string name_{};
-    std::string text_{};
-};
+// Formats a time as the value of a sample.
+KVILT_DECL std::string seconds_text(std::chrono::duration<double> time);
+// Writes a histogram with one bucket per power of two, from 256 ns to 17 s.
+KVILT_DECL void write_histogram(PrometheusText& text, PrometheusText::Label label, const Histogram& histogram);
+// Writes the whole family of error counters.
+KVILT_DECL void write_errors(PrometheusText& text, const std::array<std::uint64_t, error_codes>& counts);
 
 } // namespace detail
 
@@ -83,13 +45,13 @@ private:
 /// Use `operator[]` to look up a metric: `metrics[StoreCall::get].percentile(0.99)`.
 struct Metrics {
     /// The latency of operations, indexed by StoreCall.
-    std::array<Histogram, detail::call_names.size()> calls{};
+    std::array<Histogram, detail::store_calls> calls{};
     /// The duration of stalls, indexed by StallCause.
     std::array<Histogram, detail::stall_causes> waits{};
     /// The time that threads spent working on each background task, indexed by BackgroundTask.
-    std::array<Histogram, detail::task_names.size()> tasks{};
+    std::array<Histogram, detail::background_tasks> tasks{};
     /// The bytes that background tasks wrote to SSTables, indexed by BackgroundTask.
-    std::array<std::uint64_t, detail::task_names.size()> task_bytes{};
+    std::array<std::uint64_t, detail::background_tasks> task_bytes{};
     /// The number of errors from operations and background work, indexed by Errc.
     std::array<std::uint64_t, detail::error_codes> errors{};
     /// The outcomes of point lookups in individual SSTables, indexed by TableSearch.

@@ -5,25 +5,23 @@
 
 namespace kvilt::inline KVILT_ABI::detail {
 
-KVILT_DECL void PrometheusText::histogram(std::string_view label, std::string_view content,
-                                          const Histogram& histogram) {
-    for (std::chrono::nanoseconds limit = 256ns; limit < 20s; limit *= 2)
-        count({{label, content}, {"le", number(seconds(limit))}}, histogram.count_within(limit), "_bucket");
-    count({{label, content}, {"le", "+Inf"}}, histogram.count(), "_bucket");
-    sample({{label, content}}, seconds(histogram.sum), "_sum");
-    count({{label, content}}, histogram.count(), "_count");
-}
-
-KVILT_DECL void PrometheusText::errors(const std::array<std::uint64_t, error_codes>& counts) {
-    begin("errors_total", "counter", "Errors from operations and background tasks, by kind.");
-    for (std::size_t code = 1; code < error_codes; ++code)
-        count({{"kind", name_of(static_cast<Errc>(code))}}, counts[code]);
-}
-
-KVILT_DECL std::string PrometheusText::number(double value) {
+KVILT_DECL std::string seconds_text(std::chrono::duration<double> time) {
     std::array<char, 32> digits;
-    const auto end = std::to_chars(digits.data(), digits.data() + digits.size(), value);
-    return {digits.data(), end.ptr};
+    return {digits.data(), std::to_chars(digits.data(), digits.data() + digits.size(), time.count()).ptr};
+}
+
+KVILT_DECL void write_histogram(PrometheusText& text, PrometheusText::Label label, const Histogram& histogram) {
+    for (std::chrono::nanoseconds limit = 256ns; limit < 20s; limit *= 2)
+        text.count({label, {"le", seconds_text(limit)}}, histogram.count_within(limit), "_bucket");
+    text.count({label, {"le", "+Inf"}}, histogram.count(), "_bucket");
+    text.sample({label}, seconds_text(histogram.sum), "_sum");
+    text.count({label}, histogram.count(), "_count");
+}
+
+KVILT_DECL void write_errors(PrometheusText& text, const std::array<std::uint64_t, error_codes>& counts) {
+    text.begin("errors_total", "counter", "Errors from operations and background tasks, by kind.");
+    for (std::size_t code = 1; code < error_codes; ++code)
+        text.count({{"kind", name_of(static_cast<Errc>(code))}}, counts[code]);
 }
 
 } // namespace kvilt::inline KVILT_ABI::detail
@@ -46,18 +44,18 @@ KVILT_DECL std::string Metrics::to_string() const {
     const auto us = [](std::chrono::nanoseconds time) {
         return std::to_string(time.count() / 1000) + "." + std::to_string(time.count() / 100 % 10);
     };
-    const auto part = [&](std::string title, const auto& names, const auto& histograms) {
-        for (std::size_t n = 0; n < names.size(); ++n) {
+    const auto part = [&](std::string title, auto name_at, const auto& histograms) {
+        for (std::size_t n = 0; n < histograms.size(); ++n) {
             const Histogram& one = histograms[n];
             if (one.count() == 0) continue;
             if (!title.empty()) row({std::exchange(title, {}), "count", "p50 us", "p99 us", "p99.9 us", "max us"});
-            row({std::string(names[n]), std::to_string(one.count()), us(one.percentile(0.5)), us(one.percentile(0.99)),
-                 us(one.percentile(0.999)), us(one.longest())});
+            row({std::string(name_at(n)), std::to_string(one.count()), us(one.percentile(0.5)),
+                 us(one.percentile(0.99)), us(one.percentile(0.999)), us(one.longest())});
         }
     };
-    part("call", detail::call_names, calls);
-    part("wait", detail::stall_names, waits);
-    part("task", detail::task_names, tasks);
+    part("call", &detail::reflection::enumerator_at<StoreCall>, calls);
+    part("wait", &detail::reflection::enumerator_at<StallCause>, waits);
+    part("task", &detail::reflection::enumerator_at<BackgroundTask>, tasks);
     return text;
 }
 
@@ -70,32 +68,33 @@ KVILT_DECL std::string Metrics::prometheus(std::string_view prefix) const {
 }
 
 KVILT_DECL void Metrics::write_latencies(detail::PrometheusText& text) const {
-    const auto all = [&](std::string_view label, const auto& names, const auto& histograms) {
-        for (std::size_t n = 0; n < names.size(); ++n) text.histogram(label, names[n], histograms[n]);
+    const auto all = [&](std::string_view label, auto name_at, const auto& histograms) {
+        for (std::size_t n = 0; n < histograms.size(); ++n)
+            detail::write_histogram(text, {label, name_at(n)}, histograms[n]);
     };
     text.begin("call_duration_seconds", "histogram", "Latency of store operations.");
-    all("call", detail::call_names, calls);
+    all("call", &detail::reflection::enumerator_at<StoreCall>, calls);
     text.begin("wait_duration_seconds", "histogram", "Duration of stalls, by cause.");
-    all("cause", detail::stall_names, waits);
+    all("cause", &detail::reflection::enumerator_at<StallCause>, waits);
     text.begin("task_duration_seconds", "histogram", "Time spent on background tasks, by task.");
-    all("task", detail::task_names, tasks);
+    all("task", &detail::reflection::enumerator_at<BackgroundTask>, tasks);
 }
 
 KVILT_DECL void Metrics::write_counts(detail::PrometheusText& text) const {
     text.begin("task_written_bytes_total", "counter", "Bytes written to SSTables by background tasks.");
-    for (std::size_t n = 0; n < detail::task_names.size(); ++n)
-        text.count({{"task", detail::task_names[n]}}, task_bytes[n]);
-    text.errors(errors);
+    for (std::size_t n = 0; n < task_bytes.size(); ++n)
+        text.count({{"task", detail::reflection::enumerator_at<BackgroundTask>(n)}}, task_bytes[n]);
+    detail::write_errors(text, errors);
     text.begin("sstable_searches_total", "counter", "Point lookups in individual SSTables, by outcome.");
-    for (std::size_t n = 0; n < detail::search_names.size(); ++n)
-        text.count({{"result", detail::search_names[n]}}, searches[n]);
+    for (std::size_t n = 0; n < searches.size(); ++n)
+        text.count({{"result", detail::reflection::enumerator_at<TableSearch>(n)}}, searches[n]);
     text.begin("cache_lookups_total", "counter", "Block cache lookups.");
     text.count({{"result", "hit"}}, stats.cache_hits);
     text.count({{"result", "miss"}}, stats.cache_misses);
     text.begin("lost_events_total", "counter", "Events dropped because the hook was too slow.");
     text.count({}, lost_events);
     text.begin("oldest_snapshot_age_seconds", "gauge", "Age of the oldest snapshot or scan; 0 if there is none.");
-    text.sample({}, detail::PrometheusText::seconds(oldest_snapshot_age));
+    text.sample({}, detail::seconds_text(oldest_snapshot_age));
 }
 
 KVILT_DECL void Metrics::write_sizes(detail::PrometheusText& text) const {

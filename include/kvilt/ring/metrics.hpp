@@ -16,7 +16,7 @@ struct RingMetrics {
     ///
     /// `get_many` and `scan` do not occur. A `scan_step` is the request for one page of a shard.
     /// A call that makes several requests, such as `get_many()` or `update()`, counts once for each.
-    std::array<Histogram, detail::call_names.size()> calls{};
+    std::array<Histogram, detail::store_calls> calls{};
     /// The number of failed requests, indexed by Errc. A replica's error does not count if the request succeeded.
     std::array<std::uint64_t, detail::error_codes> errors{};
     std::vector<NodeStatus> nodes{};       ///< The result of ClusterAdmin::nodes().

@@ -16,8 +16,8 @@ KVILT_DECL std::string RingMetrics::prometheus(std::string_view prefix) const {
     detail::PrometheusText text(prefix);
     text.begin("call_duration_seconds", "histogram", "Latency of store operations.");
     for (const StoreCall call : {get, put, erase, scan_step, sync})
-        text.histogram("call", name_of(call), (*this)[call]);
-    text.errors(errors);
+        detail::write_histogram(text, {"call", name_of(call)}, (*this)[call]);
+    detail::write_errors(text, errors);
     const auto one = [&](std::string_view name, std::string_view help, std::uint64_t value) {
         text.begin(name, name.ends_with("_total") ? "counter" : "gauge", help);
         text.count({}, value);
@@ -35,7 +35,7 @@ KVILT_DECL void RingMetrics::write_nodes(detail::PrometheusText& text) const {
     const auto each = [&](std::string_view name, std::string_view help, auto value) {
         text.begin(name, name.ends_with("_total") ? "counter" : "gauge", help);
         for (const NodeStatus& node : nodes)
-            text.sample({{"node", std::to_string(node.node.number)}}, static_cast<double>(std::invoke(value, node)));
+            text.count({{"node", std::to_string(node.node.number)}}, std::invoke(value, node));
     };
     each("node_up", "1 if the node is running.", &NodeStatus::is_up);
     each("node_alive", "1 unless the node is suspect or dead, so that requests avoid it.",
@@ -45,8 +45,10 @@ KVILT_DECL void RingMetrics::write_nodes(detail::PrometheusText& text) const {
         for (const HealthProblem& problem : problems) count += problem.node == node.node;
         return count;
     });
-    each("node_disk_latency_seconds", "Recent time for a sync, or for how long the disk has been stalled.",
-         [](const NodeStatus& node) { return detail::PrometheusText::seconds(node.disk_latency); });
+    text.begin("node_disk_latency_seconds", "gauge",
+               "Recent time for a sync, or for how long the disk has been stalled.");
+    for (const NodeStatus& node : nodes)
+        text.sample({{"node", std::to_string(node.node.number)}}, detail::seconds_text(node.disk_latency));
     each("node_queued_bytes", "Memory used by requests that are waiting for the node.", &NodeStatus::queued_bytes);
     each("node_shards", "Shards that the node holds a replica of.", &NodeStatus::shards);
     each("node_disk_bytes", "Disk space used; 0 while the node is down or stalled.", &NodeStatus::disk_bytes);

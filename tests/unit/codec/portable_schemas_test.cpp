@@ -1,4 +1,5 @@
 // Tests that schemas and enumerator names are the same with every compiler, standard library and signedness of char.
+#include <kvilt/core/node_id.hpp>
 #include <kvilt/detail/codec/value_type.hpp>
 
 #include <doctest/doctest.h>
@@ -28,6 +29,12 @@ template <class, char>
 struct Outer {
     enum class Inner : std::int8_t { minus = -1, two = 2 };
 };
+
+namespace shop {
+struct NodeId {
+    std::string name;
+};
+} // namespace shop
 
 } // namespace
 
@@ -59,4 +66,9 @@ TEST_CASE("types that differ between platforms have one schema or cannot be stor
     CHECK(!detail::codec::PartOfValue<long double>);
     CHECK(!detail::codec::PartOfValue<Unfixed>);
     CHECK(!detail::codec::PartOfValue<std::chrono::file_clock::time_point>);
+}
+
+TEST_CASE("the qualifier of a kvilt type does not depend on the release") {
+    CHECK(detail::codec::schema_text_of<std::variant<NodeId, shop::NodeId>>() ==
+          "variant(NodeId.kvilt={number:u32,}|NodeId.shop={name:string,}|)");
 }

@@ -1,11 +1,11 @@
 // The compile-time checks cover the compiler in use. These signatures are written in the form that MSVC uses.
-#include <kvilt/detail/codec/signatures.hpp>
+#include <kvilt/detail/core/reflection/signatures.hpp>
 
 #include <doctest/doctest.h>
 
 #include <string>
 
-using namespace kvilt::detail::codec;
+using namespace kvilt::detail::reflection;
 
 TEST_CASE("types and fields are found in MSVC's signatures") {
     CHECK(argument_in("auto __cdecl kvilt::detail::codec::spelling_of<struct bank::Deposit>(void)") == "bank::Deposit");

@@ -19,7 +19,6 @@ struct Trap {
 KVILT_TRAP(add_function);
 KVILT_TRAP(append_key_members);
 KVILT_TRAP(append_key_part);
-KVILT_TRAP(bind_members);
 KVILT_TRAP(call_visitor);
 KVILT_TRAP(conversion_by);
 KVILT_TRAP(convert_key);

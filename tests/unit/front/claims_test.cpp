@@ -21,8 +21,8 @@ constexpr bool each_can_be_listed =
     ((BasicDatabase<each>::template has<each> && claims_compile<BasicDatabase<each>>) && ...);
 
 TEST_CASE("there are at most 20 capabilities, and each has a name") {
-    CHECK(kvilt::detail::codec::enumerator_names<Capability>.size() <= 20);
-    CHECK(kvilt::detail::codec::enumerator_names<ext::Trait>.size() <= 32); // the size of their half of the bit mask
+    CHECK(kvilt::detail::reflection::count_enumerators<Capability>() <= 20);
+    CHECK(kvilt::detail::reflection::count_enumerators<ext::Trait>() <= 32); // the size of their half of the bit mask
     CHECK(name_of(range_erase) == "range_erase");
     CHECK(compose::to_string({ext::Trait::total_order, siblings, scans}) == "scans, siblings, total_order");
 }

@@ -27,7 +27,7 @@ inline std::string without_alternative_names(std::string_view shape) {
         if (c != '=')
             text += c;
         else
-            while (!text.empty() && is_name_character(text.back())) text.pop_back();
+            while (!text.empty() && reflection::is_name_character(text.back())) text.pop_back();
     }
     return text;
 }
@@ -195,7 +195,7 @@ private:
         detail::LeanVector<std::string_view> fields;
         for (std::size_t at = 0, begin = 0; at < shape.size(); ++at) {
             if (shape[at] == ':') fields.push_back(shape.substr(begin, at - begin));
-            if (!is_name_character(shape[at])) begin = at + 1;
+            if (!reflection::is_name_character(shape[at])) begin = at + 1;
         }
         return fields;
     }

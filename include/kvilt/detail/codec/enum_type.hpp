@@ -8,6 +8,7 @@
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/codec/type_names.hpp>
 #include <kvilt/detail/core/containers/lean_vector.hpp>
+#include <kvilt/detail/core/reflection/signatures.hpp>
 
 #include <cstdint>
 #include <string>
@@ -37,15 +38,9 @@ constexpr std::uint64_t enum_candidate(std::uint64_t n) noexcept {
     return n < 256 ? n : n < 384 ? 255 - n : std::uint64_t{1} << (n - 376);
 }
 
-template <auto... values>
-constexpr const char* spell_values() {
-    constexpr char last = KVILT_FUNCTION_SIGNATURE[sizeof KVILT_FUNCTION_SIGNATURE - 2];
-    KVILT_CHECK_REFLECTION(last == ']' || last == ')'); // the compiler has not cut the signature short
-    return KVILT_FUNCTION_SIGNATURE;
-}
-
 enum class EnumProbe : signed char { first, last_2 = 2 };
 KVILT_CHECK_REFLECTION([] {
+    using namespace reflection;
     std::string_view list = values_in(spell_values<EnumProbe::first, EnumProbe{-1}, EnumProbe::last_2>());
     return enumerator_in(take_value(list)) == "first" && enumerator_in(take_value(list)).empty() &&
            enumerator_in(take_value(list)) == "last_2" && list.empty();
@@ -56,7 +51,7 @@ template <FixedEnum T, std::size_t... n>
 const char* spell_candidates(std::index_sequence<n...>) noexcept {
     // clang instantiates the enumerators of a class template's member only when a name is looked up in it.
     static_cast<void>(requires { T::any_name; });
-    return spell_values<static_cast<T>(static_cast<std::underlying_type_t<T>>(enum_candidate(n)))...>();
+    return reflection::spell_values<static_cast<T>(static_cast<std::underlying_type_t<T>>(enum_candidate(n)))...>();
 }
 
 struct SpelledEnum {

@@ -15,6 +15,7 @@
 #include <boost/hana/unpack.hpp>
 
 #include <concepts>
+#include <tuple>
 #include <utility>
 
 namespace kvilt::inline KVILT_ABI::detail::codec {
@@ -24,8 +25,14 @@ concept DescribedStruct = std::is_class_v<T> && boost::hana::Struct<T>::value;
 
 // The tuple_size test excludes std::array, which is also an aggregate.
 template <class T>
-concept PlainStruct = std::is_class_v<T> && std::is_aggregate_v<T> && !DescribedStruct<T> &&
-                      !requires { std::tuple_size<T>::value; } && count_members<T>() <= plain_members_max;
+concept UndescribedStruct =
+    std::is_class_v<T> && std::is_aggregate_v<T> && !DescribedStruct<T> && !requires { std::tuple_size<T>::value; };
+
+template <class T>
+concept PlainStruct = UndescribedStruct<T> && count_members<T>() <= plain_members_max;
+
+template <class T>
+concept OversizedStruct = UndescribedStruct<T> && !PlainStruct<T>;
 
 template <class T>
 concept StructWithMembers = std::default_initializable<T> && (DescribedStruct<T> || PlainStruct<T>);
@@ -35,7 +42,7 @@ template <class T, class Visitor>
 constexpr void for_each_member(T& object, Visitor visit) {
     using Struct = std::remove_const_t<T>;
     if constexpr (PlainStruct<Struct>)
-        codec::bind_members(Count<count_members<Struct>()>(), object, [&](auto&... members) { (visit(members), ...); });
+        FieldsOf<Struct>::bind(object, [&](auto&... members) { (visit(members), ...); });
     else
         boost::hana::for_each(boost::hana::accessors<Struct>(),
                               [&](auto accessor) { visit(boost::hana::second(accessor)(object)); });
@@ -62,8 +69,8 @@ template <StructWithMembers T, class Visitor>
 constexpr auto with_members(Visitor visit) {
     if constexpr (PlainStruct<T>)
         return [&]<std::size_t... n>(std::index_sequence<n...>) {
-            return visit(Member<std::remove_cvref_t<decltype(*std::get<n>(member_addresses<T>))>,
-                                PlainName<std::get<n>(member_addresses<T>)>>{}...);
+            return visit(
+                Member<std::remove_cvref_t<decltype(*member_address<T, n>)>, PlainName<member_address<T, n>>>{}...);
         }(std::make_index_sequence<count_members<T>()>());
     else
         return boost::hana::unpack(boost::hana::accessors<T>(), [&](auto... accessors) {
@@ -89,12 +96,20 @@ struct MemberWithoutCodec {
                   "Paths and calendar types have their own headers: see docs/guides/codecs.md.");
 };
 
+template <class Struct>
+struct TooManyMembers {
+    static_assert(sizeof(Struct*) == 0, "kvilt: this struct has more than 64 fields: group some of them in a nested "
+                                        "struct, which counts as one field.");
+};
+
 // Finds the first field for which codable() returns false_type, and returns its MemberWithoutCodec, wrapped in a
 // type_identity.
 template <class Struct, class Codable, class First, class... Rest>
 constexpr auto refuse_member(Codable codable, First first, Rest... rest) {
     if constexpr (decltype(codable(first))::value)
         return codec::refuse_member<Struct>(codable, rest...);
+    else if constexpr (OversizedStruct<typename First::type>)
+        return std::type_identity<TooManyMembers<typename First::type>>();
     else
         return std::type_identity<
             MemberWithoutCodec<Struct, Text<First::name.size()>(First::name), typename First::type>>();

@@ -228,7 +228,7 @@ private:
 
     std::string_view alternative_name() {
         std::size_t end = 0;
-        while (end < rest_.size() && is_name_character(rest_[end])) ++end;
+        while (end < rest_.size() && reflection::is_name_character(rest_[end])) ++end;
         if (end == 0 || !rest_.substr(end).starts_with('=')) return {};
         const std::string_view name = rest_.substr(0, end);
         rest_.remove_prefix(end + 1);

@@ -2,8 +2,8 @@
 // docs/formats/typed.md
 #pragma once
 
-#include <kvilt/detail/codec/signatures.hpp>
 #include <kvilt/detail/core/namespaces.hpp>
+#include <kvilt/detail/core/reflection/signatures.hpp>
 
 #include <cstddef>
 #include <cstdint>

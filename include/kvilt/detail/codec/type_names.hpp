@@ -14,7 +14,7 @@ namespace kvilt::inline KVILT_ABI::detail::codec {
 // The compiler's own spelling.
 template <class T>
 consteval auto spelling_of() {
-    return argument_in(KVILT_FUNCTION_SIGNATURE);
+    return reflection::argument_in(KVILT_FUNCTION_SIGNATURE);
 }
 
 // The name of a class or enum, without its scope and template arguments. Empty for other types and for unnamed types.
@@ -26,19 +26,19 @@ consteval std::string_view unqualified_name() {
         if (text.back() == '>') ++open;
         if (text.back() == '<') --open;
     }
-    return last_identifier(text);
+    return reflection::last_identifier(text);
 }
 
 // The namespace or class that directly encloses T. Empty for a template specialization or an unnamed scope.
 template <class T>
 consteval std::string_view scope_name() {
     std::string_view text = spelling_of<T>();
-    text.remove_suffix(last_identifier(text).size());
+    text.remove_suffix(reflection::last_identifier(text).size());
     if (!text.ends_with("::")) return {};
     text.remove_suffix(2);
     // Some compilers spell out kvilt's inline namespace, whose name changes with every release.
     if (text.starts_with("kvilt::v") && text.rfind(':') == 6 && text[8] >= '0' && text[8] <= '9') return "kvilt";
-    return last_identifier(text);
+    return reflection::last_identifier(text);
 }
 
 template <class T>

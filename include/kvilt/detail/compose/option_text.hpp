@@ -2,11 +2,8 @@
 #pragma once
 
 #include <kvilt/core/duration.hpp>
-#include <kvilt/detail/codec/enumerator_names.hpp>
 #include <kvilt/detail/codec/members.hpp>
-
-#include <boost/hana/for_each.hpp>
-#include <boost/hana/range.hpp>
+#include <kvilt/detail/core/reflection/enumerators.hpp>
 
 #include <array>
 #include <charconv>
@@ -31,13 +28,8 @@ void for_each_field(const T& object, Visitor visit) {
 template <class Enum>
 std::string enum_text(Enum value) {
     std::string_view name;
-    // Try the values 0 to 15, but only if the enum has a fixed underlying type. For other enums, casting a number that
-    // is outside the range of the enumerators is invalid.
-    if constexpr (requires { Enum{0}; } && !std::is_same_v<std::underlying_type_t<Enum>, bool>)
-        boost::hana::for_each(boost::hana::range_c<int, 0, 16>, [&](auto number) {
-            constexpr auto candidate = static_cast<Enum>(decltype(number)::value);
-            if (value == candidate) name = codec::enumerator_name<candidate>();
-        });
+    if constexpr (requires { Enum{0}; } && !std::is_same_v<std::underlying_type_t<Enum>, bool>) // a fixed type
+        name = reflection::enumerator_name(value);
     return name.empty() ? std::to_string(+std::to_underlying(value)) : std::string(name);
 }
 

@@ -1,4 +1,4 @@
-// A lightweight replacement for std::erase_if.
+// std::erase_if for a LeanVector, which the standard function does not accept, or for a std::vector.
 #pragma once
 
 #include <kvilt/detail/core/namespaces.hpp>

@@ -3,8 +3,8 @@
 
 #include <kvilt/conflict/concept.hpp>
 #include <kvilt/core/write_options.hpp>
+#include <kvilt/detail/core/open_options.hpp>
 #include <kvilt/detail/engine/monitor_of.hpp>
-#include <kvilt/detail/engine/open_options.hpp>
 #include <kvilt/log/concept.hpp>
 #include <kvilt/memtable/concept.hpp>
 #include <kvilt/table/concept.hpp>

@@ -1,8 +1,8 @@
 // Opens and locks a store's directory, and checks that its manifest matches the program's policies.
 #pragma once
 
+#include <kvilt/detail/core/open_options.hpp>
 #include <kvilt/detail/engine/manifest.hpp>
-#include <kvilt/detail/engine/open_options.hpp>
 #include <kvilt/detail/engine/store_copies.hpp>
 #include <kvilt/detail/env/os_error.hpp>
 

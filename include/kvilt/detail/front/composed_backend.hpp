@@ -44,8 +44,7 @@ template <class C, class EnginePolicies>
 auto engine_options(const typename C::Options& options) {
     using Options = std::conditional_t<C::Replication::kind == ReplicationKind::none,
                                        engine::EngineOptions<EnginePolicies>, engine::OptionsOf<EnginePolicies>>;
-    Options chosen{engine::OpenOptions::of(options), options.memtable, options.log, options.table,
-                   options.memory_bytes_max};
+    Options chosen{OpenOptions::of(options), options.memtable, options.log, options.table, options.memory_bytes_max};
     if constexpr (EnginePolicies::on_disk) {
         const auto add = [&](std::string_view slot, std::string_view format) {
             if (!format.empty()) chosen.formats.emplace_back(slot, format);

@@ -43,7 +43,7 @@ public:
 private:
     using Count = typename Threads::template Atomic<std::uint64_t>;
     struct Counts {
-        std::array<HistogramRecorder<Threads>, call_names.size()> calls{};
+        std::array<HistogramRecorder<Threads>, store_calls> calls{};
         std::array<Count, 256> errors{};
         std::array<Count, 4> repaired{};
     };

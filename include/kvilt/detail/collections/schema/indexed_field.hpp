@@ -46,7 +46,7 @@ struct KeyName {
     }
     consteval bool is_valid() const {
         for (std::size_t n = 0; n + 1 < size; ++n)
-            if (!codec::is_name_character(text[n])) return false;
+            if (!reflection::is_name_character(text[n])) return false;
         return size > 1;
     }
 

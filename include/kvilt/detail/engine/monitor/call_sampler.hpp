@@ -4,11 +4,11 @@
 
 #include <kvilt/core/histogram.hpp>
 #include <kvilt/detail/core/process/thread_number.hpp>
+#include <kvilt/detail/env/os/chrono.hpp>
 #include <kvilt/monitoring/event.hpp>
 
 #include <algorithm>
 #include <array>
-#include <chrono>
 #include <memory>
 
 namespace kvilt::inline KVILT_ABI::detail::engine {
@@ -27,7 +27,7 @@ template <ThreadsTag Threads>
 class CallSampler {
     template <class T>
     using Atomic = typename Threads::template Atomic<T>;
-    static constexpr std::size_t calls = call_names.size();
+    static constexpr std::size_t calls = store_calls;
     static constexpr std::uint32_t interval_max = 64;
     static constexpr std::uint64_t slow_ns = 10'000;
 
@@ -39,7 +39,7 @@ class CallSampler {
         std::array<Atomic<std::int32_t>, calls> uncounted{}; // adjusts the weight of the next sample
         std::array<Atomic<std::uint32_t>, calls> timed{};
         Atomic<std::uint32_t> random{0x9e37'79b9};
-        std::array<Atomic<std::uint64_t>, search_names.size()> searches{};
+        std::array<Atomic<std::uint64_t>, std::tuple_size_v<TableSearches>> searches{};
     };
 
 public:

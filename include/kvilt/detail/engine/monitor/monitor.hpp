@@ -9,11 +9,11 @@
 #include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/monitor/call_sampler.hpp>
 #include <kvilt/detail/engine/state.hpp>
+#include <kvilt/detail/env/os/chrono.hpp>
 #include <kvilt/monitoring/metrics.hpp>
 
 #include <algorithm>
 #include <array>
-#include <chrono>
 #include <memory>
 #include <string>
 #include <utility>
@@ -141,8 +141,8 @@ private:
     const Clock* clock_ = nullptr;
     CallSampler<Threads> sampler_{};
     std::array<HistogramRecorder<Threads>, stall_causes> waits_{};
-    std::array<HistogramRecorder<Threads>, task_names.size()> tasks_{};
-    std::array<Count, task_names.size()> task_bytes_{};
+    std::array<HistogramRecorder<Threads>, background_tasks> tasks_{};
+    std::array<Count, background_tasks> task_bytes_{};
     std::array<Count, error_codes> errors_{};
     Count lost_events_{0};
     detail::CheckedMutex<Mutex> mutex_{};
@@ -231,8 +231,8 @@ struct MonitorOf<P> {
 
     private:
         Options shared_{};
-        std::array<std::uint64_t, task_names.size()> worked_us_{}; // time spent on unfinished tasks
-        std::uint64_t cleaned_before_ = 0;                         // guarded by the maintainer lock, as is worked_us_
+        std::array<std::uint64_t, background_tasks> worked_us_{}; // time spent on unfinished tasks
+        std::uint64_t cleaned_before_ = 0;                        // guarded by the maintainer lock, as is worked_us_
         typename P::Threads::template Atomic<bool> read_only_{false};
         typename P::Threads::template Atomic<bool> failed_{false};
     };

@@ -52,7 +52,7 @@ public:
             sink.reply(reply);
             return {};
         default:
-            return failure(Errc::invalid_argument, "serve", name_of(request.kind));
+            return failure(Errc::invalid_argument, "serve", std::string(name_of(request.kind)));
         }
     }
 

@@ -27,8 +27,7 @@ public:
     KVILT_DECL std::shared_ptr<NodeDisks> isolate(const replication::SlowDiskOptions& options);
 
     // Locks and reads the directory. `listed` are the nodes in the options. The caller must compare the formats.
-    KVILT_DECL Result<void> open(const engine::OpenOptions& options, const engine::Formats& formats,
-                                 const NodeList& listed);
+    KVILT_DECL Result<void> open(const OpenOptions& options, const engine::Formats& formats, const NodeList& listed);
 
     // Has no manifest, and its file system has no time limit.
     const engine::StoreDirectory& disk() const noexcept { return disk_; }
@@ -80,7 +79,7 @@ public:
 private:
     // Returns whether a listed directory holds a node, or leads to one. Fails if none does and one is unreadable.
     KVILT_DECL Result<bool> find_any_node(const NodeList& listed);
-    KVILT_DECL Result<void> read(const Environment& environment, const engine::OpenOptions& options,
+    KVILT_DECL Result<void> read(const Environment& environment, const OpenOptions& options,
                                  const engine::Formats& formats);
     KVILT_DECL Result<void> recreate(const Environment& environment);
 

@@ -30,7 +30,7 @@ KVILT_DECL std::shared_ptr<NodeDisks> RingDirectory::isolate(const replication::
     return node_disks_ = std::make_shared<NodeDisks>(files_, options);
 }
 
-KVILT_DECL Result<void> RingDirectory::open(const engine::OpenOptions& options, const engine::Formats& formats,
+KVILT_DECL Result<void> RingDirectory::open(const OpenOptions& options, const engine::Formats& formats,
                                             const NodeList& listed) {
     const Result<bool> found = find_any_node(listed);
     ring_exists_ = found.value_or(false);
@@ -78,7 +78,7 @@ KVILT_DECL Result<bool> RingDirectory::find_any_node(const NodeList& listed) {
     return found;
 }
 
-KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, const engine::OpenOptions& options,
+KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, const OpenOptions& options,
                                             const engine::Formats& formats) {
     engine::StoreDirectory disk{.environment = environment, .directory = path()};
     const Result<bool> known = engine::open_store_directory(disk, options, formats);

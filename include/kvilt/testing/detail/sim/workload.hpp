@@ -2,6 +2,7 @@
 // docs/design/testing.md.
 #pragma once
 
+#include <kvilt/detail/core/reflection/enumerators.hpp>
 #include <kvilt/testing/detail/checkers/commit_history.hpp>
 
 #include <functional>
@@ -29,11 +30,7 @@ struct Action {
     bool synced = false; // {.sync = true}
 };
 
-constexpr const char* name_of(Action::Kind kind) noexcept {
-    constexpr const char* names[] = {"write",      "sync",     "flush",  "compact",
-                                     "checkpoint", "snapshot", "reopen", "background"};
-    return names[static_cast<std::size_t>(kind)];
-}
+constexpr std::string_view name_of(Action::Kind kind) noexcept { return reflection::enumerator_name(kind); }
 
 // The nth action depends only on the seed and n. No value is written twice, and batches meet the requirements of
 // CommitHistory.

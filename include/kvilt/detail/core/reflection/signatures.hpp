@@ -19,7 +19,7 @@
     static_assert(__VA_ARGS__, "kvilt: this compiler spells names in an unknown way, so it would store a different "   \
                                "schema than other compilers do. Use g++, clang or a supported version of MSVC.")
 
-namespace kvilt::inline KVILT_ABI::detail::codec {
+namespace kvilt::inline KVILT_ABI::detail::reflection {
 
 constexpr bool is_name_character(char c) noexcept {
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' || c == '.' ||
@@ -36,6 +36,14 @@ constexpr std::string_view last_identifier(std::string_view text) noexcept {
     std::size_t begin = text.size();
     while (begin != 0 && is_name_character(text[begin - 1])) --begin;
     return text.substr(begin);
+}
+
+// The signature that the functions below take apart.
+template <auto... values>
+constexpr const char* spell_values() {
+    constexpr char last = KVILT_FUNCTION_SIGNATURE[sizeof KVILT_FUNCTION_SIGNATURE - 2];
+    KVILT_CHECK_REFLECTION(last == ']' || last == ')'); // the compiler has not cut the signature short
+    return KVILT_FUNCTION_SIGNATURE;
 }
 
 // Returns the template argument of a function without parameters, or "" if the signature has an unknown form.
@@ -88,4 +96,4 @@ constexpr std::string_view take_value(std::string_view& list) noexcept {
     return value;
 }
 
-} // namespace kvilt::inline KVILT_ABI::detail::codec
+} // namespace kvilt::inline KVILT_ABI::detail::reflection

@@ -3,7 +3,7 @@
 
 #include <kvilt/core/duration.hpp>
 
-namespace kvilt::inline KVILT_ABI::detail::engine {
+namespace kvilt::inline KVILT_ABI::detail {
 
 // Store::Options and DatabaseOptions declare the same fields instead of inheriting them, because a designated
 // initializer cannot name the member of a base class.
@@ -26,4 +26,4 @@ struct OpenOptions {
     }
 };
 
-} // namespace kvilt::inline KVILT_ABI::detail::engine
+} // namespace kvilt::inline KVILT_ABI::detail
