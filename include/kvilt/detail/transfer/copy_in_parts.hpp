@@ -19,9 +19,12 @@ struct CanBeCopied {
 };
 
 // Snapshots, transactions and clients have `provides` too.
+template <class S>
+concept IsWholeStore = requires(std::remove_const_t<S>& owner) { owner.close(); };
+
 template <class... Stores>
 struct AreWholeStores {
-    static_assert((requires(std::remove_const_t<Stores>& owner) { owner.close(); } && ...),
+    static_assert((IsWholeStore<Stores> && ...),
                   "kvilt: copy() and compare() take whole stores, not snapshots, transactions, clients or a DualStore. "
                   "Pass the store itself.");
 };
