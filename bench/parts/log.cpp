@@ -13,13 +13,14 @@ namespace {
 using namespace bench;
 using namespace kvilt;
 using namespace kvilt::ext;
+using kvilt::detail::LogContext;
+using kvilt::detail::LogOf;
+using kvilt::detail::LogScan;
+using kvilt::detail::SegmentNumber;
 
 constexpr std::size_t value_bytes_of_132 = 132 - LogRecord::header_bytes - key_bytes;
 constexpr std::size_t body_bytes = LogRecord::bytes_for(0, key_bytes, value_bytes_of_132);
 constexpr std::size_t recovered_records = 100'000;
-
-template <class L, class Threads = threads::One>
-using LogOf = typename L::template Log<Threads>;
 
 LogContext context(const std::string& directory) {
     return {.environment = Environment::system(), .directory = directory, .identity = 7};

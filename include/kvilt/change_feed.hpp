@@ -45,7 +45,7 @@ struct CanSubscribe {
                   "scans, or subscribe to a store without replication.");
     static_assert(
         detail::collections::Has<S, Capability::replicated> || detail::collections::Has<S, ext::Trait::type_erased> ||
-            requires { S::Composition::Log::keeps_history; },
+            requires { requires S::Composition::Log::Implementation::keeps_history; },
         "kvilt: this store's log keeps no history for subscribers. Use log::WithHistory<log::Mapped>.");
     using Feed = ChangeFeed<collections::BackendOf<S>>;
 };

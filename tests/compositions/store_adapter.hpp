@@ -188,7 +188,7 @@ private:
     }
 
     Result<void> flush_volatile_data() {
-        if constexpr (Store::Composition::Log::survives_process)
+        if constexpr (Store::Composition::Log::provides.has(kvilt::ext::Trait::survives_process))
             return {};
         else if constexpr (has_log)
             return sync();

@@ -32,8 +32,8 @@ struct ChosenPolicy {
 ///
 /// Each policy must satisfy the concept of its slot. Whether the policies are compatible with each other is checked
 /// separately, by `detail::Rules`.
-template <ext::MemTablePolicy M, ext::LogPolicy L, ext::TablePolicy T, PartitionPolicy P, ReplicationPolicy R,
-          ConflictPolicy C>
+template <ext::MemTablePolicy M, kvilt::detail::CheckedLog L, ext::TablePolicy T, PartitionPolicy P,
+          ReplicationPolicy R, ConflictPolicy C>
 struct Composition {
     /// The memtable policy.
     using MemTable = M;

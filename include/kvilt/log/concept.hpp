@@ -4,15 +4,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
-#include <kvilt/core/policy.hpp>
-#include <kvilt/core/storage/frame.hpp>
-#include <kvilt/core/threads.hpp>
-#include <kvilt/detail/core/search.hpp>
-#include <kvilt/env/environment.hpp>
-
-#include <memory>
-#include <string>
-#include <vector>
+#include <kvilt/detail/log/log_interface.hpp>
 
 namespace kvilt::inline KVILT_ABI {
 
@@ -30,240 +22,119 @@ enum class Sync : std::uint8_t {
 };
 
 namespace ext {
+struct FileLog; // <kvilt/log/file_log.hpp>
+} // namespace ext
 
-/// Identifies a log segment. Numbers start at 1 and only increase; 0 means no segment.
-using SegmentNumber = std::uint32_t;
+namespace detail {
 
-/// The location and owner of a log, which the engine passes to `Log::open()`.
-struct LogContext {
-    Environment environment{};  ///< The file system, clock and executor to use.
-    std::string directory{};    ///< The directory that holds the segment files.
-    std::uint64_t identity = 0; ///< The unique ID of the store that owns the log.
-    bool read_only = false;     ///< If true, the log must not modify any file.
-    /// An upper bound on the segment size in bytes, which applies in addition to the policy's own limit.
-    std::size_t segment_bytes_cap = ~std::size_t{0};
-    /// Whether the log maintains the history files of log::WithHistory.
-    bool keeps_history = false;
-    bool is_new_store = false; ///< Whether the store is being created.
-};
+template <class L, bool diagnose>
+consteval bool has_log_writer() {
+    constexpr bool buffers = !L::provides.has(Trait::survives_process);
+    KVILT_REQUIRE(
+        "a log policy's `maps_files` must be a `static constexpr bool`.",
+        requires { typename std::bool_constant<L::maps_files>; })
+    KVILT_REQUIRE("a log policy needs a class `Writer`, which is not a template.", requires { typename L::Writer; })
+    KVILT_REQUIRE("a log policy's Writer needs the constructor `Writer(kvilt::File& file, std::size_t offset)`.",
+                  std::constructible_from<typename L::Writer, File&, std::size_t>)
+    KVILT_REQUIRE(
+        "a log policy's Writer needs `kvilt::Result<void> append(kvilt::Bytes bytes)`.",
+        requires(typename L::Writer& writer, const Bytes& bytes) {
+            { writer.append(bytes) } -> std::same_as<Result<void>>;
+        })
+    KVILT_REQUIRE(
+        "a log policy's Writer needs `kvilt::Result<void> sync() const`.", requires(const typename L::Writer& writer) {
+            { writer.sync() } -> std::same_as<Result<void>>;
+        })
+    KVILT_REQUIRE(
+        "a log policy's Writer needs `kvilt::Result<void> flush()`, unless append() writes at once and the policy "
+        "provides ext::Trait::survives_process.",
+        !buffers || requires(typename L::Writer& writer) {
+            { writer.flush() } -> std::same_as<Result<void>>;
+        })
+    KVILT_REQUIRE(
+        "a log policy whose Writer has flush() holds commits back, so it must not provide "
+        "ext::Trait::survives_process.",
+        buffers || !requires(typename L::Writer& writer) { writer.flush(); })
+    return true;
+}
 
-/// A log segment to which no more frames will be appended.
-struct SealedSegment {
-    SegmentNumber number = 0; ///< The segment's number.
-    std::uint32_t end = 0;    ///< The byte offset of the end of the last valid frame.
-};
-
-/// The manifest's record of which segments belong to the log.
-///
-/// A segment is *live* if it is listed in `sealed`, or if its number is at least `unlisted_from` and it is not listed
-/// in `freed`. Any other segment file is a leftover that can be deleted.
-struct LogState {
-    /// The segments that the manifest lists explicitly. Each one is durable up to its recorded end.
-    std::vector<SealedSegment> sealed{};
-    /// Segments numbered below this are live only if they are listed in `sealed`.
-    SegmentNumber unlisted_from = 1;
-    /// The freed segments whose numbers are at least `unlisted_from`, in ascending order.
-    std::vector<SegmentNumber> freed{};
-    /// The end of the last recovered segment, if recovery reopened that segment for writing instead of adding it to
-    /// `sealed`. As long as the segment is live, it is durable up to this position.
-    LogPosition reopened{};
-
-    /// Returns whether segment `number` is live.
-    bool counts(SegmentNumber number) const noexcept {
-        return find_sealed(number) != nullptr || (number >= unlisted_from && !is_freed(number));
-    }
-
-    /// Returns the entry for segment `number` in `sealed`, or null.
-    const SealedSegment* find_sealed(std::uint64_t number) const noexcept {
-        for (const SealedSegment& segment : sealed)
-            if (segment.number == number) return &segment;
-        return nullptr;
-    }
-
-    /// Returns whether this state already records exactly `segments`, in order, as durable up to their ends.
-    bool describes(const std::vector<SealedSegment>& segments) const noexcept {
-        const bool has_reopened = reopened.number == unlisted_from;
-        if (!freed.empty() || segments.size() != sealed.size() + (has_reopened ? 1 : 0)) return false;
-        for (std::size_t at = 0; at < segments.size(); ++at) {
-            const SealedSegment known =
-                at < sealed.size() ? sealed[at] : SealedSegment{reopened.number, reopened.offset};
-            if (segments[at].number != known.number || segments[at].end != known.end) return false;
-        }
-        return true;
-    }
-
-    /// Returns whether segment `number` is listed in `freed`.
-    bool is_freed(std::uint64_t number) const noexcept {
-        const std::size_t at = detail::first_index(freed.size(), [&](std::size_t one) { return freed[one] >= number; });
-        return at < freed.size() && freed[at] == number;
-    }
-};
-
-/// The result of scanning the log during recovery. Scanning does not modify any file.
-struct LogScan {
-    std::vector<SealedSegment> segments{}; ///< The valid segments, in commit order.
-    bool clean = false;                    ///< Whether the log ends with a seal, which marks a clean close.
-    LogPosition cut{};                     ///< The end of the valid prefix. Meaningful only if `bytes_cut > 0`.
-    std::uint64_t bytes_cut = 0;           ///< The bytes to discard: the torn tail and everything after it.
-    /// Set by the caller if the manifest already records all of `segments` as durable, so `finish_recovery()` need not
-    /// sync anything. The caller must then sync the directory before it relies on a new commit being durable.
-    bool recorded = false;
-    /// Set by the caller if recovery may succeed although the disk has no room to make the segments durable. `synced()`
-    /// then stays below `end()` until `rewrite_to_new_file()` has succeeded.
-    bool tolerates_full_disk = false;
-
-    /// Moves the end of the valid prefix back to `position`. Recovery uses this to drop an incomplete multi-shard
-    /// batch.
-    void truncate(LogPosition position);
-};
-
-/// A position among the records of one segment. Iteration can pause at any point, and when it resumes it also sees the
-/// records that were committed in the meantime.
-struct LogCursor {
-    SegmentNumber number = 0;    ///< The segment being read.
-    std::uint32_t offset = 0;    ///< The byte offset that the cursor has reached.
-    std::uint32_t frame_end = 0; ///< The byte offset of the end of the current frame.
-};
-
-/// A policy for the log slot, which stores the records and, if it uses files, acts as the write-ahead log (WAL).
-///
-/// A log is a sequence of *segments*. Each commit appends one frame to the active segment, and the memtable points
-/// directly at the records in that frame. In addition to the members of Policy, a log policy defines a class template
-/// `Log<Threads>` and a constant `survives_process`, which says whether a commit survives a process crash. A policy
-/// that uses files provides `Capability::durable`.
-///
-/// **Invariants**
-///
-/// 1. A record never moves between `begin()` and the call to `free()` for its segment.
-/// 2. The engine holds its writer lock while it calls `begin()`, `commit()`, `rotate()` or `free()`. Another thread may
-///    be running `sync()` at the same time, under the engine's sync lock.
-/// 3. After `commit()` or `sync()` fails, the engine calls `rotate()` before it appends anything else.
-///
-/// The rest of this description lists the members of `Log<Threads>`. Only logs that use files need the members marked
-/// *(files)*.
-///
-/// **Opening and recovery**, before the first `rotate()`
-///
-/// - `static Result<std::unique_ptr<Log>> open(const LogContext&, const Options&)` creates the log object.
-/// - `Result<LogScan> scan(const LogState&)` determines which frames are valid. It returns `Errc::corruption` if it
-///   finds damage in data that is known to have been synced.
-/// - `Result<void> replay(const LogScan&, visit)` calls `Result<void> visit(const Frame&)` for each frame in commit
-///   order. The records do not move afterwards, so the index can point at them.
-/// - `Result<std::vector<SealedSegment>> finish_recovery(const LogScan&)` makes the recovered frames durable. Before
-///   the first `rotate()`, the caller stores the result in the manifest, with `unlisted_from = next_number()`. From
-///   then on, the recovered frames are considered synced.
-/// - `LogPosition reopen_last()` is an optional step after `finish_recovery()`. It makes the last recovered segment
-///   active again if that is safe, so that a short-lived process does not need a new file. It returns the end of that
-///   segment, or a zero position if no segment is active. The caller omits the segment from the manifest's list, and
-///   stores the position as `reopened` and the segment's number as `unlisted_from`.
-/// - `void remove_leftovers()` deletes the segment files that are not live. The manifest must have been stored first.
-///   `rotate()` also deletes these files.
-/// - `bool fragmented() const` returns whether the log has far more segments than a single process would have created
-///   for the same amount of data.
-///
-/// **Writing**
-///
-/// - `std::size_t room() const` returns the size of the largest frame body that fits in the active segment, or 0 if no
-///   segment is active.
-/// - `char* begin(std::size_t body_bytes)` returns the address at which to write the records of the next frame. The
-///   body must fit in `room()`. The call has no effect until `commit()`.
-/// - `Result<LogPosition> commit(FrameKind, std::size_t body_bytes)` appends the frame with the durability that the
-///   policy promises, and returns the position of its end. It must not throw.
-/// - `Result<void> rotate(std::size_t body_bytes)` starts a new segment with room for a body of this size. If it throws
-///   or fails, for example with `Errc::full`, the log may be left without an active segment but is otherwise unchanged,
-///   and the call can be retried.
-/// - `Result<void> end_segment()` ends the active segment without starting a new one. If it fails, the log is
-///   unchanged.
-/// - `void prepare_ahead(bool may_grow)` *(files)* prepares the memory that the writer will need next. If `may_grow` is
-///   true, it also prepares the next file. It may run concurrently with the writer, but only one call runs at a time.
-///
-/// **Durability**
-///
-/// - `Result<void> sync(SegmentNumber from = 0)` makes all earlier commits in segments `from` and later survive a power
-///   loss. Any thread may call it; a second caller waits for the first and receives its error. Once a segment has
-///   failed to sync, every later sync must fail until that segment is freed. To recover, the engine copies the records
-///   to a new segment, syncs the copies by passing that segment as `from`, and frees the failed segment.
-/// - `void mark_synced()` *(files)* records the synced position in the log itself, so that recovery does not mistake
-///   damage to the last frames for a torn tail. The engine calls it after `sync()`, with the writer lock held.
-/// - `void roll_back(LogPosition from, Error)` *(files)* drops the frames of the active segment from `from` onward
-///   because of the given error. Nothing may be appended until `rewrite_to_new_file()` has run, which omits these
-///   frames.
-/// - `Result<void> rewrite_to_new_file()` repairs the log after a failure. It writes each segment that is not durable
-///   to a new file with the same name and number, and syncs that file. The records stay where they are in memory. No
-///   other call may run concurrently, and the next call must be `rotate()`. It can be retried after an error.
-/// - `Result<void> seal()` closes the log cleanly: it syncs, appends a seal, and syncs again.
-/// - `LogPosition end() const` and `LogPosition synced() const` return the last committed position and the last synced
-///   position. Any thread may call them.
-///
-/// **Segments**
-///
-/// - `SegmentNumber active() const` returns the active segment, or 0 if there is none.
-/// - `SegmentNumber next_number() const` returns the number that the next `rotate()` will use, which is higher than
-///   every number on disk.
-/// - `std::vector<SegmentNumber> segments() const` returns the non-empty segments in commit order.
-/// - `SegmentNumber segment_of(const LogRecord*) const` returns the segment that contains a record.
-/// - `std::size_t used_bytes(SegmentNumber) const` and `std::size_t capacity_bytes(SegmentNumber) const` return the
-///   used and total size of a segment.
-/// - `void for_each(SegmentNumber, visit) const` calls `visit(LogRecord&)` for each record in order, and
-///   `LogRecord* next(LogCursor&) const` returns the records one at a time, followed by null. Neither verifies
-///   checksums. Both stop at a corrupt length field, so they never read past the end of the segment.
-/// - `void limit_segment_bytes(std::size_t)` caps the size of future segments, except those created for a larger body.
-/// - `void resume_segment(SegmentNumber) noexcept` makes an existing segment active again, or none if the number is 0.
-///   `void pool_segments(std::size_t segment_bytes, std::size_t spare_bytes_max)` names the usual segment size and
-///   limits the memory of all freed segments. Only a log that is combined with an evicting memtable needs these two.
-/// - `void free(SegmentNumber)` lets the log reuse or delete a segment. The manifest edit that frees the segment must
-///   be durable, and its records must no longer be visible to any reader.
-/// - `void limit_spare_bytes(std::size_t)` caps the total size of the freed segments that are kept for reuse.
-/// - `void remove_freed()` *(files)* deletes the files released by `free()` and `limit_spare_bytes()`. It is a separate
-///   call because deleting a file can take milliseconds. Any thread may call it.
-/// - `std::size_t memory_bytes() const` and `std::size_t disk_bytes() const` return the memory and disk space used by
-///   the log. The memory includes spare segments.
-/// - `Result<std::uint64_t> verify() const` checks every frame and returns the number of bytes checked.
-///
-/// **Verifying records before they are copied** *(files)*
-///
-/// Any thread may call these members, provided that it keeps the segment from being freed. The two checks examine the
-/// bytes in memory, because those are the bytes that will be copied, and return `Errc::corruption` on a mismatch.
-///
-/// - `Bytes contents(SegmentNumber) const` returns the file header and all frames of a segment.
-/// - `Result<std::uint32_t> verify_frames(LogPosition from, std::size_t until = all)
-///   const` verifies the frames that start between `from` and the offset `until`. It always verifies at least one
-///   frame, and returns the offset at which the last one ends.
-/// - `Result<Bytes> verify_at(const char* address) const` verifies the frame that contains `address` and returns its
-///   records. The result is empty if the address is not in any segment.
-///
-/// To test a policy, use the checks in `<kvilt/testing/laws/log.hpp>`. log::Written is the shortest example of a log
-/// that uses files.
-template <class L>
-concept LogPolicy = Policy<L> && L::slot == Slot::log &&
-                    requires(typename L::template Log<threads::One>& log, const LogContext& context,
-                             const typename L::Options& options, const LogRecord* record) {
-                        { L::survives_process } -> std::convertible_to<bool>;
-                        { L::template Log<threads::One>::open(context, options) };
-                        { log.room() } -> std::same_as<std::size_t>;
-                        { log.begin(std::size_t{}) } -> std::same_as<char*>;
-                        { log.commit(FrameKind::records, std::size_t{}) } -> std::same_as<Result<LogPosition>>;
-                        { log.rotate(std::size_t{}) } -> std::same_as<Result<void>>;
-                        { log.end_segment() } -> std::same_as<Result<void>>;
-                        { log.segment_of(record) } -> std::same_as<SegmentNumber>;
-                        log.free(SegmentNumber{});
-                        log.limit_spare_bytes(std::size_t{});
-                    };
-
-inline void LogScan::truncate(LogPosition position) {
-    while (!segments.empty() && LogPosition{segments.back().number, segments.back().end} > position) {
-        SealedSegment& last = segments.back();
-        const bool whole = last.number > position.number || position.offset <= FileHeader::bytes;
-        const std::uint32_t end = whole ? static_cast<std::uint32_t>(FileHeader::bytes) : position.offset;
-        bytes_cut += last.end - end;
-        last.end = end;
-        if (whole) segments.pop_back();
-        cut = position;
-        clean = false;
+template <class L, bool diagnose>
+consteval bool is_log_policy() {
+    if constexpr (!is_policy<L, diagnose>()) {
+        return false;
+    } else {
+        KVILT_REQUIRE("this policy belongs in another slot: the second policy of a Store is the log, such as "
+                      "log::Mapped. kvilt::assemble takes policies in any order.",
+                      L::slot == Slot::log)
+        KVILT_REQUIRE(
+            "a log policy must derive from kvilt::ext::FileLog, which is in <kvilt/log/file_log.hpp>.",
+            requires { typename L::Implementation::Options; })
+        KVILT_REQUIRE("a log policy must keep the `Options` that it inherits. Make other settings template parameters.",
+                      std::same_as<typename L::Options, typename L::Implementation::Options>)
+        KVILT_REQUIRE("a log policy must keep the `format` that it inherits. To change the bytes on disk, for example "
+                      "to encrypt them, implement a kvilt::FileSystem.",
+                      std::string_view(L::format) == L::Implementation::format)
+        KVILT_REQUIRE("a log policy provides Capability::durable and Capability::syncs, and may add "
+                      "ext::Trait::survives_process. Only log::None provides nothing.",
+                      L::Implementation::format.empty() ? L::provides.empty()
+                                                        : L::provides - Capabilities{Trait::survives_process} ==
+                                                              Capabilities{Capability::durable, Capability::syncs})
+        if constexpr (std::is_base_of_v<FileLog, L>)
+            return has_log_writer<L, diagnose>();
+        else
+            return true;
     }
 }
 
+} // namespace detail
+
+namespace ext {
+
+/// A policy for the log slot, which holds the records and, if it uses files, is the write-ahead log (WAL).
+///
+/// A custom policy decides when and how commits are written to a segment's file and made durable. The library does the
+/// rest: it defines the file format, keeps the segments in memory, creates and recycles their files, and recovers them.
+/// Every feature of a store therefore works with every policy that uses files.
+///
+/// The policy derives from FileLog and defines:
+///
+/// - `name`; see Policy.
+/// - `provides`, which is Capability::durable and Capability::syncs, plus Trait::survives_process if `append()` has
+///   handed its bytes to the operating system when it returns.
+/// - A class `Writer` with the following members. The library creates one each time that it starts or reopens a
+///   segment, and may destroy it at any time without a flush.
+///
+/// | Member of `Writer` | Contract |
+/// | --- | --- |
+/// | `Writer(File& file, std::size_t offset)` | Prepares to append at `offset`. The file outlives the writer. |
+/// | `Result<void> append(Bytes bytes)` | Writes or copies the next bytes, which are valid only during the call. |
+/// | `Result<void> sync() const` | Makes the bytes durable that were written to the file before the call. |
+/// | `Result<void> flush()` | Writes all copied bytes. Defined only by policies without Trait::survives_process. |
+///
+/// 1. The file receives the appended bytes unchanged and in order. It already has room for them. The writer must not
+///    change the file's length, or any byte before `offset`.
+/// 2. The library flushes before each sync and at the end of a segment. After a flush, it may write a few bytes after
+///    the appended ones, which the next append overwrites.
+/// 3. Calls of `append()` and `flush()` never overlap, so a writer needs no lock. With threads::Many, one call of
+///    `sync()` may run concurrently with them, and so may calls on the writers of other segments. Two calls of
+///    File::sync() must not overlap, because the operating system reports an error to only one of them.
+/// 4. Every error of the file must be returned. After a failed `flush()`, the writer must still hold the bytes, because
+///    the call may be repeated. A failed `append()` or `sync()` makes the store read-only until it is resumed, and the
+///    library then writes the segment to a new file.
+///
+/// Test a policy with testing::laws::check_log() and testing::laws::check_log_crashes(). docs/policies/log.md walks
+/// through an example.
+template <class L>
+concept LogPolicy = detail::is_log_policy<L, false>();
+
 } // namespace ext
+
+namespace detail {
+
+template <class L>
+concept CheckedLog = LogPolicy<L> || is_log_policy<L, true>();
+
+} // namespace detail
 
 } // namespace kvilt::inline KVILT_ABI
 

@@ -209,12 +209,12 @@ private:
 /// A store that was created with it, or has had a subscriber, refuses a writable open without it; see
 /// discard_history().
 ///
-/// @tparam L A log that uses files: log::Mapped, log::Written or log::Buffered.
+/// @tparam L A log that uses files: log::Mapped, log::Written, log::Buffered or a custom policy.
 /// @tparam on_by_default The default of the option `keep_history`. With false, the type also opens stores that have no
 ///     feed and leaves them so, which is how Database works.
-template <ext::LogPolicy L, bool on_by_default = true>
+template <detail::CheckedLog L, bool on_by_default = true>
 struct WithHistory {
-    static_assert(L::provides.has(Capability::durable),
+    static_assert(std::is_base_of_v<ext::FileLog, L>,
                   "kvilt: log::WithHistory requires a log that uses files. Use log::WithHistory<log::Mapped>.");
 
     /// The options of `L`, plus the retention settings.
@@ -229,18 +229,20 @@ struct WithHistory {
     static constexpr Capabilities provides = L::provides;
     /// Has the same requirements as `L`.
     static constexpr Capabilities needs = detail::needs_of<L>;
-    /// Whether commits survive a process crash, which depends on `L`.
-    static constexpr bool survives_process = L::survives_process;
-    /// Marks this log as one that supports subscribers.
-    static constexpr bool keeps_history = true;
 
     /// Checks the options.
     /// @retval Errc::invalid_option A segment size or `sync_interval` is out of range.
     static Result<void> validate(const Options& options) { return L::validate(options.rest()); }
 
-    /// The log of `L`, extended to retain the segments that it frees.
-    template <ext::ThreadsTag Threads>
-    using Log = detail::HistoryLog<typename L::template Log<Threads>, Threads>;
+    /// @cond
+    struct Implementation {
+        using Options = WithHistory::Options;
+        static constexpr std::string_view format = L::format;
+        static constexpr bool keeps_history = true;
+        template <class Policy, class Threads>
+        using Log = detail::HistoryLog<detail::LogOf<L, Threads>, Threads>;
+    };
+    /// @endcond
 };
 
 } // namespace kvilt::inline KVILT_ABI::log

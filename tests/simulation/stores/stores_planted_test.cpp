@@ -65,8 +65,10 @@ struct UnflushedLog : log::Mapped {
     struct Memory : log::detail::MappedMemory {
         static Result<void> flush_view(std::size_t, std::size_t) { return {}; }
     };
-    template <ThreadsTag Threads>
-    using Log = log::detail::SegmentLog<Threads, Memory>;
+    struct Implementation : FileLog::Implementation {
+        template <class Policy, class Threads>
+        using Log = log::detail::SegmentLog<Threads, Policy, Memory>;
+    };
 };
 
 const Ledger::Options planted_options{.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 32_KiB}};

@@ -36,7 +36,7 @@ TEST_CASE("a composition provides the capabilities of all its policies") {
 TEST_CASE("options accept designated initializers and default the rest") {
     const Plain::Options plain{.log = {.sync = Sync::every_write}};
     CHECK(plain.log.sync == Sync::every_write);
-    CHECK(plain.log.interval_us == 100'000);
+    CHECK(plain.log.segment_bytes_min == 64_KiB);
     CHECK(plain.create);
     CHECK_FALSE(plain.read_only);
     const Sharded::Options sharded{.partition = {.shards = 7}, .memory_bytes_max = 64_MiB};
@@ -160,7 +160,11 @@ TEST_CASE("describe lists every option of every slot including custom policies")
                              .lock_timeout = 1500ms};
     CHECK(describe<C>(options) == R"(memtable.bytes_max = 0
 log.sync = every_write
-log.interval_us = 100000
+log.sync_interval = 10ms
+log.segment_bytes_min = 64 KiB
+log.segment_bytes_max = 64 MiB
+log.spare_bytes_max = 64 MiB
+log.discard_history = false
 partition.shards = 1024
 partition.nodes = [{directory = "/a", capacity = 1.5, rack = "", site = ""}]
 conflict.eviction = fifo

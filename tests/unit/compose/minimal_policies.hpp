@@ -2,7 +2,8 @@
 #pragma once
 
 #include <kvilt/conflict/overwrite.hpp>
-#include <kvilt/log/concept.hpp>
+#include <kvilt/log/buffered.hpp>
+#include <kvilt/log/none.hpp>
 #include <kvilt/memtable/concept.hpp>
 #include <kvilt/partition/hash_mod.hpp>
 #include <kvilt/partition/range.hpp>
@@ -42,35 +43,6 @@ struct MemTable {
         void erase(LogRecord*) {}
         std::size_t count() const { return 0; }
         std::size_t bytes_used() const { return 0; }
-    };
-};
-
-template <auto... Provided>
-struct LogOf {
-    struct Options {
-        Sync sync = Sync::never;
-        std::uint64_t interval_us = 100'000;
-    };
-    static constexpr Slot slot = Slot::log;
-    static constexpr std::string_view name = "minimal::Log";
-    static constexpr std::string_view format = "minimal";
-    static constexpr Capabilities provides{Provided...};
-    static constexpr Capabilities needs{};
-    static constexpr bool survives_process = false;
-    static Result<void> validate(const Options&) { return {}; }
-
-    template <class Threads>
-    class Log {
-    public:
-        static Result<std::unique_ptr<Log>> open(const LogContext&, const Options&) { return std::make_unique<Log>(); }
-        std::size_t room() const { return 0; }
-        char* begin(std::size_t) { return nullptr; }
-        Result<LogPosition> commit(FrameKind, std::size_t) { return LogPosition{}; }
-        Result<void> rotate(std::size_t) { return {}; }
-        Result<void> end_segment() { return {}; }
-        SegmentNumber segment_of(const LogRecord*) const { return 0; }
-        void free(SegmentNumber) {}
-        void limit_spare_bytes(std::size_t) {}
     };
 };
 
@@ -137,8 +109,8 @@ struct Stamped {
 using Ordered = MemTable<threads::One, ordered_keys, snapshots>;
 using OrderedMany = MemTable<threads::Many, ordered_keys, snapshots>;
 using Evicting = MemTable<threads::One, evicting>;
-using VolatileLog = LogOf<>;
-using DurableLog = LogOf<durable, syncs>;
+using VolatileLog = log::None;
+using DurableLog = log::Buffered;
 using Tables = TableOf<sstables>;
 using CompressedMapped = TableOf<sstables, compression>;
 using CompressedCached = TableOf<sstables, compression, block_cache>;

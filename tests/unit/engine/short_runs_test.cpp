@@ -15,6 +15,8 @@
 
 using namespace kvilt;
 using namespace kvilt::testing;
+using kvilt::detail::LogContext;
+using kvilt::detail::LogOf;
 using namespace std::chrono_literals;
 
 namespace {
@@ -93,7 +95,7 @@ void write_one_segment_per_key(const std::string& directory, int keys) {
     const Environment environment = Environment::system();
     auto manifest = detail::engine::Manifest::read(environment, directory).value();
     const LogContext context{.environment = environment, .directory = directory, .identity = manifest.identity()};
-    const auto wal = log::Written::Log<threads::One>::open(context, {.segment_bytes_min = 4_KiB}).value();
+    const auto wal = LogOf<log::Written>::open(context, {.segment_bytes_min = 4_KiB}).value();
     wal->limit_segment_bytes(4_KiB);
     detail::engine::ManifestState state = manifest.state();
     for (int key = 1; key <= keys; ++key) {

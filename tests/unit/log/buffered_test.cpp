@@ -8,12 +8,12 @@
 
 using namespace kvilt;
 using namespace kvilt::testing;
+using kvilt::detail::LogOf;
 
 TEST_CASE("a buffered log that has not written anything yet verifies and counts no bytes") {
     MemoryWorld world;
     world.files().create_directory("store").value();
-    auto log =
-        log::Buffered::Log<threads::One>::open({.environment = world.environment(), .directory = "store"}, {}).value();
+    auto log = LogOf<log::Buffered>::open({.environment = world.environment(), .directory = "store"}, {}).value();
     log->rotate(64).value();
     const Record record{.key = "key", .sequence = 1, .cell = {.value = "value"}};
     const std::size_t bytes = LogRecord::bytes_for(record);

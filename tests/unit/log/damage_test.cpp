@@ -11,6 +11,10 @@
 
 using namespace kvilt;
 using namespace kvilt::testing;
+using kvilt::detail::LogContext;
+using kvilt::detail::LogOf;
+using kvilt::detail::LogScan;
+using kvilt::detail::SegmentNumber;
 
 namespace {
 
@@ -214,9 +218,9 @@ TEST_CASE("a corrupt header in the last segment is detected because frames follo
     LogFiles killed(LogFiles::Close::killed);
     killed.zero(3, 0, 64);
     killed.check_cut(8, {3, 0});
-    auto log = log::Written::Log<threads::One>::open(
-                   {.environment = killed.world.environment(), .directory = "d", .identity = 7}, {})
-                   .value();
+    auto log =
+        LogOf<log::Written>::open({.environment = killed.world.environment(), .directory = "d", .identity = 7}, {})
+            .value();
     REQUIRE(log->scan({}));
     CHECK(log->next_number() > 3); // its number is not used again
 
@@ -300,8 +304,8 @@ TEST_CASE("recovery from random bytes is safe") {
 TEST_CASE("truncating a log scan recovers the records before the cut") {
     LogFiles log_files(LogFiles::Close::killed);
     Harness harness = log_files.open();
-    auto log = log::Written::Log<threads::One>::open(
-        {.environment = log_files.world.environment(), .directory = "d", .identity = 7}, {});
+    auto log =
+        LogOf<log::Written>::open({.environment = log_files.world.environment(), .directory = "d", .identity = 7}, {});
     REQUIRE(log);
     LogScan scan = (*log)->scan({}).value();
     scan.truncate(log_files.ends[5]);
@@ -322,7 +326,7 @@ TEST_CASE_TEMPLATE("a read-only log is replayed without changing any file", L, l
     const std::string before = log_files.world.contents(LogFiles::path(1)).value();
     const LogContext context{
         .environment = log_files.world.environment(), .directory = "d", .identity = 7, .read_only = true};
-    auto log = L::template Log<threads::One>::open(context, {}).value();
+    auto log = LogOf<L>::open(context, {}).value();
     const LogScan scan = log->scan({}).value();
     std::uint64_t frames = 0;
     REQUIRE(log->replay(scan, [&](const Frame& frame) -> Result<void> {

@@ -9,6 +9,9 @@
 
 using namespace kvilt;
 using namespace kvilt::testing;
+using kvilt::detail::LogContext;
+using kvilt::detail::LogOf;
+using kvilt::detail::SegmentNumber;
 
 namespace {
 
@@ -179,7 +182,7 @@ TEST_CASE_TEMPLATE("a withdrawn frame is not replayed even if it was synced", L,
     const auto after = fixture.world.kill();
     laws::detail::LogHarness<L> again(fixture.context(*after), laws::small_segments<L>(), 3);
     again.model = harness.model;
-    CHECK(again.recover(L::survives_process ? 3 : 1, 3) == "");
+    CHECK(again.recover(harness.survives_process ? 3 : 1, 3) == "");
 }
 
 TEST_CASE_TEMPLATE("a failed rotation changes nothing", L, log::Mapped, log::Written, log::Buffered) {
@@ -269,7 +272,7 @@ TEST_CASE("a read error during recovery is not mistaken for the end of the log")
     for (std::uint64_t call = 1; call <= 4; ++call) {
         const auto after = fixture.world.kill();
         after->inject({.kind = CallKind::read, .call = call});
-        auto log = log::Written::Log<threads::One>::open(fixture.context(*after), {}).value();
+        auto log = LogOf<log::Written>::open(fixture.context(*after), {}).value();
         CHECK(log->scan({}).error().code == Errc::io);
     }
 }

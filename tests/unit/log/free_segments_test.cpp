@@ -11,6 +11,7 @@
 
 using namespace kvilt;
 using namespace kvilt::testing;
+using kvilt::detail::LogContext;
 
 namespace {
 

@@ -15,6 +15,9 @@
 
 using namespace kvilt;
 using namespace kvilt::testing;
+using kvilt::detail::LogContext;
+using kvilt::detail::LogOf;
+using kvilt::detail::SegmentNumber;
 
 namespace {
 
@@ -151,10 +154,10 @@ TEST_CASE("preparing segments spares the writer the page faults of new files") {
     const char* const memory = ::access("/dev/shm", W_OK) == 0 ? "/dev/shm" : nullptr;
     const auto taken = [&](bool ahead) {
         const TemporaryDirectory directory(memory);
-        auto log =
-            log::Mapped::Log<threads::Many>::open({.environment = Environment::system(), .directory = directory.path()},
-                                                  {.segment_bytes_min = 4_MiB, .segment_bytes_max = 4_MiB})
-                .value();
+        auto log = LogOf<log::Mapped, threads::Many>::open(
+                       {.environment = Environment::system(), .directory = directory.path()},
+                       {.segment_bytes_min = 4_MiB, .segment_bytes_max = 4_MiB})
+                       .value();
         REQUIRE(log->rotate(body));
         const auto append = [&] {
             LogRecord::write(log->begin(body), record);

@@ -15,6 +15,9 @@
 
 using namespace kvilt;
 using namespace kvilt::testing;
+using kvilt::detail::LogContext;
+using kvilt::detail::LogOf;
+using kvilt::detail::SegmentNumber;
 
 TEST_CASE_TEMPLATE("syncs and file preparation run concurrently with the writer", L, log::Mapped, log::Written,
                    log::Buffered) {
@@ -70,7 +73,7 @@ TEST_CASE_TEMPLATE("syncs and file preparation run concurrently with the writer"
 }
 
 TEST_CASE("segments in memory can be read while the writer appends") {
-    auto log = log::None::Log<threads::Many>::open({}, laws::small_segments<log::None>()).value();
+    auto log = LogOf<log::None, threads::Many>::open({}, laws::small_segments<log::None>()).value();
     const laws::detail::LogContent content(5);
     std::atomic<bool> done = false;
     std::atomic<int> wrong = 0;

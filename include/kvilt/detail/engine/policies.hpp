@@ -35,7 +35,7 @@ struct EnginePolicies {
     using Conflict = Conflict_;
     using Threads = typename MemTable::Threads;
     using Index = typename MemTable::Index;
-    using Log = typename LogKind::template Log<Threads>;
+    using Log = LogOf<LogKind, Threads>;
     // The policies of a ring node's engine. Rings that differ only in their conflict policy share this instantiation.
     using Storage = std::conditional_t<Conflict::stamp_bytes == 0, EnginePolicies,
                                        EnginePolicies<MemTable, LogKind, Table, OpaqueStamps>>;
@@ -44,8 +44,8 @@ struct EnginePolicies {
     static constexpr bool evicting = MemTable::provides.has(Capability::evicting);
     static constexpr bool durable = LogKind::provides.has(Capability::durable);
     static constexpr bool tables = Table::present;
-    static constexpr bool on_disk = durable || tables;                          // the store has a directory
-    static constexpr bool keeps_history = requires { LogKind::keeps_history; }; // if the store's feed is on
+    static constexpr bool on_disk = durable || tables;                            // the store has a directory
+    static constexpr bool keeps_history = LogKind::Implementation::keeps_history; // if the store's feed is on
     static constexpr bool erases_ranges = tables || (ordered && !evicting);
     // True if the engine itself checks deadlines. In a ring, the nodes check them instead.
     static constexpr bool expires = Conflict::provides.has(Capability::expires) && Conflict::stamp_bytes == 0;

@@ -4,7 +4,8 @@
 
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
-#include <kvilt/detail/log/segment_file.hpp>
+#include <kvilt/detail/log/segment_memory.hpp>
+#include <kvilt/detail/log/segment_writer.hpp>
 
 #include <atomic>
 #include <memory>
@@ -12,28 +13,9 @@
 
 namespace kvilt::inline KVILT_ABI::log::detail {
 
-// `Memory` determines where a segment's bytes live in memory and how they reach the file. It must provide:
-//
-//   static constexpr const char* policy;             the policy's name, for error messages
-//   bool appends() const                             true if a commit must call append()
-//   Result<void> create(File&, capacity)             sets up memory for a new file of this length
-//   Result<void> load(File&, bytes, bool read_only)  sets up memory for an existing file
-//   void reopen(end)                                 after load(), prepares for appends to resume at `end`
-//   void use_small_pages(File&, end) const           evicts large folios from `end` on, and prevents new ones
-//   char* data() const
-//   Result<void> append(File&, from, count)          reports that data()[from, from + count) is complete
-//   Result<void> flush(File&)                        writes all appended bytes; may run concurrently with append()
-//   Result<void> flush_view(begin, end) const        makes File::sync() cover the stores to [begin, end); any thread
-//   void will_sync(begin, end) const                 hints that [begin, end) is about to be synced; any thread
-//   void will_append(begin, end) const               hints that [begin, end) is about to be written; any thread
-//   void file_replaced(end)                          a new file now holds [0, end), and no more appends will follow
-//   Result<Stored> stored(File&, end)                returns the part of [0, end) that has reached the file
-//
-// It may also provide `bool release_descriptor(File&) const`, if it needs nothing but File::sync() for a full segment.
-//
 // After a segment is freed, the log may reuse this object and its file for a later segment. The log's mutex guards all
 // mutable fields except `end`, which only the writer modifies.
-template <ThreadsTag Threads, class Memory>
+template <ThreadsTag Threads, class Policy, class Memory>
 struct LogSegment {
     std::string path{};           // read without a lock for error messages, so it never changes
     std::string moved_to{};       // see move_to()
@@ -50,9 +32,10 @@ struct LogSegment {
     SegmentNumber number = 0;                                // 0 if the file does not hold a segment
     typename Threads::template Atomic<std::uint32_t> end{0}; // end of the last frame
     std::uint32_t synced_end = 0;
-    FileHeader header{};             // as read by recovery
-    bool listed = false;             // recovery found it in the manifest, so it is fully durable
-    std::uint32_t rewritten_end = 0; // how far recovery has rewritten it
+    FileHeader header{};                     // as read by recovery
+    bool listed = false;                     // recovery found it in the manifest, so it is fully durable
+    std::uint32_t rewritten_end = 0;         // how far recovery has rewritten it
+    SegmentWriter<Threads, Policy> writer{}; // refers to `file`, so it is declared later
 
     const std::string& current_path() const noexcept { return moved_to.empty() ? path : moved_to; }
     Bytes span() const noexcept { return {memory.data(), capacity}; }
@@ -65,7 +48,9 @@ struct LogSegment {
         synced_end = 0;
         listed = false;
         new_header.write(memory.data(), "log");
-        return memory.append(*file, 0, FileHeader::bytes);
+        if (!memory.appends()) return {};
+        writer.start(*file, 0);
+        return writer.append({memory.data(), FileHeader::bytes});
     }
 
     // Prepares a recovered, durable segment for further appends. Returns false if the segment cannot be reused.
@@ -80,14 +65,14 @@ struct LogSegment {
         if (file == nullptr || !is_zero_from(span(), *file, at)) return false;
         // Allocate the disk space again, because the file may be sparse if the store was copied.
         if (!file->reserve(capacity)) return false;
-        memory.reopen(at);
+        if (memory.appends()) writer.start(*file, at);
         listed = false;
         return true;
     }
 
     // Reads the part of the segment that has reached its file.
     Result<StoredBytes> stored(FileSystem& files) const {
-        const std::uint32_t at = end.load(std::memory_order_acquire);
+        const std::size_t at = writer.written(end.load(std::memory_order_acquire));
         if (file != nullptr) return memory.stored(*file, at);
         KVILT_TRY_ASSIGN(opened, files.open(current_path(), OpenMode::read));
         return memory.stored(*opened, at);
@@ -99,9 +84,9 @@ struct LogSegment {
     // Makes the frames up to `to` durable, and a sync mark after them. Those before `from` must be durable already. The
     // log never calls this again after it has failed.
     Result<void> sync(std::size_t from, std::size_t to) {
-        KVILT_TRY(memory.flush(*file));
+        KVILT_TRY(writer.flush());
         KVILT_TRY(memory.flush_view(from, to + Frame::header_bytes));
-        return file->sync();
+        return writer.sync(*file);
     }
 
     // Decodes the frame at `offset`, which must already have been validated.
@@ -122,8 +107,7 @@ struct LogSegment {
         if (capacity - at < Frame::header_bytes) return;
         char* const frame = memory.data() + at;
         seal_frame(frame, identity, {number, at}, synced, FrameKind::records, 0);
-        if (memory.appends() && memory.flush(*file))
-            static_cast<void>(file->write_at(at, {frame, Frame::header_bytes}));
+        if (memory.appends() && writer.flush()) static_cast<void>(file->write_at(at, {frame, Frame::header_bytes}));
     }
 
     // Rewrites recovered bytes so that the next sync covers them. After a failed sync, they may exist only as clean
@@ -155,8 +139,8 @@ struct LogSegment {
         auto replaced = files.rename(fresh_path, current_path());
         if (!replaced && replaced.error().os_code == os::in_use) replaced = move_to(files, fresh_path, unused_path());
         KVILT_TRY(replaced);
+        writer.stop();
         file = std::move(fresh);
-        memory.file_replaced(to);
         recyclable = false;
         return {};
     }

@@ -13,10 +13,10 @@
 namespace kvilt::inline KVILT_ABI::log::detail {
 
 // Only the writer uses the pool, except that other threads may call idle_bytes(), prepare_spare() and remove_freed().
-template <ThreadsTag Threads, class Memory>
+template <ThreadsTag Threads, class Policy, class Memory = MemoryOf<Policy>>
 class SegmentFilePool {
 public:
-    using Segment = LogSegment<Threads, Memory>;
+    using Segment = LogSegment<Threads, Policy, Memory>;
     using SegmentPtr = std::shared_ptr<Segment>;
     using Mutex = detail::CheckedMutex<typename Threads::Mutex>;
 

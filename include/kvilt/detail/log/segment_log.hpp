@@ -1,4 +1,4 @@
-// The implementation shared by all file-backed log policies. `Memory` defines how a segment is buffered and written.
+// The implementation shared by all file-backed log policies. `Policy` supplies the Writer of each segment.
 // docs/policies/log.md
 #pragma once
 
@@ -12,19 +12,20 @@
 
 namespace kvilt::inline KVILT_ABI::log::detail {
 
-// See LogPolicy for the contract of each method, and LogSegment for the requirements on `Memory`.
-template <ThreadsTag Threads, class Memory>
+// See log_interface.hpp for the contract of each method.
+template <ThreadsTag Threads, class Policy, class Memory = MemoryOf<Policy>>
 class SegmentLog {
 public:
     [[KVILT_NOINLINE]] static Result<std::unique_ptr<SegmentLog>> open(const LogContext& context,
                                                                        const Options& options) {
-        KVILT_TRY(options.validate(Memory::policy));
+        KVILT_TRY(options.validate("open log"));
         if (context.environment.files == nullptr)
             return failure(Errc::invalid_option, "open log", "the environment has no file system");
         return std::unique_ptr<SegmentLog>(new SegmentLog(context, options));
     }
 
-    // Writes what log::Buffered still holds, so that a store that is not closed loses no more than with another log.
+    // Writes what a buffering Writer still holds, so that a store that is not closed loses no more than with another
+    // log.
     ~SegmentLog() { static_cast<void>(flush_active()); }
     SegmentLog(const SegmentLog&) = delete;
     SegmentLog& operator=(const SegmentLog&) = delete;
@@ -369,7 +370,7 @@ public:
     }
 
 protected: // for WithHistory
-    using Segment = LogSegment<Threads, Memory>;
+    using Segment = LogSegment<Threads, Policy, Memory>;
     // The byte range that one sync covers. It keeps the file open even if the segment is freed during the sync.
     struct SegmentRange {
         SegmentNumber number = 0;
@@ -397,7 +398,8 @@ protected: // for WithHistory
     }
 
     [[KVILT_NOINLINE]] Result<void> write_out(Segment& segment, std::uint32_t from, std::uint32_t to) noexcept {
-        auto written = without_throwing([&] { return segment.memory.append(*segment.file, from, to - from); });
+        auto written =
+            without_throwing([&] { return segment.writer.append({segment.memory.data() + from, to - from}); });
         if (!written) return fail(segment, std::move(written).error());
         return {};
     }
@@ -485,7 +487,7 @@ protected: // for WithHistory
     // Writes out buffered bytes before the next segment starts. On failure, they stay in the buffer.
     Result<void> flush_active() {
         if (active_ == nullptr || !active_->memory.appends() || has_failed(*active_)) return {};
-        return without_throwing([this] { return active_->memory.flush(*active_->file); });
+        return without_throwing([this] { return active_->writer.flush(); });
     }
 
     bool has_failed(const Segment& segment) const noexcept {
@@ -515,7 +517,7 @@ protected: // for WithHistory
         synced_.store(durable.packed(), std::memory_order_release);
     }
 
-    SegmentFilePool<Threads, Memory> store_;                // writer only, except where its methods say otherwise
+    SegmentFilePool<Threads, Policy, Memory> store_;        // writer only, except where its methods say otherwise
     detail::CheckedMutex<typename Threads::Mutex> syncing_; // held during a sync; acquired before mutex_
     // Guards segments_, and the `synced_end` and `written` fields of each segment.
     mutable detail::CheckedMutex<typename Threads::Mutex> mutex_;

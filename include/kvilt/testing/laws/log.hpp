@@ -55,31 +55,33 @@ bool step_log(Harness& harness, std::uint64_t draw) {
 /// - Freed segments never reappear, even when their files are recycled.
 /// - Segment numbers only increase.
 ///
-/// `directory` must exist in `environment` and be empty. See check_log_crashes() for behavior on power loss.
+/// `directory` must exist in `environment` and be empty. See check_log_crashes() for behavior on power loss and I/O
+/// errors.
 ///
 /// @return An empty string on success; otherwise the violated law and the seed.
-template <LogPolicy L>
+template <detail::CheckedLog L>
 std::string check_log(const Environment& environment, const std::string& directory, std::uint64_t seed = 1) {
-    const LogContext context{.environment = environment, .directory = directory, .identity = mix(seed)};
+    const detail::LogContext context{.environment = environment, .directory = directory, .identity = mix(seed)};
     detail::LogHarness<L> harness(context, small_segments<L>(), seed);
-    constexpr bool durable = L::provides.has(Capability::durable);
+    harness.like_engine = true;
     if (std::string violation = harness.recover(0, 0); !violation.empty()) return violation;
-    SegmentNumber highest = 0;
+    detail::SegmentNumber highest = 0;
     for (std::uint64_t step = 0; step < 600; ++step) {
         const std::uint64_t draw = mix(seed, step);
-        const SegmentNumber before = harness.log().active();
+        const detail::SegmentNumber before = harness.log().active();
         if (!step_log(harness, draw >> 8)) return harness.says("a call fails: " + harness.error->message());
-        const SegmentNumber active = harness.log().active();
+        const detail::SegmentNumber active = harness.log().active();
         if (active != 0 && active != before && active <= highest) return harness.says("a segment number is used twice");
         highest = std::max(highest, active);
         if (harness.log().synced() > harness.log().end()) return harness.says("synced() is ahead of end()");
         if (draw % 8 == 0)
             if (std::string violation = harness.check_segments(); !violation.empty()) return violation;
-        if (durable && draw % 64 == 1) {
+        if (harness.durable && draw % 64 == 1) {
             const bool sealed = draw % 128 == 1;
             if (sealed && !harness.seal()) return harness.says("seal fails: " + harness.error->message());
             harness.close();
-            const std::uint64_t least = sealed || L::survives_process ? harness.model.committed : harness.model.synced;
+            const std::uint64_t least =
+                sealed || harness.survives_process ? harness.model.committed : harness.model.synced;
             const std::uint64_t most = harness.model.committed;
             if (std::string violation = harness.recover(std::max(least, harness.model.first), most); !violation.empty())
                 return violation;

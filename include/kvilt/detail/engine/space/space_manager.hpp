@@ -37,7 +37,7 @@ class SpaceManager {
 public:
     static constexpr std::size_t unlimited = ~std::size_t{0};
 
-    // The files of the write-ahead log. See LogPolicy and log::WithHistory for the last three functions.
+    // The files of the write-ahead log. See log_interface.hpp and log::WithHistory for the last three functions.
     class Wal {
     public:
         // Starts a segment of at most `segment_bytes`, unless a frame of `body_bytes` needs more.

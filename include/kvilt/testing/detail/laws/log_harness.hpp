@@ -10,16 +10,17 @@
 /// @cond
 namespace kvilt::inline KVILT_ABI::testing::laws::detail {
 
-// Generates the records of each frame. Some are larger than the smallest segment.
+// Generates the records of each frame. One in 50 has `large_bytes`, by default more than the smallest segment.
 class LogContent {
 public:
-    explicit LogContent(std::uint64_t seed) noexcept : seed_(seed) {}
+    explicit LogContent(std::uint64_t seed, std::size_t large_bytes = 6000) noexcept
+        : seed_(seed), large_bytes_(large_bytes) {}
 
     std::size_t records(std::uint64_t index) const noexcept { return 1 + draw(index, 0) % 3; }
 
     Record record(std::uint64_t index, std::size_t nth, std::string& bytes) const {
         const std::uint64_t shape = draw(index, 10 + nth);
-        const std::size_t value_bytes = shape % 50 == 0 ? 6000 : shape % 200;
+        const std::size_t value_bytes = shape % 50 == 0 ? large_bytes_ : shape % 200;
         bytes.assign("key " + std::to_string(index) + "/" + std::to_string(nth));
         const std::size_t key_bytes = bytes.size();
         for (std::size_t at = 0; at < value_bytes; ++at) bytes.push_back(static_cast<char>(mix(shape, at)));
@@ -55,6 +56,7 @@ private:
     std::uint64_t draw(std::uint64_t index, std::uint64_t what) const noexcept { return mix(mix(seed_, index), what); }
 
     std::uint64_t seed_;
+    std::size_t large_bytes_;
 };
 
 // The expected contents of a log. Tests copy the model to check the log after a simulated power loss.
@@ -76,14 +78,17 @@ struct LogModel {
 template <LogPolicy L, ThreadsTag Threads = threads::One>
 class LogHarness {
 public:
-    using Log = typename L::template Log<Threads>;
+    using Log = LogOf<L, Threads>;
+    static constexpr bool durable = L::provides.has(Capability::durable);
+    static constexpr bool survives_process = L::provides.has(Trait::survives_process);
 
-    LogHarness(LogContext context, typename L::Options options, std::uint64_t seed)
-        : context_(std::move(context)), options_(options), content_(seed), seed_(seed) {}
+    LogHarness(LogContext context, typename L::Options options, std::uint64_t seed, std::size_t large_bytes = 6000)
+        : context_(std::move(context)), options_(options), content_(seed, large_bytes), seed_(seed) {}
 
     LogModel model{};
     std::optional<Error> error{};
     LogScan scan{};
+    bool like_engine = false; // whether to write sync marks, and to reopen the last segment after recovery
 
     Log& log() noexcept { return *log_; }
     void close() noexcept { log_.reset(); }
@@ -92,7 +97,7 @@ public:
     // Opens and recovers the log. It must contain the frames [first, n) with `least` <= n <= `most`.
     std::string recover(std::uint64_t least, std::uint64_t most) {
         log_.reset();
-        auto opened = L::template Log<Threads>::open(context_, options_);
+        auto opened = Log::open(context_, options_);
         if (!opened) return fails("open", std::move(opened).error());
         log_ = std::move(*opened);
         auto scanned = log_->scan(model.state);
@@ -131,16 +136,17 @@ public:
         const std::uint64_t covers = model.committed;
         if (!kept(log_->sync())) return false;
         model.synced = std::max(model.synced, covers);
+        if constexpr (durable)
+            if (like_engine) log_->mark_synced();
         return true;
     }
 
-    // Does nothing unless the log supports preallocation.
-    void prepare_ahead(bool may_grow = true) {
-        if constexpr (requires { log_->prepare_ahead(may_grow); }) log_->prepare_ahead(may_grow);
+    void prepare_ahead([[maybe_unused]] bool may_grow = true) {
+        if constexpr (durable) log_->prepare_ahead(may_grow);
     }
 
     void remove_freed() {
-        if constexpr (requires { log_->remove_freed(); }) log_->remove_freed();
+        if constexpr (durable) log_->remove_freed();
     }
 
     bool seal() {
@@ -188,7 +194,7 @@ private:
         model.segments.clear();
         std::string violation;
         auto replayed = log_->replay(scan, [&](const Frame& frame) -> Result<void> {
-            if (frame.kind == FrameKind::seal || !violation.empty()) return {};
+            if (frame.records.empty() || !violation.empty()) return {}; // a seal or a sync mark
             if (model.segments.empty() || model.segments.back().number != frame.position.number)
                 model.segments.push_back({frame.position.number, index});
             std::size_t nth = 0;
@@ -210,6 +216,12 @@ private:
         model.state = {.sealed = std::move(*sealed), .unlisted_from = log_->next_number()};
         model.synced = model.committed;
         if (log_->synced() != log_->end()) return says("synced() differs from end() after recovery");
+        if constexpr (durable)
+            if (like_engine) model.state.reopened = log_->reopen_last();
+        if (model.state.reopened.number != 0) {
+            model.state.sealed.pop_back();
+            model.state.unlisted_from = model.state.reopened.number;
+        }
         return {};
     }
 

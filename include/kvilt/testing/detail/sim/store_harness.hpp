@@ -24,7 +24,7 @@ public:
     using Log = typename Store::Composition::Log;
     static constexpr bool has_log = Store::template has<Capability::durable>;
     static constexpr bool has_tables = Store::template has<Capability::sstables>;
-    static constexpr bool survives_process = has_log && Log::survives_process;
+    static constexpr bool survives_process = Log::provides.has(Trait::survives_process);
     static constexpr bool erases_ranges = Provides<Backend, Capability::range_erase>;
 
     struct Options {
