@@ -30,11 +30,11 @@ struct Outer {
     enum class Inner : std::int8_t { minus = -1, two = 2 };
 };
 
-namespace shop {
+namespace registry {
 struct NodeId {
     std::string name;
 };
-} // namespace shop
+} // namespace registry
 
 } // namespace
 
@@ -69,6 +69,6 @@ TEST_CASE("types that differ between platforms have one schema or cannot be stor
 }
 
 TEST_CASE("the qualifier of a kvilt type does not depend on the release") {
-    CHECK(detail::codec::schema_text_of<std::variant<NodeId, shop::NodeId>>() ==
-          "variant(NodeId.kvilt={number:u32,}|NodeId.shop={name:string,}|)");
+    CHECK(detail::codec::schema_text_of<std::variant<NodeId, registry::NodeId>>() ==
+          "variant(NodeId.kvilt={number:u32,}|NodeId.registry={name:string,}|)");
 }
