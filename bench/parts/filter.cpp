@@ -15,7 +15,7 @@ constexpr std::uint64_t entry_units = 15; // of a record with a key of 16 bytes 
 constexpr std::uint64_t hash_of(std::uint64_t number) { return mix(number, 3); }
 
 template <class Filter>
-filter::BuiltFilter built(std::size_t count) {
+filter::detail::BuiltFilter built(std::size_t count) {
     typename Filter::Builder builder;
     for (std::uint64_t n = 0; n < count; ++n) builder.add(hash_of(n), n * entry_units);
     return builder.finish();
@@ -35,7 +35,7 @@ struct OpenedFilter {
     struct alignas(64) Line {
         char bytes[64];
     };
-    filter::BuiltFilter built;
+    filter::detail::BuiltFilter built;
     std::vector<Line> lines;
 };
 

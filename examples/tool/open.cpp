@@ -51,7 +51,8 @@ Result<void> check_tables(kvilt::FileSystem& files, const std::string& directory
         KVILT_TRY(file->read_at(std::max<std::uint64_t>(table.bytes, end.size()) - end.size(), end.data(), end.size()));
         const auto footer = Footer::read(end, table.bytes);
         if (!footer) return refuse(Errc::corruption, path + ": " + footer.error());
-        if (footer->filter != kvilt::filter::Kind::locator && footer->filter != kvilt::filter::Kind::locator_wide)
+        if (footer->filter != kvilt::filter::detail::Kind::locator &&
+            footer->filter != kvilt::filter::detail::Kind::locator_wide)
             return refuse(Errc::incompatible,
                           directory +
                               " has SSTables that use a non-default filter, so you must compact it from your program");

@@ -36,7 +36,6 @@
 #include <kvilt/table/filter_bloom.hpp>
 #include <kvilt/table/filter_none.hpp>
 #include <kvilt/table/lsm.hpp>
-#include <kvilt/table/reads_cached.hpp>
 #include <kvilt/transaction.hpp>
 #include <kvilt/version.hpp>
 

@@ -41,7 +41,7 @@ Result<Layout> layout_of(const typename S::Options& options) {
     Layout layout{.formats = detail::engine_options<C, P>(options).formats,
                   .allows_ttl = detail::collections::Has<S, Capability::expires>};
     if constexpr (P::tables)
-        layout.decompressor = compression::codecs_of<typename C::Table::Compression>(options.table.codecs);
+        layout.decompressor = detail::codecs_of<typename C::Table::Compression>(options.table.codecs);
     if constexpr (detail::collections::Has<S, Capability::sharded>) {
         const typename C::Partition::Map map(options.partition);
         for (const NodeSpec& node : map.nodes()) layout.shard_directories.push_back(node.directory);

@@ -1,8 +1,8 @@
 // Compiled to an object file that prefetches.cmake disassembles, to check that the compiler has kept the prefetches.
+#include <kvilt/detail/table/reads/mapped_blocks.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/table/filter_bloom.hpp>
 #include <kvilt/table/filter_locator.hpp>
-#include <kvilt/table/reads_mapped.hpp>
 
 using namespace kvilt;
 

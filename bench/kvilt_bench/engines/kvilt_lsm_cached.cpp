@@ -2,7 +2,6 @@
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/table/lsm.hpp>
-#include <kvilt/table/reads_cached.hpp>
 
 #include "kvilt.hpp"
 

@@ -3,7 +3,6 @@
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/table/compression_zstd.hpp>
 #include <kvilt/table/lsm.hpp>
-#include <kvilt/table/reads_cached.hpp>
 
 #include "kvilt.hpp"
 

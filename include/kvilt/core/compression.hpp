@@ -28,7 +28,7 @@ constexpr std::string_view name_of(Kind kind) noexcept { return detail::reflecti
 /// A set of compression algorithms, for code that chooses among them at run time. See Libraries.
 class Codecs {
 public:
-    /// The functions of one algorithm, as CompressionPolicy describes them.
+    /// The functions of one algorithm, as compression::Lz4 describes them.
     struct Codec {
         bool (*compress)(Bytes from, std::string& to) = nullptr;               ///< Compresses one block.
         bool (*decompress)(Bytes from, char* to, std::size_t bytes) = nullptr; ///< Decompresses one block.

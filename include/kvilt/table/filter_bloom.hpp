@@ -6,7 +6,7 @@
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/containers/paged_array.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
-#include <kvilt/table/filter.hpp>
+#include <kvilt/detail/table/encoding/filter.hpp>
 
 #include <algorithm>
 #include <utility>
@@ -54,7 +54,7 @@ struct Bloom {
         void add(std::uint64_t hash, std::uint64_t) { hashes_.push_back(hash); }
 
         /// Returns the serialized filter for the keys added so far.
-        BuiltFilter finish() const {
+        detail::BuiltFilter finish() const {
             const std::size_t blocks = hashes_.size() * bits_per_key / (block_bytes * 8) + 1;
             std::string bytes((blocks + 1) * block_bytes, '\0');
             for (const std::uint64_t hash : hashes_) {
@@ -66,7 +66,7 @@ struct Bloom {
                 }
             }
             kvilt::detail::coding::store(bytes.data() + blocks * block_bytes, probes);
-            return {Kind::bloom, std::move(bytes)};
+            return {detail::Kind::bloom, std::move(bytes)};
         }
 
     private:
@@ -77,7 +77,7 @@ struct Bloom {
     class View {
     public:
         /// Returns a view of `bytes`, or nothing if they are not a valid Bloom filter.
-        static std::optional<View> open(Kind kind, Bytes bytes) noexcept {
+        static std::optional<View> open(detail::Kind kind, Bytes bytes) noexcept {
             if (bytes.size() < block_bytes) return std::nullopt;
             const auto paged = PagedView::open(kind, bytes.size(), bytes.data() + bytes.size() - block_bytes);
             if (!paged) return std::nullopt;
@@ -124,8 +124,8 @@ struct Bloom {
     public:
         /// Returns a view of a filter of `bytes` bytes that ends with `last_line`, or nothing if it is not a valid
         /// Bloom filter.
-        static std::optional<PagedView> open(Kind kind, std::size_t bytes, const char* last_line) noexcept {
-            if (kind != Kind::bloom || bytes < 2 * block_bytes || bytes % block_bytes != 0) return std::nullopt;
+        static std::optional<PagedView> open(detail::Kind kind, std::size_t bytes, const char* last_line) noexcept {
+            if (kind != detail::Kind::bloom || bytes < 2 * block_bytes || bytes % block_bytes != 0) return std::nullopt;
             const auto stored = kvilt::detail::coding::load<std::uint32_t>(last_line);
             if (stored == 0 || stored > probes_max) return std::nullopt;
             return PagedView(bytes / block_bytes - 1, stored);

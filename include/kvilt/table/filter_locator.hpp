@@ -6,7 +6,7 @@
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/containers/paged_array.hpp>
 #include <kvilt/detail/core/prefetch.hpp>
-#include <kvilt/table/filter.hpp>
+#include <kvilt/detail/table/encoding/filter.hpp>
 
 #include <bit>
 
@@ -104,14 +104,14 @@ struct Locator {
         /// Removes all keys, but keeps the allocated memory for reuse.
         void clear() noexcept { keys_.clear(); }
 
-        /// Returns the serialized filter. Its kind is `Kind::none` if there are no keys or an address exceeds 32 bits.
-        BuiltFilter finish() const {
+        /// Returns the serialized filter. It is empty if there are no keys or an address exceeds 32 bits.
+        detail::BuiltFilter finish() const {
             std::uint64_t highest = 0;
             for (const Key& key : keys_) highest = key.address > highest ? key.address : highest;
             if (keys_.empty() || highest > detail::WideBucket::address_mask) return {};
             if (highest <= detail::NarrowBucket::address_mask)
-                return {Kind::locator, fill<detail::NarrowBucket>(keys_.size() / 9 + 1)};
-            return {Kind::locator_wide, fill<detail::WideBucket>(keys_.size() / 7 + 1)};
+                return {detail::Kind::locator, fill<detail::NarrowBucket>(keys_.size() / 9 + 1)};
+            return {detail::Kind::locator_wide, fill<detail::WideBucket>(keys_.size() / 7 + 1)};
         }
 
     private:
@@ -145,11 +145,11 @@ struct Locator {
     class View {
     public:
         /// Returns a view of `bytes`, or nothing if they are not a valid locator.
-        static std::optional<View> open(Kind kind, Bytes bytes) noexcept {
-            if ((kind != Kind::locator && kind != Kind::locator_wide) || bytes.empty() ||
+        static std::optional<View> open(detail::Kind kind, Bytes bytes) noexcept {
+            if ((kind != detail::Kind::locator && kind != detail::Kind::locator_wide) || bytes.empty() ||
                 bytes.size() % bucket_bytes != 0)
                 return std::nullopt;
-            return View(bytes, kind == Kind::locator_wide);
+            return View(bytes, kind == detail::Kind::locator_wide);
         }
 
         /// Prefetches the bucket for `hash`.
@@ -191,10 +191,11 @@ struct Locator {
     class PagedView {
     public:
         /// Returns a view of a filter of `bytes` bytes, or nothing if it is not a valid locator.
-        static std::optional<PagedView> open(Kind kind, std::size_t bytes, const char*) noexcept {
-            if ((kind != Kind::locator && kind != Kind::locator_wide) || bytes == 0 || bytes % bucket_bytes != 0)
+        static std::optional<PagedView> open(detail::Kind kind, std::size_t bytes, const char*) noexcept {
+            if ((kind != detail::Kind::locator && kind != detail::Kind::locator_wide) || bytes == 0 ||
+                bytes % bucket_bytes != 0)
                 return std::nullopt;
-            return PagedView(bytes / bucket_bytes, kind == Kind::locator_wide);
+            return PagedView(bytes / bucket_bytes, kind == detail::Kind::locator_wide);
         }
 
         /// Returns false if no fingerprint matches `hash`. See FilterPolicy for `read_line`.

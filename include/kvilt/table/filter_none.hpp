@@ -3,7 +3,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
-#include <kvilt/table/filter.hpp>
+#include <kvilt/detail/table/encoding/filter.hpp>
 
 namespace kvilt::inline KVILT_ABI::filter {
 
@@ -21,15 +21,15 @@ struct None {
     public:
         /// Ignores the key.
         void add(std::uint64_t, std::uint64_t) noexcept {}
-        /// Returns an empty filter of kind `Kind::none`.
-        BuiltFilter finish() const { return {}; }
+        /// Returns an empty filter.
+        detail::BuiltFilter finish() const { return {}; }
     };
 
     /// A view that never rules out a key.
     class View {
     public:
         /// Always returns nothing, so any filter already in the file is ignored.
-        static std::optional<View> open(Kind, Bytes) noexcept { return std::nullopt; }
+        static std::optional<View> open(detail::Kind, Bytes) noexcept { return std::nullopt; }
         /// Does nothing.
         void prefetch(std::uint64_t) const noexcept {}
         /// Always returns true.

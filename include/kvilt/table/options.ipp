@@ -21,7 +21,7 @@ KVILT_DECL Result<void> check_options(const Options& options) {
     const compression::Kind kind = options.compression.value_or(compression::Kind::none);
     if (static_cast<std::size_t>(kind) >= compression::kinds)
         return failure(Errc::invalid_option, "table options", "compression must be none, lz4 or zstd");
-    if (!compression::codecs_of<compression::Selectable>(options.codecs).has(kind))
+    if (!kvilt::detail::codecs_of<compression::Selectable>(options.codecs).has(kind))
         return failure(Errc::invalid_option, "table options",
                        "compression is " + std::string(name_of(kind)) + ", which is not available: " +
                            detail::how_to_link(kind) + "; a Store also needs the option table.codecs");

@@ -5,23 +5,37 @@
 
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/table/cache/block_cache.hpp>
-#include <kvilt/table/reads_cached.hpp>
-#include <kvilt/table/reads_mapped.hpp>
-#include <kvilt/table/reads_mixed.hpp>
+#include <kvilt/detail/table/reads/cached_blocks.hpp>
+#include <kvilt/detail/table/reads/mapped_blocks.hpp>
+#include <kvilt/detail/table/reads/mixed_blocks.hpp>
 
 #include <concepts>
 #include <cstddef>
 #include <string_view>
 
-namespace kvilt::inline KVILT_ABI::reads {
+/// @cond
+namespace kvilt::inline KVILT_ABI::detail::sstable {
 
-/// A placeholder for read policies that have no block cache.
+// A placeholder for read policies that have no block cache.
 struct NoCache {
-    /// Ignores the requested capacity.
+    // Ignores the requested capacity.
     explicit NoCache(std::size_t = 0) noexcept {}
-    /// Returns statistics that are all zero.
-    detail::sstable::BlockCacheStats stats() const noexcept { return {}; }
+    // Returns statistics that are all zero.
+    BlockCacheStats stats() const noexcept { return {}; }
 };
+
+// A way for table::Lsm to read blocks: reads::Mapped, reads::Cached or reads::Mixed.
+template <class R>
+concept ReadsPolicy = requires {
+    { R::name } -> std::convertible_to<std::string_view>;
+    { R::mapped } -> std::convertible_to<bool>;
+    typename R::template Cache<threads::One>;
+};
+
+} // namespace kvilt::inline KVILT_ABI::detail::sstable
+/// @endcond
+
+namespace kvilt::inline KVILT_ABI::reads {
 
 /// Memory-maps SSTables and reads them in place, relying on the kernel's page cache. This is the default.
 ///
@@ -35,7 +49,7 @@ struct Mapped {
     static constexpr bool mapped = true;
     /// There is no block cache.
     template <ext::ThreadsTag Threads>
-    using Cache = NoCache;
+    using Cache = detail::sstable::NoCache;
     /// The internal reader for the blocks of one file.
     template <class Compression, ext::ThreadsTag Threads>
     using Blocks = detail::sstable::MappedBlocks;
@@ -74,14 +88,6 @@ struct Mixed {
     /// The internal reader for the blocks of one file.
     template <class Compression, ext::ThreadsTag Threads>
     using Blocks = detail::sstable::MixedBlocks<Compression, Threads>;
-};
-
-/// A way for table::Lsm to read blocks: reads::Mapped, reads::Cached or reads::Mixed.
-template <class R>
-concept ReadsPolicy = requires {
-    { R::name } -> std::convertible_to<std::string_view>;
-    { R::mapped } -> std::convertible_to<bool>;
-    typename R::template Cache<threads::One>;
 };
 
 } // namespace kvilt::inline KVILT_ABI::reads

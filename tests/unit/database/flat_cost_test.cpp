@@ -1,7 +1,6 @@
 // Counts the work of each operation on maps and tables, which must not depend on the amount of unrelated data.
 #include <kvilt/database.hpp>
 #include <kvilt/kvilt.hpp>
-#include <kvilt/table/reads_cached.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>

@@ -2,7 +2,6 @@
 #include <kvilt/partition/redis_slots.hpp>
 #include <kvilt/partition/ring.hpp>
 #include <kvilt/partition/slots.hpp>
-#include <kvilt/table/reads_cached.hpp>
 #include <kvilt/testing/laws/cursor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 

@@ -73,7 +73,7 @@ TEST_CASE_TEMPLATE("a paged filter passes the same keys as a resident filter", F
         for (const std::uint64_t keys : {1U, 26U, 2000U}) {
             typename F::Builder builder;
             for (std::uint64_t n = 0; n < keys; ++n) builder.add(mix(n), address);
-            const filter::BuiltFilter built = builder.finish();
+            const filter::detail::BuiltFilter built = builder.finish();
             const auto line = [&](std::size_t n) { return &built.bytes.at(n * 64); };
             const auto resident = F::View::open(built.kind, built.bytes).value();
             const auto paged = F::PagedView::open(built.kind, built.bytes.size(), line(built.bytes.size() / 64 - 1));

@@ -1,6 +1,6 @@
 // Tests compaction decisions without files: which runs to merge and which versions to keep.
+#include <kvilt/detail/table/compaction/picker.hpp>
 #include <kvilt/detail/table/retention.hpp>
-#include <kvilt/table/compaction.hpp>
 
 #include <doctest/doctest.h>
 

@@ -12,10 +12,10 @@
 #include <vector>
 
 using namespace kvilt;
-using filter::Kind;
+using filter::detail::Kind;
 
-static_assert(filter::FilterPolicy<filter::Locator> && filter::FilterPolicy<filter::Bloom<>> &&
-              filter::FilterPolicy<filter::None>);
+static_assert(filter::detail::FilterPolicy<filter::Locator> && filter::detail::FilterPolicy<filter::Bloom<>> &&
+              filter::detail::FilterPolicy<filter::None>);
 
 namespace {
 
@@ -25,7 +25,7 @@ template <std::size_t bits>
 double false_positives(std::uint64_t keys) {
     typename filter::Bloom<bits>::Builder builder;
     for (std::uint64_t key = 0; key < keys; ++key) builder.add(hash_of(key), 0);
-    const filter::BuiltFilter built = builder.finish();
+    const filter::detail::BuiltFilter built = builder.finish();
     CHECK(built.bytes.size() <= keys * bits / 8 + 192);
     const auto view = filter::Bloom<bits>::View::open(built.kind, built.bytes);
     REQUIRE(view);
@@ -52,7 +52,7 @@ Located locate(const filter::Locator::View& view, std::uint64_t hash, std::uint6
 void check_locator(std::uint64_t keys, std::uint64_t stride, Kind kind, double bytes_per_key) {
     filter::Locator::Builder builder;
     for (std::uint64_t key = 0; key < keys; ++key) builder.add(hash_of(key), key * stride);
-    const filter::BuiltFilter built = builder.finish();
+    const filter::detail::BuiltFilter built = builder.finish();
     CHECK(built.kind == kind);
     CHECK(static_cast<double>(built.bytes.size()) <= static_cast<double>(keys) * bytes_per_key + 64);
     const auto view = filter::Locator::View::open(built.kind, built.bytes);
@@ -83,7 +83,7 @@ TEST_CASE("a locator is correct even if all keys fall into one bucket") {
     filter::Locator::Builder builder;
     for (std::uint64_t key = 0; key < 500; ++key)
         builder.add(~std::uint64_t{0} << 32 | key, key); // the last bucket, so that keys wrap around to the first
-    const filter::BuiltFilter built = builder.finish();
+    const filter::detail::BuiltFilter built = builder.finish();
     const auto view = filter::Locator::View::open(built.kind, built.bytes);
     REQUIRE(view);
     for (std::uint64_t key = 0; key < 500; ++key) CHECK(locate(*view, ~std::uint64_t{0} << 32 | key, key).found);
@@ -93,7 +93,7 @@ TEST_CASE("a locator is correct even if all keys fall into one bucket") {
 TEST_CASE("all keys with the same hash are visited") {
     filter::Locator::Builder builder;
     for (std::uint64_t key = 0; key < 40; ++key) builder.add(42, key);
-    const filter::BuiltFilter built = builder.finish();
+    const filter::detail::BuiltFilter built = builder.finish();
     const auto view = filter::Locator::View::open(built.kind, built.bytes);
     REQUIRE(view);
     std::set<std::uint64_t> seen;

@@ -76,7 +76,7 @@ private:
 
 // Writes an SSTable from records in ascending key order, newest first within a key. Destroying the builder before
 // finish() deletes the file. After an error, the builder must be destroyed. Not thread-safe.
-template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression>
+template <filter::detail::FilterPolicy Filter, CompressionPolicy Compression>
 class TableBuilder {
 public:
     using FilterBuilder = typename Filter::Builder;
@@ -154,7 +154,7 @@ private:
     TableBuilder(const TableContext& context, std::uint64_t number, std::size_t block_bytes, compression::Kind kind,
                  OutputFile output)
         : identity_(context.identity), number_(number), kind_(kind),
-          codecs_(&compression::codecs_of<Compression>(context.codecs)), output_(std::move(output)),
+          codecs_(&detail::codecs_of<Compression>(context.codecs)), output_(std::move(output)),
           block_(block_bytes, key_bytes_per_entry(kind)) {}
 
     // `order` is the result of comparing the record's key with the previous key.
@@ -206,7 +206,7 @@ private:
     bool single_version_ = true;
 };
 
-template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression>
+template <filter::detail::FilterPolicy Filter, CompressionPolicy Compression>
 Result<void> TableBuilder<Filter, Compression>::write_block() {
     const std::uint64_t offset = output_.bytes();
     if (offset >= file_bytes_max) return failure(Errc::full, "build SSTable", "an SSTable cannot exceed 8 TiB");
@@ -230,7 +230,7 @@ Result<void> TableBuilder<Filter, Compression>::write_block() {
     return {};
 }
 
-template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression>
+template <filter::detail::FilterPolicy Filter, CompressionPolicy Compression>
 Result<TableFile> TableBuilder<Filter, Compression>::finish(std::unique_ptr<File>* unsynced) {
     if (properties_.entries == 0)
         return failure(Errc::invalid_argument, "build SSTable", "an SSTable must contain at least one record");
@@ -244,7 +244,7 @@ Result<TableFile> TableBuilder<Filter, Compression>::finish(std::unique_ptr<File
     footer.data_bytes = output_.bytes();
     KVILT_TRY(output_.end_direct_io());
     KVILT_TRY(output_.pad_to(filter_alignment));
-    const filter::BuiltFilter built = filter_.finish();
+    const filter::detail::BuiltFilter built = filter_.finish();
     footer.filter = built.kind;
     footer.filter_bytes = built.bytes.size();
     KVILT_TRY_ASSIGN(filter_checksum, append(built.bytes));

@@ -7,9 +7,9 @@
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/table/encoding/filter.hpp>
 #include <kvilt/table/compression.hpp>
 #include <kvilt/table/concept.hpp>
-#include <kvilt/table/filter.hpp>
 
 #include <cstdio>
 #include <new>
@@ -61,7 +61,7 @@ inline std::uint64_t seed(std::uint64_t identity, std::uint64_t number, std::uin
 //   | u64 filter checksum | u64 index checksum | u64 properties checksum | u64 checksum
 struct Footer {
     std::uint32_t format_version = version_without_groups;
-    filter::Kind filter = filter::Kind::none;
+    filter::detail::Kind filter = filter::detail::Kind::none;
     compression::Kind compression = compression::Kind::none;
     bool single_version = true; // no key has more than one record
     std::uint64_t number = 0;
@@ -105,10 +105,10 @@ inline std::expected<Footer, const char*> Footer::read(Bytes from, std::uint64_t
     const auto filter = reader.fixed<std::uint8_t>();
     const auto compression = reader.fixed<std::uint8_t>();
     const auto single_version = reader.fixed<std::uint8_t>();
-    if (filter >= filter::kinds || compression >= compression::kinds || single_version > 1 ||
+    if (filter >= filter::detail::kinds || compression >= compression::kinds || single_version > 1 ||
         reader.fixed<std::uint8_t>() != 0)
         return std::unexpected("the footer is malformed");
-    footer.filter = static_cast<filter::Kind>(filter);
+    footer.filter = static_cast<filter::detail::Kind>(filter);
     footer.compression = static_cast<compression::Kind>(compression);
     footer.single_version = single_version == 1;
     for (std::uint64_t* field :

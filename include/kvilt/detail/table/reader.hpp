@@ -19,7 +19,7 @@ namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 // Immutable, except that the filter and index are loaded on first use. Thread-safe under threads::Many.
 // detail/compose/rules.def rejects the combination of compression and mapped reads.
-template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression, reads::ReadsPolicy Reads,
+template <filter::detail::FilterPolicy Filter, CompressionPolicy Compression, ReadsPolicy Reads,
           ThreadsTag Threads = threads::Many>
 class TableReader {
     using Blocks = typename Reads::template Blocks<Compression, Threads>;
@@ -43,8 +43,7 @@ public:
     static Result<std::shared_ptr<TableReader>> open(const TableContext& context, const TableFile& file,
                                                      std::shared_ptr<Cache> cache) {
         std::shared_ptr<TableReader> reader(new TableReader(context, file, std::move(cache)));
-        KVILT_TRY(
-            reader->parts_.open(context, file, compression::codecs_of<Compression>(context.codecs), reader->blocks_));
+        KVILT_TRY(reader->parts_.open(context, file, detail::codecs_of<Compression>(context.codecs), reader->blocks_));
         if constexpr (!Reads::mapped) reader->metadata_.reserve_index(reader->parts_, reader->blocks_);
         return reader;
     }
@@ -196,7 +195,7 @@ private:
     Result<std::uint64_t> verify_file() const {
         Blocks blocks{std::shared_ptr<Cache>()};
         FileParts parts;
-        KVILT_TRY(parts.open(context_, file_, compression::codecs_of<Compression>(context_.codecs), blocks));
+        KVILT_TRY(parts.open(context_, file_, detail::codecs_of<Compression>(context_.codecs), blocks));
         KVILT_TRY(parts.load(file_, blocks));
         KVILT_TRY(blocks.prepare(parts));
         TableFile counted;

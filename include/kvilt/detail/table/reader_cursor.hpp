@@ -15,8 +15,7 @@ namespace kvilt::inline KVILT_ABI::detail::sstable {
 //
 // A key survives one call of next() or previous(), except with CacheUse::bypass. For that, the cursor also pins its
 // previous block, and rebuilds prefix-compressed keys in two buffers in turn (see DecodedGroup).
-template <filter::FilterPolicy Filter, compression::CompressionPolicy Compression, reads::ReadsPolicy Reads,
-          ThreadsTag Threads>
+template <filter::detail::FilterPolicy Filter, CompressionPolicy Compression, ReadsPolicy Reads, ThreadsTag Threads>
 class TableReader<Filter, Compression, Reads, Threads>::Cursor {
 public:
     explicit Cursor(const TableReader& reader, sstable::CacheUse use = sstable::CacheUse::fill) noexcept

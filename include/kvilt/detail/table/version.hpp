@@ -4,8 +4,8 @@
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/containers/lean_vector.hpp>
+#include <kvilt/detail/table/compaction/picker.hpp>
 #include <kvilt/detail/table/encoding/entry.hpp>
-#include <kvilt/table/compaction.hpp>
 #include <kvilt/table/concept.hpp>
 
 #include <algorithm>

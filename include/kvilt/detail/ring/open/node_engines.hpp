@@ -402,7 +402,7 @@ private:
 
     compression::Codecs decompressor() const {
         if constexpr (requires { typename P::Table::Compression; })
-            return compression::codecs_of<typename P::Table::Compression>(options_.table.codecs);
+            return detail::codecs_of<typename P::Table::Compression>(options_.table.codecs);
         else
             return {};
     }

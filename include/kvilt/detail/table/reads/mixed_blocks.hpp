@@ -1,16 +1,13 @@
 // The block reader behind reads::Mixed.
 #pragma once
 
-#include <kvilt/detail/core/hide_macros.def>
-
-#include <kvilt/table/reads_cached.hpp>
-#include <kvilt/table/reads_mapped.hpp>
+#include <kvilt/detail/table/reads/cached_blocks.hpp>
+#include <kvilt/detail/table/reads/mapped_blocks.hpp>
 
 #include <memory>
 #include <string>
 #include <utility>
 
-/// @cond
 namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 // Maps every file, but leaves the blocks of a compressed file to CachedBlocks. The inherited prefetches then go to the
@@ -74,6 +71,3 @@ private:
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::sstable
-/// @endcond
-
-#include <kvilt/detail/core/restore_macros.def>

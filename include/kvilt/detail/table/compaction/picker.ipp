@@ -1,7 +1,7 @@
-// Definitions for compaction.hpp.
+// Definitions for picker.hpp.
 #pragma once
 
-#include <kvilt/table/compaction.hpp>
+#include <kvilt/detail/table/compaction/picker.hpp>
 
 namespace kvilt::inline KVILT_ABI::table::detail {
 

@@ -1,14 +1,11 @@
 // The block reader behind reads::Cached.
 #pragma once
 
-#include <kvilt/detail/core/hide_macros.def>
-
 #include <kvilt/detail/table/cache/block_cache.hpp>
 #include <kvilt/detail/table/file_parts.hpp>
 
 #include <memory>
 
-/// @cond
 namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 // Reads blocks with system calls and verifies each block every time it comes from the file. With threads::Many, it is
@@ -37,7 +34,7 @@ public:
     Result<std::uint64_t> open(const TableContext& context, const std::string& path) {
         KVILT_TRY_ASSIGN(file, context.environment.files->open(path, OpenMode::read));
         file_ = std::move(file);
-        codecs_ = &compression::codecs_of<Compression>(context.codecs);
+        codecs_ = &detail::codecs_of<Compression>(context.codecs);
         KVILT_TRY_ASSIGN(bytes, file_->size());
         file_bytes_ = bytes;
         return bytes;
@@ -128,6 +125,3 @@ private:
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::sstable
-/// @endcond
-
-#include <kvilt/detail/core/restore_macros.def>

@@ -1,18 +1,15 @@
 // The block reader behind reads::Mapped.
 #pragma once
 
-#include <kvilt/detail/core/hide_macros.def>
-
 #include <kvilt/detail/core/prefetch.hpp>
 #include <kvilt/detail/table/file_parts.hpp>
-#include <kvilt/detail/table/page_fetcher.hpp>
+#include <kvilt/detail/table/reads/page_fetcher.hpp>
 
 #include <atomic>
 #include <memory>
 #include <utility>
 #include <vector>
 
-/// @cond
 namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 // A fixed-size, thread-safe bitset.
@@ -210,10 +207,7 @@ private:
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::sstable
-/// @endcond
 
 #ifndef KVILT_SEPARATE_COMPILATION
-#include <kvilt/table/reads_mapped.ipp>
+#include <kvilt/detail/table/reads/mapped_blocks.ipp>
 #endif
-
-#include <kvilt/detail/core/restore_macros.def>

@@ -1,7 +1,7 @@
-// Definitions for reads_mapped.hpp.
+// Definitions for mapped_blocks.hpp.
 #pragma once
 
-#include <kvilt/table/reads_mapped.hpp>
+#include <kvilt/detail/table/reads/mapped_blocks.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::sstable {
 
