@@ -58,6 +58,9 @@ struct CanBulkLoad {
                       detail::collections::Has<S, Capability::sstables>,
                   "kvilt: a bulk load writes SSTables, and this store has none. Add table::Lsm<>, or use store.apply() "
                   "with batches of a few thousand entries.");
+    static_assert(detail::collections::Has<S, Capability::replicated> || !has_custom_tables<S>,
+                  "kvilt: a bulk load cannot write the files of a custom table policy. Use table::Lsm<>, or use "
+                  "store.apply() with batches of a few thousand entries.");
 };
 
 } // namespace detail
@@ -89,8 +92,9 @@ class BulkLoad : detail::CanBulkLoad<S> {
     using Backend = detail::collections::BackendOf<S>;
     using Threads =
         std::conditional_t<detail::collections::Has<S, Capability::threads_many>, threads::Many, threads::One>;
-    static constexpr bool is_supported =
-        detail::collections::Has<S, Capability::sstables> && !detail::collections::Has<S, Capability::replicated>;
+    static constexpr bool is_supported = detail::collections::Has<S, Capability::sstables> &&
+                                         !detail::collections::Has<S, Capability::replicated> &&
+                                         !detail::has_custom_tables<S>;
 
 public:
     /// Starts a load into `store`. If the store is closed or read-only, or is a Database that wraps a store without

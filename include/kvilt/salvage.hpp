@@ -30,6 +30,8 @@ consteval bool can_be_salvaged() {
                   "kvilt: salvage() does not support replicated stores. Restore a damaged node from the other replicas "
                   "with cluster().repair() or cluster().rebuild().");
     static_assert(collections::on_disk<S>, "kvilt: salvage() reads the files of a store, and this store has none.");
+    static_assert(!has_custom_tables<S>,
+                  "kvilt: salvage() cannot read the files of a custom table policy. Restore a backup instead.");
     return true;
 }
 
@@ -40,8 +42,7 @@ Result<Layout> layout_of(const typename S::Options& options) {
     KVILT_TRY(C::validate(options));
     Layout layout{.formats = detail::engine_options<C, P>(options).formats,
                   .allows_ttl = detail::collections::Has<S, Capability::expires>};
-    if constexpr (P::tables)
-        layout.decompressor = detail::codecs_of<typename C::Table::Compression>(options.table.codecs);
+    if constexpr (P::lsm) layout.decompressor = detail::codecs_of<typename C::Table::Compression>(options.table.codecs);
     if constexpr (detail::collections::Has<S, Capability::sharded>) {
         const typename C::Partition::Map map(options.partition);
         for (const NodeSpec& node : map.nodes()) layout.shard_directories.push_back(node.directory);

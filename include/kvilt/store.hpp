@@ -60,7 +60,7 @@ class ClusterAdmin;
 /// @tparam Replication How data is replicated between nodes. Replication requires `<kvilt/ring.hpp>`.
 /// @tparam Conflict How a write is reconciled with other writes to the same key, and whether values can have a TTL.
 template <ext::MemTablePolicy MemTable = memtable::Art<>, detail::CheckedLog Log = log::None,
-          ext::TablePolicy Table = table::None, PartitionPolicy Partition = partition::Single,
+          detail::CheckedTable Table = table::None, PartitionPolicy Partition = partition::Single,
           ReplicationPolicy Replication = replication::None, ConflictPolicy Conflict = conflict::Overwrite>
 class Store : compose::detail::Rules<compose::Composition<MemTable, Log, Table, Partition, Replication, Conflict>>,
               public Reads<Store<MemTable, Log, Table, Partition, Replication, Conflict>>,

@@ -11,7 +11,7 @@ namespace kvilt::inline KVILT_ABI::table {
 ///
 /// The memtable is never flushed. Instead, a cleaner reclaims the space of overwritten and erased records by copying
 /// the live records out of old log segments.
-struct None {
+struct None : detail::BuiltIn {
     /// This policy has no options.
     using Options = NoOptions;
     /// This policy fills the table slot.
@@ -22,8 +22,6 @@ struct None {
     static constexpr std::string_view format = "none";
     /// This policy adds no capabilities to the store.
     static constexpr Capabilities provides{};
-    /// This policy has no SSTables.
-    static constexpr bool present = false;
     /// Always succeeds, because there is nothing to check.
     static Result<void> validate(const Options&) { return {}; }
 };

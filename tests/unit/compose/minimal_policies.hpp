@@ -47,20 +47,14 @@ struct MemTable {
 };
 
 template <auto... Provided>
-struct TableOf {
+struct TableOf : table::detail::BuiltIn {
     using Options = NoOptions;
     static constexpr Slot slot = Slot::table;
     static constexpr std::string_view name = "minimal::Table";
     static constexpr std::string_view format = "minimal";
     static constexpr Capabilities provides{Provided...};
     static constexpr Capabilities needs{};
-    static constexpr bool present = true;
     static Result<void> validate(const Options&) { return {}; }
-
-    template <class Threads>
-    struct Tables {
-        struct Version {};
-    };
 };
 
 template <std::size_t Copies, auto... Provided>

@@ -17,6 +17,8 @@ namespace {
 
 using namespace kvilt;
 using namespace kvilt::testing;
+using kvilt::detail::TableEdit;
+using kvilt::detail::TableStats;
 
 constexpr table::Options small{.file_bytes_max = 16_KiB, .level_bytes_base = 64_KiB, .block_bytes = 1_KiB};
 
@@ -27,6 +29,7 @@ public:
     bool valid() const { return at_ < records_.size(); }
     void next() { ++at_; }
     Record record() const { return records_[at_]; }
+    Result<void> status() const { return {}; }
 
 private:
     std::vector<Record> records_;

@@ -36,7 +36,7 @@ struct Player {
 // backward yields exactly the reverse order. Only a seek can change the direction.
 //
 // A Source is movable and has seek(key), seek_first(), next(), seek_before(key), seek_last(), previous(), valid(),
-// record() and status(), as described in table/concept.hpp. Its record must stay valid until the source moves.
+// record() and status(), as described in detail/table/tables.hpp. Its record must stay valid until the source moves.
 //
 // If one source fails, the merge ends, because the unreadable records might shadow records in the other sources. A step
 // costs log2(k) comparisons for k sources. Not thread-safe.
@@ -50,8 +50,8 @@ public:
     Merge(Merge&&) noexcept = default; // not copyable: winner_ points into sources_
     Merge& operator=(Merge&&) noexcept = default;
 
-    // If the sources support a three-phase seek (see table/concept.hpp), each phase runs on all sources before the next
-    // one starts, so that their cache misses overlap.
+    // If the sources support a three-phase seek (see detail/table/tables.hpp), each phase runs on all sources before
+    // the next one starts, so that their cache misses overlap.
     void seek(Bytes key) {
         if constexpr (requires(Source& source) { source.seek_index(key); }) {
             for (std::size_t at = 0; at < count_; ++at) sources_[at].seek_index(key);

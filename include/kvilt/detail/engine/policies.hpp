@@ -43,8 +43,9 @@ struct EnginePolicies {
     static constexpr bool ordered = MemTable::provides.has(Capability::ordered_keys);
     static constexpr bool evicting = MemTable::provides.has(Capability::evicting);
     static constexpr bool durable = LogKind::provides.has(Capability::durable);
-    static constexpr bool tables = Table::present;
-    static constexpr bool on_disk = durable || tables;                            // the store has a directory
+    static constexpr bool tables = Table::provides.has(Capability::sstables);
+    static constexpr bool lsm = tables && BuiltInTable<Table>; // the SSTables have kvilt's own format and options
+    static constexpr bool on_disk = durable || tables;         // the store has a directory
     static constexpr bool keeps_history = LogKind::Implementation::keeps_history; // if the store's feed is on
     static constexpr bool erases_ranges = tables || (ordered && !evicting);
     // True if the engine itself checks deadlines. In a ring, the nodes check them instead.
@@ -131,7 +132,7 @@ Result<void> apply_budget(EngineOptions<P>& options) {
         // would not fit in the spare pool, nor one in the deletion queue, and writers would have to delete files.
         const std::size_t twelfth = budget / 12 / 8_KiB * 8_KiB;
         options.memtable.bytes_max = std::min(options.memtable.bytes_max, twelfth);
-        options.table.cache_bytes_max = std::min(options.table.cache_bytes_max, budget / 4);
+        if constexpr (P::lsm) options.table.cache_bytes_max = std::min(options.table.cache_bytes_max, budget / 4);
         if constexpr (requires { options.log.spare_bytes_max; })
             options.log.spare_bytes_max = std::min(options.log.spare_bytes_max, options.memtable.bytes_max);
     }
@@ -146,17 +147,20 @@ Result<void> apply_budget(EngineOptions<P>& options) {
 template <class P>
 void fit_defaults_to_memory(EngineOptions<P>& options, std::uint64_t limit_bytes) {
     EngineOptions<P> fitted;
-    // Building an SSTable takes 16 bytes per key, and three times that while the array grows. For index entries, that
-    // is more than the size of the file, and no budget covers it.
-    if (options.table.file_bytes_max == fitted.table.file_bytes_max)
-        options.table.file_bytes_max = static_cast<std::size_t>(
-            std::clamp<std::uint64_t>(limit_bytes / 16 / options.engines, 4_MiB, fitted.table.file_bytes_max));
+    if constexpr (P::lsm) {
+        // Building an SSTable takes 16 bytes per key, and three times that while the array grows. For index entries,
+        // that is more than the size of the file, and no budget covers it.
+        if (options.table.file_bytes_max == fitted.table.file_bytes_max)
+            options.table.file_bytes_max = static_cast<std::size_t>(
+                std::clamp<std::uint64_t>(limit_bytes / 16 / options.engines, 4_MiB, fitted.table.file_bytes_max));
+    }
     if (options.memory_bytes_max != 0) return;
     const bool has_default_memtable = options.memtable.bytes_max == fitted.memtable.bytes_max;
-    const bool has_default_cache = options.table.cache_bytes_max == fitted.table.cache_bytes_max;
     fitted.memory_bytes_max = std::max<std::size_t>(limit_bytes / 2 / options.engines, memory_bytes_min);
     static_cast<void>(apply_budget(fitted));
-    if (has_default_cache) options.table.cache_bytes_max = fitted.table.cache_bytes_max;
+    if constexpr (P::lsm)
+        if (options.table.cache_bytes_max == typename P::Table::Options().cache_bytes_max)
+            options.table.cache_bytes_max = fitted.table.cache_bytes_max;
     if (!has_default_memtable || fitted.memtable.bytes_max == options.memtable.bytes_max) return;
     options.memtable.bytes_max = fitted.memtable.bytes_max;
     if constexpr (P::durable)

@@ -56,14 +56,20 @@ struct TablesOf {
     using type = Absent;
 };
 template <class P>
-    requires(P::tables && !P::expires)
+    requires(P::lsm && !P::expires)
 struct TablesOf<P> {
     using type = typename P::Table::template Tables<typename P::Threads>;
 };
 template <class P>
-    requires(P::tables && P::expires)
+    requires(P::lsm && P::expires)
 struct TablesOf<P> {
     using type = typename P::Table::template ExpiringTables<typename P::Threads, ExpiringReadPoints>;
+};
+template <class P>
+    requires(P::tables && !P::lsm)
+struct TablesOf<P> {
+    using type = table::detail::CustomTables<typename P::Table,
+                                             std::conditional_t<P::expires, ExpiringReadPoints, std::vector<Sequence>>>;
 };
 
 template <class P>

@@ -95,6 +95,8 @@ inline Result<bool> matches(const File& file, Bytes name, FileKind kind, std::ui
     case FileKind::timelines:
         return has_header(head, "kvilthis", identity);
     case FileKind::table:
+        // The file of a custom table policy has a header.
+        if (has_header(head, "kviltpgd", identity)) return true;
         return is_table(file, size, temporary, identity);
     case FileKind::members:
         return is_members(head, name);

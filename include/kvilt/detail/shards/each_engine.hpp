@@ -219,8 +219,7 @@ class EachEngine {
     using P = typename B::Policies;
 
 public:
-    // A custom table policy has no bulk runs.
-    static constexpr bool can_load = requires { typename engine::TablesOf<P>::type::Directory; };
+    static constexpr bool can_load = P::lsm;
     static constexpr bool has_history = P::keeps_history;
 
     explicit EachEngine(B& backend) noexcept : backend_(backend) {}

@@ -1,41 +1,22 @@
-// Numbers, creates, opens, links and deletes the SSTables in a directory.
+// Creates and opens the SSTables of an LSM tree.
 #pragma once
 
 #include <kvilt/detail/core/containers/lean_vector.hpp>
-#include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/detail/table/builder.hpp>
 #include <kvilt/detail/table/reader.hpp>
 #include <kvilt/detail/table/retention.hpp>
-#include <kvilt/detail/table/verify_checksums.hpp>
+#include <kvilt/detail/table/table_files.hpp>
 #include <kvilt/detail/table/version.hpp>
 #include <kvilt/table/concept.hpp>
 
-#include <algorithm>
-#include <charconv>
-#include <cstring>
 #include <memory>
-#include <optional>
 #include <string>
-#include <vector>
 
 namespace kvilt::inline KVILT_ABI::table::detail {
 
-// Parses the file number from a name produced by table_name(). Returns nullopt for any other name.
-inline std::optional<std::uint64_t> number_of(Bytes name) {
-    constexpr Bytes prefix = "table-";
-    constexpr std::uint64_t number_max = std::uint64_t{1} << 56;
-    if (!name.starts_with(prefix)) return std::nullopt;
-    std::uint64_t number = 0;
-    const auto parsed = std::from_chars(name.data() + prefix.size(), name.data() + name.size(), number);
-    if (parsed.ec != std::errc{} || number > number_max || sstable::table_name(number) != name) return std::nullopt;
-    return number;
-}
-
-// Any thread may call allocate_number(), create(), open(), open_to_copy(), remove(), sync(), link() and path(). The
-// other methods are reserved for the thread that runs maintenance.
+// Any thread may call create() and open().
 template <class Filter, class Compression, class Reads, ThreadsTag Threads, class Retention_ = detail::Retention>
-class TableDirectory {
+class TableDirectory : public TableFiles<Threads> {
 public:
     using Retention = Retention_;
     using Builder = sstable::TableBuilder<Filter, Compression>;
@@ -45,76 +26,14 @@ public:
     detail::LeanVector<OpenFile<Reader>> pending{}; // finished files that are not in a Version yet
 
     TableDirectory(TableContext context, sstable::TableFileOptions options, std::shared_ptr<Cache> cache)
-        : context_(std::move(context)), options_(options), cache_(std::move(cache)) {
+        : TableFiles<Threads>(std::move(context)), options_(options), cache_(std::move(cache)) {
         options_.suffix = sstable::new_table_suffix;
     }
 
-    // Scans the directory for leftovers, which are SSTables that the manifest does not list. Also finds the highest
-    // number in use, so that new numbers start above it.
-    Result<void> find_leftovers(const std::vector<TableFile>& live) {
-        std::vector<std::uint64_t> known;
-        std::uint64_t last = 0;
-        for (const TableFile& file : live) {
-            known.push_back(file.number);
-            last = std::max({last, file.number, file.run});
-        }
-        std::sort(known.begin(), known.end());
-        KVILT_TRY_ASSIGN(names, files().list(context_.directory));
-        for (const std::string& entry : names) {
-            Bytes name = entry;
-            const bool unnamed = name.ends_with(sstable::new_table_suffix);
-            if (unnamed) name.remove_suffix(std::strlen(sstable::new_table_suffix));
-            const auto number = number_of(name);
-            if (!number) continue;
-            const bool listed = std::binary_search(known.begin(), known.end(), *number);
-            if (!listed && !detail::may_hold_records(files(), context_.directory, entry)) continue;
-            last = std::max(last, *number);
-            if (!listed)
-                leftovers_.push_back(*number);
-            else if (unnamed)
-                not_yet_renamed_.push_back(*number);
-        }
-        number_last_.store(last);
-        return {};
-    }
-
-    // A leftover that was once live must have been superseded, so its records are in other SSTables or in the WAL.
-    // `newest` is the highest sequence number found there. A leftover with a newer record means that the manifest has
-    // lost edits.
     Result<void> check_leftovers(Sequence newest) const {
-        for (const std::uint64_t number : leftovers_) {
-            KVILT_TRY_ASSIGN(highest, highest_sequence_in(number));
-            if (highest > newest)
-                return failure(
-                    Errc::corruption, "open SSTables",
-                    path(number) +
-                        " has records that are neither in the WAL nor in any SSTable listed by the manifest: " +
-                        "the manifest is damaged or was replaced by an older one" + damage_cure);
-        }
-        return {};
+        return TableFiles<Threads>::check_leftovers(
+            newest, [this](std::uint64_t number) { return highest_sequence_in(number); });
     }
-
-    // Any file that cannot be deleted is retried the next time the store is opened.
-    void remove_leftovers() {
-        if (context_.read_only) return;
-        for (const std::uint64_t number : leftovers_) sstable::remove_leftover_table(context_, number);
-        leftovers_.clear();
-        for (const std::uint64_t number : not_yet_renamed_) name(number);
-        not_yet_renamed_.clear();
-    }
-
-    // Drops the ".new" suffix once a durable manifest lists the file. A failed rename is harmless, because the file is
-    // also looked up under its old name.
-    void name(std::uint64_t number) noexcept {
-        KVILT_TRY_BLOCK {
-            const std::string named = path(number);
-            if (files().exists(named) == true) return; // one of the two files is the user's
-            static_cast<void>(files().rename(named + sstable::new_table_suffix, named));
-        }
-        KVILT_CATCH(const std::bad_alloc&) {}
-    }
-
-    const Environment& environment() const noexcept { return context_.environment; }
 
     // Whether the file predates a change of the store's compression option.
     bool has_other_compression([[maybe_unused]] const Reader& file) const noexcept {
@@ -126,69 +45,23 @@ public:
     // For compression::Selectable. Must precede the first create().
     void compress_with(compression::Kind kind) noexcept { options_.compression = kind; }
 
-    // Returns a file or run number that has not been used before.
-    std::uint64_t allocate_number() noexcept { return number_last_.fetch_add(1) + 1; }
-
-    // Skips a number if the user has a file with either of its names.
     Result<Builder> create() {
-        for (;;) {
-            const std::uint64_t number = allocate_number();
-            KVILT_TRY_ASSIGN(taken, files().exists(path(number)));
-            if (taken || files().status(path(number))) continue; // exists() misses a dangling symbolic link
-            auto builder = Builder::create(context_, number, options_);
-            if (builder || builder.error() != Errc::exists) return builder;
-        }
+        return this->create_with(
+            [this](std::uint64_t number) { return Builder::create(this->context(), number, options_); });
     }
 
     Result<std::shared_ptr<Reader>> open(const TableFile& file) const {
-        auto reader = Reader::open(context_, file, cache_);
-        if (!reader && reader.error() == Errc::not_found)
-            return failure(Errc::corruption, "open SSTable",
-                           path(file.number) + " is missing, but the manifest lists it" + damage_cure);
+        auto reader = Reader::open(this->context(), file, cache_);
+        if (!reader && reader.error() == Errc::not_found) return this->missing(file.number);
         return reader;
     }
 
-    void remove(std::uint64_t number) noexcept { sstable::remove_table(context_, number); }
-    Result<void> sync() { return files().sync_directory(context_.directory); }
-
-    // Hard-links the file into another directory, falling back to a synced copy.
-    Result<void> link(std::uint64_t number, const std::string& to_directory) const {
-        const std::string to = detail::join_path(to_directory, sstable::table_name(number));
-        std::string from = path(number);
-        KVILT_TRY_ASSIGN(named, files().exists(from));
-        if (!named) from += sstable::new_table_suffix;
-        const auto linked = files().link(from, to);
-        if (linked) return {};
-        if (linked.error() == Errc::exists) return linked;
-        KVILT_TRY(copy(from, to));
-        return verify_copy(number, files(), to);
-    }
-
-    Result<void> verify_copy(std::uint64_t number, FileSystem& copy_files, const std::string& copy_path) const {
-        KVILT_TRY_ASSIGN(copied, copy_files.open(copy_path, OpenMode::read));
-        auto verified = sstable::verify_checksums(*copied, copy_path);
-        if (verified) return {};
-        KVILT_TRY_ASSIGN(original, open_to_copy(number));
-        KVILT_TRY(sstable::verify_checksums(*original, path(number)));
-        return verified;
-    }
-
-    Result<std::unique_ptr<File>> open_to_copy(std::uint64_t number) const {
-        auto file = files().open(path(number), OpenMode::read);
-        if (file || file.error() != Errc::not_found) return file;
-        return files().open(path(number) + sstable::new_table_suffix, OpenMode::read);
-    }
-
-    std::string path(std::uint64_t number) const {
-        return detail::join_path(context_.directory, sstable::table_name(number));
-    }
-    FileSystem& files() const noexcept { return *context_.environment.files; }
     const std::shared_ptr<Cache>& cache() const noexcept { return cache_; }
 
 private:
     // The highest sequence number in the SSTable, or 0 if the file is incomplete or was never in a manifest.
     Result<Sequence> highest_sequence_in(std::uint64_t number) const {
-        auto file = files().open(path(number), OpenMode::read);
+        auto file = this->files().open(this->path(number), OpenMode::read);
         if (!file && file.error() == Errc::not_found) return 0;
         if (!file) return std::unexpected(std::move(file).error());
         KVILT_TRY_ASSIGN(bytes, (*file)->size());
@@ -201,33 +74,15 @@ private:
         };
         KVILT_TRY_ASSIGN(end, part(bytes - sstable::Footer::bytes, sstable::Footer::bytes));
         const auto footer = sstable::Footer::read(end, bytes);
-        if (!footer || footer->identity != context_.identity || footer->number != number) return 0;
+        if (!footer || footer->identity != this->context().identity || footer->number != number) return 0;
         KVILT_TRY_ASSIGN(text, part(footer->properties_offset(), footer->properties_bytes));
         if (checksum64(text, footer->seed(footer->properties_offset())) != footer->properties_checksum) return 0;
         const auto properties = sstable::Properties::decode(text);
         return properties ? properties->sequence_highest : 0;
     }
 
-    Result<void> copy(const std::string& from_path, const std::string& to_path) const {
-        KVILT_TRY_ASSIGN(from, files().open(from_path, OpenMode::read));
-        KVILT_TRY_ASSIGN(to, files().open(to_path, OpenMode::create));
-        std::string buffer(1_MiB, '\0');
-        for (std::uint64_t offset = 0;;) {
-            KVILT_TRY_ASSIGN(count, from->read_at(offset, buffer.data(), buffer.size()));
-            if (count != 0) KVILT_TRY(to->write_at(offset, Bytes(buffer).substr(0, count)));
-            if (count < buffer.size()) break;
-            offset += count;
-        }
-        KVILT_TRY(to->sync());
-        return to->close();
-    }
-
-    TableContext context_;
     sstable::TableFileOptions options_;
     std::shared_ptr<Cache> cache_;
-    typename Threads::template Atomic<std::uint64_t> number_last_{0};
-    std::vector<std::uint64_t> leftovers_;       // not in the manifest when the store was opened
-    std::vector<std::uint64_t> not_yet_renamed_; // in the manifest, but the process exited before the rename
 };
 
 } // namespace kvilt::inline KVILT_ABI::table::detail

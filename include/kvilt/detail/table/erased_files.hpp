@@ -67,12 +67,13 @@ std::uint64_t covered_bytes(const RangeTombstone& tombstone, const TableFile& fi
     return covers_all_of(tombstone, file) ? file.bytes : reader.bytes_between(tombstone.from, tombstone.to);
 }
 
+inline constexpr std::size_t range_tombstones_max = 64;
+
 // Picks a file to rewrite within its run because range tombstones cover at least a quarter of it. Every read has to
 // search the tombstones, so once there are many of them, any file with covered data qualifies.
 template <class Reader>
 std::optional<CompactionPlan> pick_erased(const Version<Reader>& version, const RangeTombstones& erased) {
-    constexpr std::size_t tombstones_max = 64;
-    const bool any = erased.elements().size() > tombstones_max;
+    const bool any = erased.elements().size() > range_tombstones_max;
     for (std::size_t run = version.runs(); run-- > 0;)
         for (std::size_t at = version.bounds(run).begin; at < version.bounds(run).end; ++at) {
             const TableFile& file = version.files()[at];

@@ -9,7 +9,7 @@
 namespace kvilt::inline KVILT_ABI::table::detail {
 
 // Writes a new sorted run at level 0. The source yields every version of every key, in ascending key order and newest
-// first within a key. It provides valid(), record(), next() and, if it can fail, status(). `Source` may be a reference
+// first within a key. It provides valid(), record(), next() and status(). `Source` may be a reference
 // type. The directory must outlive the job. Not thread-safe.
 template <class TableDirectory, class Source>
 class FlushJob {
@@ -30,11 +30,11 @@ public:
             const Record record = source_.record();
             spent += LogRecord::bytes_for(record);
             if (auto added = writer_.add(record); !added) {
-                if (added.error() == Errc::invalid_argument) KVILT_TRY(source_status()); // corruption can reorder keys
+                if (added.error() == Errc::invalid_argument) KVILT_TRY(source_.status()); // corruption can reorder keys
                 return std::unexpected(std::move(added).error());
             }
         }
-        KVILT_TRY(source_status());
+        KVILT_TRY(source_.status());
         KVILT_TRY(writer_.finish_file());
         KVILT_TRY(directory_->sync());
         writer_.release_to(edit_);
@@ -45,11 +45,6 @@ public:
     TableEdit edit() const { return edit_; }
 
 private:
-    Result<void> source_status() const {
-        if constexpr (requires { source_.status(); }) return source_.status();
-        return {};
-    }
-
     TableDirectory* directory_;
     Source source_;
     RunWriter<TableDirectory> writer_;

@@ -15,7 +15,7 @@ namespace kvilt::inline KVILT_ABI::table::detail {
 // The table policy that table::Lsm expands to, with its four components in canonical order.
 template <CompactionPolicy Compaction_, filter::detail::FilterPolicy Filter_, CompressionPolicy Compression_,
           sstable::ReadsPolicy Reads_>
-struct LsmOf {
+struct LsmOf : BuiltIn {
     static_assert(!std::same_as<Compression_, compression::Selectable> || !std::same_as<Reads_, reads::Mapped>,
                   "kvilt: compression::Selectable needs a block cache. Add reads::Mixed to table::Lsm.");
 
@@ -37,7 +37,6 @@ struct LsmOf {
         Capabilities{Capability::sstables} |
         (Compression::kind == compression::Kind::none ? Capabilities{} : Capabilities{Trait::compression}) |
         (std::same_as<Reads, reads::Mapped> ? Capabilities{} : Capabilities{Trait::block_cache});
-    static constexpr bool present = true;
 
     static Result<void> validate(const Options& options) {
         if (!std::same_as<Compression, compression::Selectable> && (options.compression || options.codecs != nullptr))

@@ -1,4 +1,130 @@
 // The set of SSTables in one engine, with its lookups, flushes and compactions.
+//
+// The engine uses the interface below, which Tables implements for table::Lsm, and CustomTables for every other policy.
+// A Version is an immutable set of sorted runs, and a reader must hold an epoch pin while it uses one.
+//
+// Opening
+//
+// - `static Result<std::unique_ptr<Tables>> open(const TableContext&, const Options&, std::vector<TableFile> live)`
+//   opens the files listed in the manifest. Any other SSTables in the directory are leftovers from a crash.
+// - `Result<void> check_leftovers(Sequence newest) const` returns `Errc::corruption` if a leftover was once part of
+//   the store and contains records that are in neither the live files nor the log. `newest` is the newest sequence
+//   number that was recovered.
+// - `void remove_leftovers()` deletes the leftovers. Call it only after syncing a manifest that lists exactly the
+//   `live` files, because the manifest read on open may not be durable if the previous process crashed.
+//
+// Versions, for the maintenance thread
+//
+// - `const Version* current() const` returns the newest version.
+// - `const Version* apply(const TableEdit&)` creates and returns the next version. The edit must already be durable in
+//   the manifest. The caller publishes the new version and then retires the previous one with `retire_delete`. A file
+//   is deleted from disk when the last version that contains it is destroyed.
+// - `Prepared prepare(const TableEdit&)` and `const Version* install(Prepared) noexcept` split `apply()` into two
+//   steps, of which only the first can throw.
+//
+// Reading, from any thread
+//
+// - `Result<bool> find(const Version&, Bytes key, Sequence at, Found&) const`
+//   finds the newest record for `key` whose sequence number is at most `at`. The record may be a tombstone. Its
+//   bytes stay valid as long as the `Found` object, `key` and the epoch pin exist.
+// - `Version::Search(const Version&, Bytes key, Sequence at)` performs that lookup in steps, as described for
+//   SteppedLookupIndex, and its `Result<bool> find(Found&)` completes it. A default-constructed search has no steps.
+// - `Cursor(const Tables&, const Version&, std::size_t run)` iterates over every record of one run, by ascending key
+//   and then descending sequence number. Run 0 is the newest.
+// - `static constexpr bool stable_values` is true if the value and stamp of a cursor's record stay valid as long as
+//   the version does, and so does a key that directly precedes them in memory. Otherwise they are valid only until the
+//   cursor moves. Every key must survive one `next()` or `previous()`, because scans do not copy keys.
+//
+// A cursor has `seek_first()`, `seek_last()`, `next()`, `previous()`, `valid()`, `record()` and `status()`, and
+// becomes invalid after an error. It also has these members:
+//
+// - `seek(key)` moves to the *newest* record of the first key at or after `key`.
+// - `seek_before(key)` moves to the *oldest* record of the last key before `key`.
+// - `seek_index(key)`, `seek_block(key)` and `seek_entry(key)` perform `seek(key)` in three steps, each of which
+//   prefetches the memory that the next step reads.
+// - `peek_next(forwards)` returns the record that `next()` or `previous()` would move to, or null if that record is
+//   not readily available. The result is valid until the cursor moves or `peek_next()` is called again.
+//
+// Flushing and compaction, one call at a time
+//
+// Long-running work is represented by a `Job`. Its `Result<bool> step(std::size_t bytes_budget)` returns true once the
+// job has finished and its output is synced, after which `TableEdit edit()` returns the result. Destroying an
+// unfinished job deletes its output. A job may drop a tombstone only if its inputs include every older run that might
+// contain the key. In the following calls, `snapshots` is an ascending `std::vector<Sequence>`.
+//
+// After each unfinished step of a compaction, the engine calls `Result<TableEdit> take_finished()`. It returns a part
+// of the result that is synced and can be applied early to free space, or an empty edit; `edit()` then omits that
+// part. The `std::uint64_t bytes_written()` of a finished compaction covers all parts.
+//
+// - `Result<TableEdit> flush(Source& source, snapshots)` writes a new run at level 0 and syncs the files and the
+//   directory. The source has `valid()`, `next()`, `record()` and `status()`, and yields its records in the same
+//   order as a cursor. The flush keeps the newest record of each key, and the newest record visible to each snapshot.
+// - `plan_flush(source, snapshots)` returns the same work as a job.
+// - `std::unique_ptr<Job> plan(const Version&, snapshots, bool everything)` returns the next compaction, or null if
+//   there is nothing to do. If `everything` is true, the job merges all files into one run and drops all obsolete
+//   records and tombstones.
+// - `plan_for_reads(const Version&, snapshots, std::uint64_t reads)` returns a job that merges runs to speed up reads,
+//   or null if that is not yet worthwhile. `reads` is the number of lookups that have searched several runs since the
+//   last flush or compaction.
+// - `plan_for_space(const Version&, snapshots)` returns a job that merges all runs to drop overwritten records, or
+//   null if there is only one run. `double space_score(bool idle)` is the size of the overwritten records in the
+//   current version, divided by the size that the policy tolerates while the store is being written or is `idle`.
+//   Above a score of 1, the engine starts the job when its worker has nothing else to do. Above 4, it starts the job
+//   in any case, and throttles writers.
+// - `plan_partial_merge(const Version&, snapshots, std::uint64_t bytes_max)` returns a job that merges at most
+//   `bytes_max` of the other runs into the oldest, or null. The engine calls it after a compaction had no room.
+// - `std::unique_ptr<Job> plan_small_files(const Version&, snapshots)` returns a job that merges the small adjacent
+//   files left by short-lived processes. The engine calls it on open until it returns null.
+//
+// The six planning functions take one more argument, which may be null: the `RangeTombstones` that are visible to
+// every current and future reader. Their jobs omit the records that these tombstones cover.
+//
+// Other maintenance
+//
+// - `static constexpr bool rewrites_on_flush` is true if a flush also needs room for a copy of the largest file.
+// - `ErasedFiles find_erased(const Version&, const RangeTombstones&) const` returns the files that are entirely
+//   covered by a range tombstone, and the tombstones that cover nothing in the remaining files.
+// - `std::uint64_t covered_bytes(const Version&, const RangeTombstone&) const` estimates the bytes that a range
+//   tombstone covers.
+// - `Result<TableEdit> purge(std::uint64_t number, snapshots, const RangeTombstonesPtr&)` rewrites one file within its
+//   run, without the records that no reader can see. The engine calls it when the disk has no room for a merge,
+//   and to compact a range.
+// - `Result<bool> has_garbage(std::uint64_t number, const Range&, snapshots, const RangeTombstonesPtr&) const` returns
+//   false if `purge()` would drop no record of that file within the range.
+// - `Result<std::uint64_t> approximate_size(const Version&, const Range&) const` estimates the bytes that a non-empty
+//   range takes. Any thread may call it.
+// - `double garbage_share(std::uint64_t number, snapshots, const RangeTombstonesPtr&) const` estimates the share of a
+//   file, from 0 to 1, that `purge()` would drop. Both take one more argument, which may be empty: a
+//   `std::function<bool(const Record&)>` that is true for the records that a memtable hides from every reader.
+// - `bool garbage_exceeds(std::uint64_t bytes)` estimates whether overwritten records take more than `bytes`.
+// - `void limit_file_bytes(std::uint64_t bytes)` caps the size of the files that later jobs write.
+// - `std::uint64_t largest_file_bytes(const Version&) const` returns the most disk space that `purge()` needs.
+// - `std::uint64_t merge_after_reads() const` returns the number of lookups between calls to `plan_for_reads()`, or 0
+//   to disable those calls.
+// - `std::uint64_t debt_bytes(const Version&) const` returns the number of bytes that are overdue for compaction. The
+//   engine uses it to throttle writers.
+// - `std::vector<TableFile> files(const Version&) const` lists the files of a version, and
+//   `TableStats stats(const Version&) const` summarizes them.
+//
+// Verification and backup
+//
+// - `Result<bool> check_ahead(std::size_t bytes)` uses idle time to verify about `bytes` bytes of newly written files,
+//   so that the first reader does not have to. It returns true if there is more to verify. It reports each error only
+//   once, but reads of the damaged data report the error again.
+// - `Result<std::uint64_t> verify(const Version&) const` verifies all files and returns the number of bytes checked.
+// - `Result<bool> verify_next(const Version&, std::uint64_t& number) const` verifies the first file whose number is
+//   greater than `number`.
+// - `Result<Bytes> verify_at(const Version&, const char* address) const` verifies the mapped block that contains
+//   `address` again and returns the block. Any thread may call it. The result is empty if the address is not in a
+//   mapped block; blocks read with system calls are verified on every read anyway.
+// - `Result<void> verify_copy(std::uint64_t number, FileSystem& files, const std::string& path)
+//   const` verifies the checksums of a copy of file `number`, located at `path` in `files`. If the original is
+//   damaged, the error names the original.
+// - `Result<void> link(const Version&, const std::string& directory) const` creates hard links to all files in
+//   `directory` and syncs them. If the file system does not support links, it makes verified copies.
+// - `Result<std::unique_ptr<File>> open_to_copy(std::uint64_t number, std::string& name)
+//   const` opens a file for reading and sets `name` to the name that its copy must have. The caller must keep a
+//   version that contains the file alive.
 #pragma once
 
 #include <kvilt/core/range.hpp>
@@ -56,7 +182,7 @@ std::uint64_t estimate_garbage_bytes(const Version<Reader>& version) {
     return garbage_bytes;
 }
 
-// Implements the interface in table/concept.hpp. The SSTables are grouped into sorted runs, and the runs into levels. A
+// The SSTables are grouped into sorted runs, and the runs into levels. A
 // Version is an immutable list of those runs. A flush, compaction or bulk load writes new files and describes the
 // change in a TableEdit. The caller passes the edit to prepare(), appends it to the manifest, and then calls install().
 //
@@ -82,6 +208,7 @@ public:
     using Found = typename Reader::Found;
     using Cursor = RunCursor<Reader>;
     static constexpr bool stable_values = Reader::stable_values;
+    static constexpr bool rewrites_on_flush = false;
     using Job = CompactionJob<Directory>;
     // Tells whether a durable record outside the SSTables hides this one from every reader. May be empty.
     using Superseded = std::function<bool(const Record&)>;
@@ -392,8 +519,7 @@ public:
     }
 
     Result<void> link(const Version& version, const std::string& directory) const {
-        for (const TableFile& file : version.files()) KVILT_TRY(directory_.link(file.number, directory));
-        return directory_.files().sync_directory(directory);
+        return directory_.link_all(version.files(), directory);
     }
 
     std::vector<TableFile> files(const Version& version) const { return version.files(); }
@@ -403,12 +529,7 @@ public:
     }
 
     TableStats stats(const Version& version) const {
-        TableStats stats{.files = version.files().size(), .runs = version.runs()};
-        for (const TableFile& file : version.files()) {
-            stats.bytes += file.bytes;
-            stats.entries += file.entries;
-            stats.tombstones += file.tombstones;
-        }
+        TableStats stats = TableStats::of(version.files(), version.runs());
         const sstable::BlockCacheStats cache = directory_.cache()->stats();
         stats.cache_bytes = cache.bytes;
         stats.cache_hits = cache.hits;

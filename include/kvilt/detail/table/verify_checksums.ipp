@@ -1,11 +1,14 @@
 // Definitions for verify_checksums.hpp.
 #pragma once
 
+#include <kvilt/detail/table/custom/paged_file.hpp>
 #include <kvilt/detail/table/verify_checksums.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::sstable {
 
 KVILT_DECL Result<void> verify_checksums(const File& file, const std::string& path) {
+    KVILT_TRY_ASSIGN(paged, PagedFile::open(file, path));
+    if (paged) return paged->verify();
     FileParts parts{.path = path};
     const auto read = [&](std::uint64_t offset, std::uint64_t count, std::string& to) -> Result<void> {
         to.resize(static_cast<std::size_t>(count));

@@ -48,6 +48,8 @@ std::string table_end(Harness& harness, const std::string& link_directory) {
     if (wrong.empty()) wrong = harness.inspect_settled();
     if (wrong.empty()) wrong = harness.compare();
     if (wrong.empty()) wrong = harness.compare_linked(link_directory);
+    if (wrong.empty()) wrong = harness.check_sizes();
+    if (wrong.empty()) wrong = harness.check_damage();
     harness.erase_all();
     if (wrong.empty()) wrong = harness.flush();
     if (wrong.empty()) wrong = harness.compare();
@@ -61,8 +63,10 @@ std::string table_end(Harness& harness, const std::string& link_directory) {
 
 /// Checks the table policy `T` with a random sequence of flushes, compactions, abandoned compactions and reopens.
 ///
-/// Every reader must see the correct contents, no file may be leaked, and data that no reader can see must eventually
-/// be removed.
+/// Lookups and cursors must return the records that were written, with keys, stamps and values of many sizes, at every
+/// snapshot. A read of a damaged file must fail or be correct. No file may be leaked, and data that no reader can see
+/// must eventually be removed. The check uses each of the TableExtensions that the policy declares. It runs on one
+/// thread, so it cannot tell whether a reader is thread-safe.
 ///
 /// @param context The environment and directory of the SSTables. The directory must be empty and otherwise unused.
 /// @param options The configuration to test. Use small sizes to get many files and levels.
@@ -70,7 +74,7 @@ std::string table_end(Harness& harness, const std::string& link_directory) {
 /// @param seed Seeds the random operations.
 /// @param steps The number of random operations.
 /// @return An empty string on success; otherwise the violated law and the seed.
-template <TablePolicy T, ThreadsTag Threads = threads::One>
+template <kvilt::detail::CheckedTable T, ThreadsTag Threads = threads::One>
 std::string check_table(const TableContext& context, const typename T::Options& options,
                         const std::string& link_directory, std::uint64_t seed, std::size_t steps = 100) {
     detail::TableHarness<T, Threads> harness(context, options, seed, 150);

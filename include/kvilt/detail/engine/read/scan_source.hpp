@@ -134,7 +134,7 @@ public:
     void seek(Bytes key) {
         move([key](auto& cursor) { cursor.seek(key); });
     }
-    // seek() split into three steps; see table/concept.hpp.
+    // seek() split into three steps; see detail/table/tables.hpp.
     void seek_index(Bytes key) {
         if (!memtable_) run_.seek_index(key);
     }

@@ -19,9 +19,7 @@ public:
         if constexpr (!P::tables) {
             if (begun_) return false;
             KVILT_TRY(engine.verify());
-        } else if constexpr (requires(std::uint64_t n) {
-                                 state.tables->verify_next(*state.current_view().tables, n);
-                             }) {
+        } else {
             if (begun_) {
                 const typename Epochs<typename P::Threads>::Pin pin(state.epochs);
                 return state.tables->verify_next(*state.current_view().tables, table_);
@@ -32,9 +30,6 @@ public:
                 const typename State<P>::SegmentPin reader(state);
                 KVILT_TRY(state.log->verify());
             }
-        } else {
-            if (begun_) return false;
-            KVILT_TRY(engine.verify());
         }
         begun_ = true;
         return true;

@@ -350,6 +350,7 @@ public:
                                  .log_bytes = state_.log->disk_bytes()};
         for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable))
             used.unflushed_bytes += memtable->log_bytes;
+        if constexpr (TablesOf<P>::type::rewrites_on_flush) used.largest_table_bytes += used.unflushed_bytes;
         return used;
     }
 

@@ -401,7 +401,7 @@ private:
     }
 
     compression::Codecs decompressor() const {
-        if constexpr (requires { typename P::Table::Compression; })
+        if constexpr (P::lsm)
             return detail::codecs_of<typename P::Table::Compression>(options_.table.codecs);
         else
             return {};

@@ -1,8 +1,10 @@
 // Drives a set of SSTables alongside a model of their contents, for testing/laws/table.hpp.
 #pragma once
 
+#include <kvilt/core/storage/frame.hpp>
 #include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/merge.hpp>
+#include <kvilt/detail/table/format.hpp>
 #include <kvilt/table/concept.hpp>
 #include <kvilt/testing/detail/laws/test_data.hpp>
 
@@ -19,6 +21,12 @@ struct TableWrite {
     Sequence sequence;
     RecordKind kind;
     std::string value;
+    std::string stamp{};
+
+    bool matches(const Record& record) const {
+        return record.sequence == sequence && record.cell.kind == kind && record.cell.stamp == stamp &&
+               record.cell.value == value;
+    }
 };
 
 // All versions of each key, oldest first.
@@ -35,8 +43,9 @@ public:
     }
     Record record() const {
         const TableWrite& write = at_->second[at_->second.size() - 1 - version_];
-        return {at_->first, write.sequence, {.kind = write.kind, .value = write.value}};
+        return {at_->first, write.sequence, {.kind = write.kind, .stamp = write.stamp, .value = write.value}};
     }
+    Result<void> status() const { return {}; }
 
 private:
     void settle() {
@@ -50,10 +59,19 @@ private:
     std::size_t version_ = 0; // index of the version, from the newest
 };
 
+template <class T, class Threads>
+struct TablesFor {
+    using type = table::detail::CustomTables<T, std::vector<Sequence>>;
+};
+template <BuiltInTable T, class Threads>
+struct TablesFor<T, Threads> {
+    using type = typename T::template Tables<Threads>;
+};
+
 // Functions that return a string return a description of the violation, or an empty string on success.
 template <TablePolicy T, ThreadsTag Threads>
 class TableHarness {
-    using Tables = typename T::template Tables<Threads>;
+    using Tables = typename TablesFor<T, Threads>::type;
     using Version = typename Tables::Version;
     using Cursor = typename Tables::Cursor;
 
@@ -81,6 +99,9 @@ public:
             const bool gone = random_.below(100) < erased;
             TableWrite change{++sequence_, gone ? RecordKind::tombstone : RecordKind::put, {}};
             if (!gone) change.value = std::to_string(sequence_) + std::string(random_.below(200), 'v');
+            if (!gone && sequence_ % 53 == 0) change.value.clear();
+            if (!gone && sequence_ % 499 == 0) change.value.resize(70'000, 'w'); // too long for a 16-bit length
+            if (sequence_ % 3 == 0) change.stamp.assign(sequence_ % 111 == 0 ? 300 : 8, static_cast<char>(sequence_));
             pending_[key].push_back(std::move(change));
         }
     }
@@ -196,6 +217,34 @@ public:
         return compare(**opened);
     }
 
+    // Checks that the estimates for the keys on either side of the median add up. Requires a full compaction.
+    std::string check_sizes() {
+        const Version& version = *tables_->current();
+        const std::string& middle = keys_[keys_.size() / 2];
+        const auto below = tables_->approximate_size(version, {"", middle});
+        const auto above = tables_->approximate_size(version, {middle, std::nullopt});
+        if (!below || !above) return (below ? above : below).error().message();
+        const std::uint64_t bytes = tables_->stats(version).bytes;
+        if (bytes >= 64_KiB && (*below + *above < bytes / 8 || *below + *above > bytes / 4 * 7))
+            return "approximate_size() is far from the size of the files";
+        return {};
+    }
+
+    // Damages one byte of a file at a time, and checks that read errors are passed on. Requires a full compaction.
+    std::string check_damage() {
+        if (manifest_.empty()) return {};
+        const std::string path = detail::join_path(context_.directory, sstable::table_name(manifest_[0].number));
+        for (std::uint64_t eighth = 1; eighth < 8; ++eighth) {
+            const std::uint64_t offset = eighth == 1 ? FileHeader::bytes : manifest_[0].bytes / 8 * eighth;
+            if (auto flipped = flip_byte(path, offset); !flipped) return flipped.error().message();
+            const auto opened = Tables::open(context_, options_, manifest_);
+            const std::string wrong = opened ? compare_damaged(**opened) : "";
+            if (auto restored = flip_byte(path, offset); !restored) return restored.error().message();
+            if (!wrong.empty()) return wrong;
+        }
+        return {};
+    }
+
 private:
     void apply(const TableEdit& edit) {
         for (const std::uint64_t number : edit.removed)
@@ -211,6 +260,41 @@ private:
                                                 [at](const TableWrite& write) { return write.sequence <= at; });
         if (above == writes.begin() || (above - 1)->kind == RecordKind::tombstone) return nullptr;
         return &*(above - 1);
+    }
+
+    bool was_written(const Record& record) const {
+        const auto writes = flushed_.find(record.key);
+        return writes != flushed_.end() &&
+               std::ranges::any_of(writes->second, [&](const TableWrite& write) { return write.matches(record); });
+    }
+
+    Result<void> flip_byte(const std::string& path, std::uint64_t offset) const {
+        KVILT_TRY_ASSIGN(file, context_.environment.files->open(path, OpenMode::write));
+        char byte = 0;
+        KVILT_TRY(file->read_at(offset, &byte, 1));
+        byte = static_cast<char>(~byte);
+        return file->write_at(offset, {&byte, 1});
+    }
+
+    // Any read may fail, but one that succeeds must be complete and correct.
+    std::string compare_damaged(const Tables& tables) const {
+        const Version& version = *tables.current();
+        for (const auto& [key, writes] : flushed_) {
+            typename Tables::Found found;
+            const auto hit = tables.find(version, key, flushed_sequence_, found);
+            const TableWrite* wanted = expected(writes, flushed_sequence_);
+            if (hit && wanted != nullptr && !(*hit && wanted->matches(found.record)))
+                return "a lookup ignores a read error";
+        }
+        for (const bool forwards : {true, false}) {
+            Cursor cursor(tables, version, 0);
+            std::uint64_t records = 0;
+            for (forwards ? cursor.seek_first() : cursor.seek_last(); cursor.valid() && was_written(cursor.record());
+                 ++records)
+                forwards ? cursor.next() : cursor.previous();
+            if (cursor.status() && records != tables.stats(version).entries) return "a cursor ignores a read error";
+        }
+        return tables.verify(version) ? "verify() misses a damaged byte" : "";
     }
 
     std::string compare_find(const Tables& tables, const std::string& key, Sequence at) {
@@ -231,8 +315,7 @@ private:
         const bool present = *hit && found.record.cell.kind == RecordKind::put;
         if (present != (wanted != nullptr)) return present ? "find() resurrects a deleted key" : "find() misses a key";
         if (!present) return {};
-        if (found.record.key != key || found.record.sequence != wanted->sequence ||
-            found.record.cell.value != wanted->value)
+        if (found.record.key != key || !wanted->matches(found.record))
             return "find() does not return the newest version visible at the sequence number";
         return {};
     }
@@ -248,6 +331,7 @@ private:
                 const Bytes key = cursor.record().key;
                 seen.emplace_back(key, sequence_max - cursor.record().sequence);
                 if (seen.size() > 1 && seen[seen.size() - 2] >= seen.back()) return "a run is not sorted";
+                if (!was_written(cursor.record())) return "a cursor returns a record that was never written";
                 cursor.next();
                 if (key != seen.back().first) return "a key does not survive next()";
             }
@@ -255,6 +339,8 @@ private:
             for (cursor.seek_last(); cursor.valid(); seen.pop_back()) {
                 const Bytes key = cursor.record().key;
                 if (seen.empty() || key != seen.back().first) return "a reverse scan of a run returns different keys";
+                if (!was_written(cursor.record()) || sequence_max - cursor.record().sequence != seen.back().second)
+                    return "a reverse scan of a run returns different records";
                 cursor.previous();
                 if (key != seen.back().first) return "a key does not survive previous()";
             }
