@@ -248,9 +248,8 @@ private:
         ManifestState next = disk().manifest->state();
         next.formats = state_->options.formats;
         // A log with history starts a new timeline on every open, so there is always something to write.
-        constexpr bool has_history = requires { state_->log->history(); };
         bool is_new_timeline = false;
-        if constexpr (has_history) is_new_timeline = state_->log->begin_timeline(state_->published.load());
+        if constexpr (P::keeps_history) is_new_timeline = state_->log->begin_timeline(state_->published.load());
         scan_.recorded = !is_new_timeline && state_->published.load() != 0 && next.log.describes(scan_.segments);
         next.log = {};
         if constexpr (P::durable) {
@@ -265,7 +264,7 @@ private:
             }
         }
         auto written = scan_.recorded && disk().manifest->keep(next) ? Result<void>() : disk().manifest->rewrite(next);
-        if constexpr (requires { state_->log->drop_history(); })
+        if constexpr (P::keeps_history)
             while (!written && written.error() == Errc::full && state_->log->drop_history())
                 written = disk().manifest->rewrite(next);
         if constexpr (P::durable) {
@@ -274,7 +273,7 @@ private:
             if (!written && written.error() == Errc::full && may_defer()) return defer(std::move(next));
         }
         KVILT_TRY(written);
-        if constexpr (has_history) {
+        if constexpr (P::keeps_history) {
             auto saved = state_->log->save_timeline();
             if (!saved && saved.error() == Errc::full && state_->reserved_space.bytes() != 0) {
                 state_->reserved_space.shrink(state_->reserved_space.bytes() / 2, disk());

@@ -352,7 +352,7 @@ struct State {
     // Prepares to free segments whose records are safely stored elsewhere. A log with history archives them now, before
     // the manifest edit, so that a crash after the edit cannot lose them.
     void prepare_to_free(const std::vector<SegmentNumber>& numbers, std::size_t others = 0) {
-        if constexpr (requires { log->keep(numbers); }) log->keep(numbers);
+        if constexpr (P::keeps_history) log->keep(numbers);
         reserve_to_retire(numbers.size(), others);
     }
 

@@ -54,7 +54,7 @@ public:
         }
         auto flush = std::move(flush_); // on an error or exception, the job is destroyed and deletes its files
         auto done = flush->step(bytes);
-        if constexpr (requires { state_.log->drop_history(); })
+        if constexpr (P::keeps_history)
             if (!done && done.error() == Errc::full && state_.log->drop_history()) return false; // freed some space
         if (!done) return state_.health.note_if_damage(std::move(done).error());
         if (!*done) {
@@ -456,7 +456,7 @@ private:
             if (auto purged = purge_files(wanted_bytes); !purged) done = std::move(purged);
             if (done || !may_continue(done)) break;
             again = table_bytes() < bytes_before;
-            if constexpr (requires { state_.log->drop_history(); }) again = again || state_.log->drop_history();
+            if constexpr (P::keeps_history) again = again || state_.log->drop_history();
         }
         return done;
     }

@@ -240,7 +240,7 @@ private:
     bool continue_reopened(std::size_t body_bytes, bool grows) KVILT_REQUIRES(writer_lock) {
         if (state_.log->room() < body_bytes || body_bytes > sizes_.small_bytes_max()) return false;
         const std::size_t whole = sizes_.reserve_bytes();
-        if (!state_.reserved_space.reserve(whole, state_.disk, *state_.log)) {
+        if (!state_.reserved_space.template reserve<P::keeps_history>(whole, state_.disk, *state_.log)) {
             device_full_ = true;
             return !grows;
         }
@@ -300,7 +300,7 @@ private:
         if (use == ReservedSpaceUse::puts && !begun) return begun;
         if (use == ReservedSpaceUse::puts || reserve_bytes_ == 0) {
             const std::size_t whole = sizes_.reserve_bytes();
-            if (auto kept = state_.reserved_space.reserve(whole, state_.disk, *state_.log))
+            if (auto kept = state_.reserved_space.template reserve<P::keeps_history>(whole, state_.disk, *state_.log))
                 reserve_bytes_ = whole;
             else if (use == ReservedSpaceUse::puts)
                 return kept;
@@ -312,7 +312,7 @@ private:
         }
         // If the log has no garbage, only an erase can create some, so it gets a little more of the reserve.
         const std::size_t left = use == ReservedSpaceUse::erases ? reserve_bytes_ / 16 * (can_reclaim() ? 12 : 9) : 0;
-        KVILT_TRY(state_.reserved_space.reserve(left, state_.disk, *state_.log));
+        KVILT_TRY(state_.reserved_space.template reserve<P::keeps_history>(left, state_.disk, *state_.log));
         if (begun) begun = begin_segment(body_bytes, sizes_.segment_bytes());
         if (begun || begun.error() != Errc::full) return begun;
         device_full_ = true;

@@ -43,14 +43,15 @@ public:
 
     // Ensures that the file's size is between `bytes` and twice `bytes`, or does nothing if `bytes` is 0. Returns
     // Errc::full if the device has no room. Other errors are ignored, and the store runs without a reserve.
-    template <class Log>
+    // With `has_history`, it deletes archived WAL segments to make room.
+    template <bool has_history, class Log>
     Result<void> reserve(std::size_t bytes, const StoreDirectory& disk, Log& log) {
         if (bytes <= this->bytes() && (bytes == 0 || this->bytes() / 2 <= bytes)) return {};
         auto kept = resize(bytes, disk);
         if (kept || kept.error() != Errc::full) return {};
         remove_spares(log);
         kept = resize(bytes, disk);
-        if constexpr (requires { log.drop_history(); })
+        if constexpr (has_history)
             while (!kept && kept.error() == Errc::full && log.drop_history()) kept = resize(bytes, disk);
         return kept;
     }

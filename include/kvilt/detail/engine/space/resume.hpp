@@ -21,7 +21,7 @@ template <class P>
         KVILT_TRY(manifest.rewrite(manifest.state()));
         if constexpr (P::tables) state.tables->remove_leftovers();
     }
-    if constexpr (requires { state.log->history(); }) KVILT_TRY(state.log->save_timeline());
+    if constexpr (P::keeps_history) KVILT_TRY(state.log->save_timeline());
     return writer.begin_segment();
 }
 
@@ -40,7 +40,7 @@ template <class P>
             bytes = std::max(bytes, log.used_bytes(number));
         }
     state.free_ready();
-    KVILT_TRY(state.reserved_space.reserve(bytes + 128_KiB, state.disk, log));
+    KVILT_TRY(state.reserved_space.template reserve<P::keeps_history>(bytes + 128_KiB, state.disk, log));
     state.reserved_space.shrink(0, state.disk, log);
     // The kernel may have dropped mapped pages that it failed to write.
     for (const SegmentNumber number : unsynced) KVILT_TRY(log.verify_frames({number, 0}));

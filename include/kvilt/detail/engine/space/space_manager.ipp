@@ -48,7 +48,7 @@ KVILT_DECL Result<bool> SpaceManager::start_segment(Wal& wal, const Usage& usage
     // Allocating the headroom could make a running merge fail, so it is avoided while the estimate can be trusted.
     if (fits || is_last_try || estimate_ == Estimate::too_low) {
         const std::size_t reserve = erase_reserve_bytes(usage);
-        begun = reserve_.reserve(reserve + (fits ? 0 : next.headroom_bytes + next.segment_bytes), disk_, wal);
+        begun = reserve_.reserve<true>(reserve + (fits ? 0 : next.headroom_bytes + next.segment_bytes), disk_, wal);
         if (begun) begun = wal.start_segment(body_bytes, next.segment_bytes);
         if (!fits) reserve_.shrink(reserve, disk_);
         estimate_ = begun && !fits ? Estimate::too_low : Estimate::right;
@@ -105,7 +105,7 @@ KVILT_DECL void SpaceManager::release_waiting_writes(bool has_enough) noexcept {
 KVILT_DECL Result<void> SpaceManager::fill_metadata_reserve(Wal& wal, const Usage& usage) {
     KVILT_ASSERT(reserves_for_metadata());
     const auto share = std::min<std::size_t>(std::bit_floor((usage.table_bytes + usage.log_bytes) / 256), 64_MiB);
-    return reserve_.reserve(metadata_reserve_bytes_min() + share / 64_KiB * 64_KiB, disk_, wal);
+    return reserve_.reserve<true>(metadata_reserve_bytes_min() + share / 64_KiB * 64_KiB, disk_, wal);
 }
 
 KVILT_DECL bool SpaceManager::start_segment_for_metadata(Wal& wal, std::size_t body_bytes) {

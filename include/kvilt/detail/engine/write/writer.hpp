@@ -367,7 +367,7 @@ private:
         void limit_spare_bytes(std::size_t bytes) override { log_.limit_spare_bytes(bytes); }
         void remove_freed() override { log_.remove_freed(); }
         bool drop_history() override {
-            if constexpr (requires(typename P::Log& log) { log.drop_history(); }) return log_.drop_history();
+            if constexpr (P::keeps_history) return log_.drop_history();
             return false;
         }
 
