@@ -1,15 +1,15 @@
 // Jump consistent hashing, for nodes of equal capacity.
 // A complete custom partition policy. It opens the stores that releases before 0.16.0 wrote with their built-in
-// policy of this name, so it shares the library's code for racks and for the layout text.
+// policy of this name, so its hashes and its layout text must not change.
 #pragma once
 
-#include <kvilt/partition/slots.hpp>
+#include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/partition/concept.hpp>
 
 namespace extending {
 
 using namespace kvilt;
 using namespace kvilt::ext;
-namespace placement = kvilt::partition::detail;
 
 // Maps a hash to a number less than `count`. When `count` grows by one, a fraction 1 / (count + 1) of all hashes moves
 // to the new number.
@@ -54,9 +54,10 @@ struct Jump {
     static constexpr Capabilities provides{Capability::sharded};
 
     /// Checks the options.
-    /// @retval Errc::invalid_option The node list is invalid, has more nodes than slots, or has unequal capacities.
+    /// @retval Errc::invalid_option There are more nodes than slots, or their capacities differ.
     static Result<void> validate(const Options& options) {
-        KVILT_TRY(placement::check_slots("extending::Jump", options.nodes, Q));
+        if (options.nodes.size() > Q)
+            return failure(Errc::invalid_option, "extending::Jump", "there are more nodes than slots: raise Q");
         for (const NodeSpec& node : options.nodes)
             if (node.capacity != (*options.nodes.begin()).capacity)
                 return failure(Errc::invalid_option, "extending::Jump",
@@ -79,7 +80,7 @@ struct Jump {
         }
 
         /// Returns the slot of `key`, which is its hash modulo `Q`.
-        ShardId shard_of(Bytes key) const noexcept { return placement::slot_of<Q>(key); }
+        ShardId shard_of(Bytes key) const noexcept { return static_cast<ShardId>(mix(hash_key(key)) % Q); }
         /// Returns `Q`, because each slot is a shard.
         std::size_t shards() const noexcept { return Q; }
         /// Returns the configured nodes, or the default nodes if Options::nodes was empty.
@@ -90,23 +91,28 @@ struct Jump {
         /// Fills `order` with the nodes chosen by successive jumps and then the remaining nodes, adjusted to span sites
         /// and racks. There are enough jumps to find all replicas in nearly every case.
         void preference_list(ShardId shard, std::vector<NodeId>& order) const {
-            placement::DistinctNodes seen(topology_.count(), order);
-            for (std::uint64_t n = 0; n < jumps_ && !seen.all(); ++n) seen.add(jump(shard, n));
-            seen.add_rest(order.back());
+            const auto count = static_cast<std::uint32_t>(topology_.count());
+            std::vector<bool> listed(count);
+            const auto add = [&](NodeId node) {
+                if (!listed[node.number]) order.push_back(node);
+                listed[node.number] = true;
+            };
+            order.clear();
+            for (std::uint64_t n = 0; n < jumps_; ++n) add(jump(shard, n));
+            const NodeId last = order.back();
+            for (std::uint32_t n = 0; n < count; ++n) add({(last.number + n) % count});
             topology_.spread_over_racks(order);
         }
 
-        /// Always returns 1, because this map never reassigns a shard.
-        PlacementVersion placement_version() const noexcept { return 1; }
         /// Returns the number of slots and the node list as text, which the store compares on every open.
-        std::string layout() const { return "jump/" + std::to_string(Q) + "/" + placement::text_of(topology_.nodes()); }
+        std::string layout() const { return "jump/" + std::to_string(Q) + "/" + topology_.layout(); }
 
     private:
         NodeId jump(ShardId shard, std::uint64_t n) const noexcept {
             return NodeId{extending::jump(mix(mix(shard), n), static_cast<std::uint32_t>(topology_.count()))};
         }
 
-        placement::Topology topology_;
+        partition::Topology topology_;
         std::uint64_t jumps_;
         std::vector<NodeId> owners_{};
     };

@@ -1,9 +1,10 @@
 // Rendezvous (highest random weight) hashing.
 // A complete custom partition policy. It opens the stores that releases before 0.16.0 wrote with their built-in
-// policy of this name, so it shares the library's code for racks and for the layout text.
+// policy of this name, so its hashes and its layout text must not change.
 #pragma once
 
-#include <kvilt/partition/slots.hpp>
+#include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/partition/concept.hpp>
 
 #include <bit>
 #include <utility>
@@ -12,7 +13,6 @@ namespace extending {
 
 using namespace kvilt;
 using namespace kvilt::ext;
-namespace placement = kvilt::partition::detail;
 
 // Returns -log2(u) in units of 2^-32, where u = (x | 1) / 2^64. Integer arithmetic makes the result identical on every
 // machine.
@@ -118,9 +118,10 @@ struct Rendezvous {
     static constexpr Capabilities provides{Capability::sharded};
 
     /// Checks the options.
-    /// @retval Errc::invalid_option The node list is invalid, or has more nodes than slots.
+    /// @retval Errc::invalid_option There are more nodes than slots.
     static Result<void> validate(const Options& options) {
-        return placement::check_slots("extending::Rendezvous", options.nodes, Q);
+        if (options.nodes.size() <= Q) return {};
+        return failure(Errc::invalid_option, "extending::Rendezvous", "there are more nodes than slots: raise Q");
     }
 
     /// A precomputed table of slot owners.
@@ -137,7 +138,7 @@ struct Rendezvous {
         }
 
         /// Returns the slot of `key`, which is its hash modulo `Q`.
-        ShardId shard_of(Bytes key) const noexcept { return placement::slot_of<Q>(key); }
+        ShardId shard_of(Bytes key) const noexcept { return static_cast<ShardId>(mix(hash_key(key)) % Q); }
         /// Returns `Q`, because each slot is a shard.
         std::size_t shards() const noexcept { return Q; }
         /// Returns the configured nodes, or the default nodes if Options::nodes was empty.
@@ -152,15 +153,11 @@ struct Rendezvous {
             topology_.spread_over_racks(order);
         }
 
-        /// Always returns 1, because this map never reassigns a shard.
-        PlacementVersion placement_version() const noexcept { return 1; }
         /// Returns the number of slots and the node list as text, which the store compares on every open.
-        std::string layout() const {
-            return "rendezvous/" + std::to_string(Q) + "/" + placement::text_of(topology_.nodes());
-        }
+        std::string layout() const { return "rendezvous/" + std::to_string(Q) + "/" + topology_.layout(); }
 
     private:
-        placement::Topology topology_;
+        partition::Topology topology_;
         RendezvousScores scores_;
         std::vector<NodeId> owners_{};
     };

@@ -85,8 +85,8 @@ private:
         Result<kvilt::ext::RemainingTtl> ttl(Bytes key, kvilt::ext::ReadAt<ReadPoint> at) const {
             kvilt::ext::RemainingTtl left;
             KVILT_TRY(read(key, at, [&](const kvilt::ext::Record& record) {
-                left = kvilt::conflict::Expiring::ttl(kvilt::ext::DeadlineStamp::read(record.cell),
-                                                      kvilt::detail::system_time());
+                left = kvilt::detail::ttl_until(kvilt::ext::DeadlineStamp::read(record.cell),
+                                                kvilt::detail::system_time());
             }));
             return left;
         }

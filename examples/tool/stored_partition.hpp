@@ -14,6 +14,7 @@ struct StoredPartition {
     struct Options {
         std::string layout{};
         std::size_t shards = 1;
+        kvilt::NodeList nodes{}; // always empty: the tool opens only shards in their default directories
     };
 
     static constexpr kvilt::Slot slot = kvilt::Slot::partition;
@@ -49,7 +50,6 @@ struct StoredPartition {
         const kvilt::NodeList& nodes() const noexcept { return nodes_; }
         kvilt::NodeId owner(kvilt::ShardId shard) const noexcept { return {shard}; }
         void preference_list(kvilt::ShardId shard, std::vector<kvilt::NodeId>& order) const { order = {{shard}}; }
-        kvilt::PlacementVersion placement_version() const noexcept { return 1; }
         std::string layout() const { return layout_; }
 
     private:

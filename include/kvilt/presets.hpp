@@ -15,7 +15,7 @@
 namespace kvilt::inline KVILT_ABI::presets {
 
 /// Adapts the `MemTable` policy so that, by default, a memtable is frozen and flushed when it holds `entries` keys.
-template <ext::MemTablePolicy MemTable, std::size_t entries>
+template <detail::CheckedMemTable MemTable, std::size_t entries>
 struct FrozenAt : MemTable {
     /// The memtable's size limits. It is full when it reaches either one.
     struct Options {

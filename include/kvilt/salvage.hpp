@@ -44,7 +44,7 @@ Result<Layout> layout_of(const typename S::Options& options) {
                   .allows_ttl = detail::collections::Has<S, Capability::expires>};
     if constexpr (P::lsm) layout.decompressor = detail::codecs_of<typename C::Table::Compression>(options.table.codecs);
     if constexpr (detail::collections::Has<S, Capability::sharded>) {
-        const typename C::Partition::Map map(options.partition);
+        const typename C::Partition::Map map(options.partition, 1);
         for (const NodeSpec& node : map.nodes()) layout.shard_directories.push_back(node.directory);
         layout.catalogue_shard = map.owner(map.shard_of(map_catalogue_key)).number;
     }

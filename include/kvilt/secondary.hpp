@@ -128,7 +128,7 @@ template <class S, class Handle = SecondaryOf<S>>
         KVILT_TRY(S::Composition::validate(options));
         detail::secondary::Primary primary{environment, {path}};
         if constexpr (ext::Provides<detail::BackendIn<S>, Capability::sharded>) {
-            const typename S::Composition::Partition::Map map(options.partition);
+            const typename S::Composition::Partition::Map map(options.partition, 1);
             for (const auto& node : map.nodes()) {
                 const std::string shard =
                     detail::join_path(path, "shard-" + std::to_string(primary.directories.size() - 1));

@@ -59,9 +59,10 @@ class ClusterAdmin;
 /// @tparam Partition How keys are distributed over shards or nodes.
 /// @tparam Replication How data is replicated between nodes. Replication requires `<kvilt/ring.hpp>`.
 /// @tparam Conflict How a write is reconciled with other writes to the same key, and whether values can have a TTL.
-template <ext::MemTablePolicy MemTable = memtable::Art<>, detail::CheckedLog Log = log::None,
-          detail::CheckedTable Table = table::None, PartitionPolicy Partition = partition::Single,
-          ReplicationPolicy Replication = replication::None, ConflictPolicy Conflict = conflict::Overwrite>
+template <detail::CheckedMemTable MemTable = memtable::Art<>, detail::CheckedLog Log = log::None,
+          detail::CheckedTable Table = table::None, detail::CheckedPartition Partition = partition::Single,
+          detail::CheckedReplication Replication = replication::None,
+          detail::CheckedConflict Conflict = conflict::Overwrite>
 class Store : compose::detail::Rules<compose::Composition<MemTable, Log, Table, Partition, Replication, Conflict>>,
               public Reads<Store<MemTable, Log, Table, Partition, Replication, Conflict>>,
               public Writes<Store<MemTable, Log, Table, Partition, Replication, Conflict>>,

@@ -32,8 +32,8 @@ struct ChosenPolicy {
 ///
 /// Each policy must satisfy the concept of its slot. Whether the policies are compatible with each other is checked
 /// separately, by `detail::Rules`.
-template <ext::MemTablePolicy M, kvilt::detail::CheckedLog L, ext::TablePolicy T, PartitionPolicy P,
-          ReplicationPolicy R, ConflictPolicy C>
+template <detail::CheckedMemTable M, detail::CheckedLog L, ext::TablePolicy T, detail::CheckedPartition P,
+          detail::CheckedReplication R, detail::CheckedConflict C>
 struct Composition {
     /// The memtable policy.
     using MemTable = M;
@@ -130,6 +130,9 @@ struct Composition {
             static_cast<void>(((valid = Chosen::type::validate(options.*Chosen::options)) && ...));
             return valid;
         }));
+        KVILT_TRY(ext::validate_options(memtable::Options{.bytes_max = options.memtable.bytes_max}));
+        if constexpr (requires { options.replication.slow_disks.validate(); })
+            KVILT_TRY(options.replication.slow_disks.validate());
         KVILT_TRY(detail::check_nodes<P>(options.partition, R::replication_factor));
         if constexpr (detail::sites_of<R> > 1)
             KVILT_TRY(
@@ -145,7 +148,7 @@ struct Composition {
                            "a store with replicas cannot be opened read_only: open the directory of one node instead");
         constexpr bool has_environment =
             facts.has(Capability::durable) || facts.has(Capability::sstables) || facts.has(Capability::replicated);
-        if constexpr (has_environment && requires { options.conflict.clock != nullptr; }) {
+        if constexpr (has_environment && C::stamp_bytes == 0 && C::provides.has(Capability::expires)) {
             if (options.conflict.clock != nullptr)
                 return failure(Errc::invalid_option, "open",
                                "conflict.clock applies only to unreplicated in-memory stores: set the clock of the "

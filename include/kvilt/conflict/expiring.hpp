@@ -57,11 +57,6 @@ struct Expiring {
         static const detail::SystemClock clock;
         return clock;
     }
-
-    /// Returns the time from `now` until `deadline`: zero if it has passed, or `forever` for `no_deadline`.
-    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept {
-        return detail::ttl_until(deadline, now);
-    }
 };
 
 } // namespace conflict

@@ -51,6 +51,8 @@ struct LastWriteWins {
     static constexpr std::size_t stamp_bytes = 13;
     /// The coordinator can stamp a write without reading the current value.
     static constexpr bool needs_current_value = false;
+    /// The later timestamp always wins, so a replica need not read the current cell to store the newest one.
+    static constexpr bool newest_wins = true;
     /// A ring marks its manifest before it stores the first TTL, because releases up to 0.15 cannot read deadlines.
     static constexpr bool marks_first_ttl = true;
 
@@ -62,12 +64,6 @@ struct LastWriteWins {
     static Cell join(const Cell& a, const Cell& b, std::string&) noexcept { return compare(a, b) < 0 ? b : a; }
     /// Returns whether `a` wins over or equals `b`.
     static bool covers(const Cell& a, const Cell& b) noexcept { return compare(a, b) >= 0; }
-
-    /// Returns whether `incoming` loses to the stored cell `present`. For a new write, this means that the write is
-    /// acknowledged but lost. For an old cell delivered by repair, it is harmless.
-    static bool drops_incoming(const Cell& present, const Cell& incoming) noexcept {
-        return compare(incoming, present) < 0;
-    }
 
     /// Returns 0 for a tombstone and 1 otherwise.
     static std::size_t values(const Cell& cell) noexcept { return erased(cell) ? 0 : 1; }
@@ -86,11 +82,6 @@ struct LastWriteWins {
     /// Returns the node that stamped the write.
     static NodeId node(const Cell& cell) noexcept {
         return {detail::coding::load<std::uint32_t>(cell.stamp.data() + 8)};
-    }
-
-    /// Returns the time from `now` until `deadline`: zero if it has passed, or `forever` for `no_deadline`.
-    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept {
-        return detail::ttl_until(deadline, now);
     }
 
     /// Returns the deadline of `cell`, or `no_deadline` if it never expires.

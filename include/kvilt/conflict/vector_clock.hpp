@@ -125,11 +125,6 @@ struct VectorClock {
         for (detail::SiblingCursor at = siblings_of(cell); !at.done(); at.next()) visit(at.value());
     }
 
-    /// Returns the time from `now` until `deadline`: zero if it has passed, or `forever` for `no_deadline`.
-    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept {
-        return detail::ttl_until(deadline, now);
-    }
-
     /// Returns the time at which the first sibling expires, or `no_deadline` if none of them has a TTL.
     static Deadline deadline(const Cell& cell) noexcept {
         Deadline first = no_deadline;

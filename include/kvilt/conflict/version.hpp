@@ -50,12 +50,6 @@ struct Version {
     /// Returns whether `a` wins over or equals `b`.
     static bool covers(const Cell& a, const Cell& b) noexcept { return compare(a, b) >= 0; }
 
-    /// Returns whether `incoming` loses to the stored cell `present`. If the losing cell is a new write that another
-    /// replica has already accepted, that write is lost.
-    static bool drops_incoming(const Cell& present, const Cell& incoming) noexcept {
-        return compare(incoming, present) < 0;
-    }
-
     /// Returns 0 for a tombstone and 1 otherwise.
     static std::size_t values(const Cell& cell) noexcept { return erased(cell) ? 0 : 1; }
     /// Calls `visit(Bytes)` with the cell's value, unless the cell is a tombstone.

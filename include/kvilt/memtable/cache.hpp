@@ -6,7 +6,7 @@
 
 #include <kvilt/detail/memtable/ghost_keys.hpp>
 #include <kvilt/detail/memtable/hash_index.hpp>
-#include <kvilt/memtable/options.hpp>
+#include <kvilt/memtable/concept.hpp>
 
 namespace kvilt::inline KVILT_ABI::memtable {
 

@@ -5,7 +5,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/memtable/hash_index.hpp>
-#include <kvilt/memtable/options.hpp>
+#include <kvilt/memtable/concept.hpp>
 
 namespace kvilt::inline KVILT_ABI::memtable {
 

@@ -4,7 +4,8 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
-#include <kvilt/memtable/concept.hpp>
+#include <kvilt/core/bytes.hpp>
+#include <kvilt/core/result.hpp>
 
 namespace kvilt::inline KVILT_ABI::memtable {
 
@@ -26,7 +27,7 @@ struct Options {
 
 namespace kvilt::inline KVILT_ABI::ext {
 
-/// Checks memtable options. A custom memtable policy can call this from its `validate()`.
+/// Checks memtable options. Every store calls this when it is opened, whatever its memtable policy.
 /// @retval Errc::invalid_option `bytes_max` is less than 64 KiB, the default size of the first log segment.
 inline Result<void> validate_options(const memtable::Options& options) {
     if (options.bytes_max >= 64_KiB) return {};

@@ -7,7 +7,7 @@
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/containers/node_pool.hpp>
-#include <kvilt/memtable/options.hpp>
+#include <kvilt/memtable/concept.hpp>
 
 #include <atomic>
 #include <bit>

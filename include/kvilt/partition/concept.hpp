@@ -7,56 +7,135 @@
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/node_id.hpp>
 #include <kvilt/core/policy.hpp>
+#include <kvilt/partition/topology.hpp>
 
 #include <string>
 #include <vector>
 
 namespace kvilt::inline KVILT_ABI {
 
+namespace detail {
+
+template <class Map, bool diagnose>
+consteval bool is_partition_map() {
+    KVILT_REQUIRE(
+        "a partition policy needs `static constexpr bool Map::ordered`.",
+        requires { typename std::bool_constant<Map::ordered>; })
+    KVILT_REQUIRE(
+        "a partition policy needs `kvilt::ShardId Map::shard_of(kvilt::Bytes key) const`.",
+        requires(const Map& map, Bytes key) {
+            { map.shard_of(key) } -> std::same_as<ShardId>;
+        })
+    KVILT_REQUIRE(
+        "a partition policy needs `std::size_t Map::shards() const`.", requires(const Map& map) {
+            { map.shards() } -> std::same_as<std::size_t>;
+        })
+    KVILT_REQUIRE(
+        "a partition policy needs `const kvilt::NodeList& Map::nodes() const`.", requires(const Map& map) {
+            { map.nodes() } -> std::same_as<const NodeList&>;
+        })
+    KVILT_REQUIRE(
+        "a partition policy needs `kvilt::NodeId Map::owner(kvilt::ShardId) const`.",
+        requires(const Map& map, ShardId shard) {
+            { map.owner(shard) } -> std::same_as<NodeId>;
+        })
+    KVILT_REQUIRE(
+        "a partition policy needs `void Map::preference_list(kvilt::ShardId, std::vector<kvilt::NodeId>&) const`, "
+        "which can call partition::Topology::owner_and_successors().",
+        requires(const Map& map, ShardId shard, std::vector<NodeId>& order) { map.preference_list(shard, order); })
+    KVILT_REQUIRE(
+        "a partition policy needs `std::string Map::layout() const`.", requires(const Map& map) {
+            { map.layout() } -> std::same_as<std::string>;
+        })
+    KVILT_REQUIRE(
+        "in a partition policy, shard_sizes() must be `std::vector<double> Map::shard_sizes() const`.",
+        !requires(Map& map) { map.shard_sizes(); } ||
+            requires(const Map& map) {
+                { map.shard_sizes() } -> std::same_as<std::vector<double>>;
+            })
+    KVILT_REQUIRE(
+        "in a partition policy, partition_key() must be `static kvilt::Bytes Map::partition_key(kvilt::Bytes key)`.",
+        !requires(Map& map, Bytes key) { map.partition_key(key); } ||
+            requires(Bytes key) {
+                { Map::partition_key(key) } -> std::same_as<Bytes>;
+            })
+    return true;
+}
+
+template <class P, bool diagnose>
+consteval bool is_partition_policy() {
+    if constexpr (!is_policy<P, diagnose>())
+        return false;
+    else
+        KVILT_REQUIRE("this policy belongs in another slot: the fourth argument of Store needs Slot::partition. "
+                      "kvilt::assemble takes policies in any order.",
+                      P::slot == Slot::partition)
+    KVILT_REQUIRE("a partition policy can provide only Capability::sharded.",
+                  Capabilities{Capability::sharded}.has(P::provides))
+    KVILT_REQUIRE(
+        "the Options of a partition policy need the field `kvilt::NodeList nodes`.",
+        requires(typename P::Options& options) {
+            { options.nodes } -> std::same_as<NodeList&>;
+        })
+    KVILT_REQUIRE(
+        "a partition policy needs a copyable class `Map` with `Map(const Options&, std::size_t replication_factor)`.",
+        requires {
+            requires std::constructible_from<typename P::Map, const typename P::Options&, std::size_t> &&
+                         std::copyable<typename P::Map>;
+        })
+    return is_partition_map<typename P::Map, diagnose>();
+}
+
+} // namespace detail
+
 /// A policy for the partition slot, which decides where keys are stored. It is a pure function of its options and
 /// performs no I/O.
 ///
-/// Placement has two steps, from key to shard and from shard to nodes, because most operations need only the first. In
-/// addition to the members of Policy, a partition policy defines a class `Map` with these members:
+/// A policy with more than one shard provides `Capability::sharded`. Its `Options` have a field `NodeList nodes`, which
+/// the store checks itself. It lists the nodes that the store was created with, or is empty to leave their number to
+/// the policy. Each node is one engine, whatever the number of shards.
 ///
-/// - `explicit Map(const Options&, std::size_t replication_factor = 1)` builds the placement from validated options.
+/// Placement has two steps, from key to shard and from shard to nodes, because most operations need only the first. In
+/// addition to the members of Policy, a partition policy defines a copyable class `Map`. Several threads may call its
+/// members at once, and partition::Topology does most of the work that concerns nodes.
+///
+/// - `Map(const Options&, std::size_t replication_factor)` builds the placement from validated options, to which it
+///   must not keep a reference.
 /// - `ShardId shard_of(Bytes key) const` returns a number less than `shards()`. For the same options, the result must
-///   never change.
+///   never change. It receives any bytes, including an empty key. For a row of a Map, it receives a binary prefix that
+///   starts with 0xFF, followed by the encoded key; for a row of a Table, the prefix and the partition key only.
 /// - `std::size_t shards() const` returns the number of shards, which is at least 1.
-/// - `const NodeList& nodes() const` returns the nodes. There must be at least one per replica.
+/// - `const NodeList& nodes() const` returns `options.nodes` or, if that is empty, at least one node per replica.
 /// - `NodeId owner(ShardId) const` returns the node that holds the first replica of a shard.
 /// - `void preference_list(ShardId, std::vector<NodeId>& order) const` fills `order` with every node exactly once,
 ///   starting with the owner. The first `replication_factor` nodes hold the replicas, and must span as many sites, and
 ///   then as many racks, as possible. The rest are fallback nodes, in the order in which they should be tried.
-/// - `PlacementVersion placement_version() const` returns a number that changes whenever shards may have moved.
-/// - `std::string layout() const` describes the placement as text. The store saves this text and compares it on every
-///   open.
+/// - `std::string layout() const` describes everything that the placement depends on, including the nodes but not their
+///   directories. The store saves this text and compares it on every open.
 /// - `static constexpr bool ordered` is true if shards are numbered in key order and owners are numbered in shard
-///   order.
+///   order. If it is false, wrap the policy in partition::ScatterGather to scan a store without replication.
 ///
-/// A policy whose map is not ordered can still support ordered scans by defining
-/// `static constexpr bool scattered = true`. A scan then merges the results from all nodes.
+/// **Optional members of `Map`**
 ///
-/// Nodes can join and leave a ring whose map defines `std::vector<double> shard_sizes() const`, which returns the
-/// expected fraction of all keys in each shard. Whole shards then move between the nodes.
+/// - `std::vector<double> shard_sizes() const` lets nodes join and leave a ring. It returns the expected fraction of
+/// all
+///   keys in each shard, or an empty vector if the shards are equal. The map never sees the new nodes: it decides the
+///   initial placement only, after which the ring moves whole shards and records where they are.
+/// - `static Bytes partition_key(Bytes key)` returns the part of a key that alone determines its shard. On a ring with
+///   leaders, a batch or transaction can then use all keys that have this part in common.
 ///
-/// To test a policy, use the checks in `<kvilt/testing/laws/partition.hpp>`. partition::HashMod is a short example.
+/// Only partition::Range can split shards, and only partition::Slots can change the replication factor.
+///
+/// To test a policy, use the checks in `<kvilt/testing/laws/partition.hpp>`. docs/policies/partition.md has a complete
+/// example.
 template <class P>
-concept PartitionPolicy =
-    Policy<P> && P::slot == Slot::partition && std::constructible_from<typename P::Map, const typename P::Options&> &&
-    std::constructible_from<typename P::Map, const typename P::Options&, std::size_t> &&
-    requires(const typename P::Map& map, Bytes key, ShardId shard, std::vector<NodeId>& order) {
-        { P::Map::ordered } -> std::convertible_to<bool>;
-        { map.shard_of(key) } -> std::same_as<ShardId>;
-        { map.shards() } -> std::same_as<std::size_t>;
-        { map.nodes() } -> std::same_as<const NodeList&>;
-        { map.owner(shard) } -> std::same_as<NodeId>;
-        map.preference_list(shard, order);
-        { map.placement_version() } -> std::same_as<PlacementVersion>;
-        { map.layout() } -> std::same_as<std::string>;
-    };
+concept PartitionPolicy = detail::is_partition_policy<P, false>();
 
 namespace detail {
+
+// Like PartitionPolicy, but fails to compile with a sentence that names the unmet requirement.
+template <class P>
+concept CheckedPartition = PartitionPolicy<P> || is_partition_policy<P, true>();
 
 /// Whether partition policy `P` supports ordered scans by merging the results from all nodes.
 template <class P>
@@ -69,24 +148,20 @@ inline constexpr bool scans_across_shards = P::Map::ordered || scatters<P>;
 /// Checks that the node list in `options` suits the replication factor. This is separate from `P::validate()`, which
 /// does not know the replication factor.
 ///
-/// @retval Errc::invalid_option There are fewer nodes than replicas, or an unsharded, unreplicated store was given
-///   several nodes or a node directory.
+/// @retval Errc::invalid_option The list is invalid or has fewer nodes than replicas, or an unsharded, unreplicated
+///   store was given several nodes or a node directory.
 template <PartitionPolicy P>
 Result<void> check_nodes(const typename P::Options& options, std::size_t replication_factor) {
     const auto refuse = [](const std::string& why) {
         return failure(Errc::invalid_option, "open", std::string(P::name) + ": " + why);
     };
-    std::size_t count = 0;
-    if constexpr (requires { options.nodes.size(); }) {
-        if (options.nodes.empty()) return {};
-        count = options.nodes.size();
-        if constexpr (!P::provides.has(Capability::sharded))
-            if (replication_factor == 1 && (count > 1 || !(*options.nodes.begin()).directory.empty()))
-                return refuse("an unsharded, unreplicated store keeps its data in its own directory: leave .nodes out, "
-                              "or choose a sharded partition policy or a replication policy");
-    } else {
-        count = typename P::Map(options, replication_factor).nodes().size();
-    }
+    const std::size_t count = options.nodes.size();
+    if (count == 0) return {};
+    KVILT_TRY(partition::detail::check_node_list("open", options.nodes));
+    if constexpr (!P::provides.has(Capability::sharded))
+        if (replication_factor == 1 && (count > 1 || !(*options.nodes.begin()).directory.empty()))
+            return refuse("an unsharded, unreplicated store keeps its data in its own directory: leave .nodes out, "
+                          "or choose a sharded partition policy or a replication policy");
     if (count >= replication_factor) return {};
     return refuse(std::to_string(replication_factor) + " replicas of each key need as many nodes, but there are " +
                   std::to_string(count) + ": add nodes, or leave .nodes out");

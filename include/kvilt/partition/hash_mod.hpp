@@ -79,8 +79,6 @@ struct HashMod {
             topology_.owner_and_successors(owners_[shard], order);
         }
 
-        /// Always returns 1, because this map never reassigns a shard.
-        PlacementVersion placement_version() const noexcept { return 1; }
         /// Returns the number of shards and the node list as text, which the store compares on every open.
         std::string layout() const {
             return "hash_mod/" + std::to_string(shards_) + (nodes_text_.empty() ? "" : "/") + nodes_text_;
@@ -88,7 +86,7 @@ struct HashMod {
 
     private:
         std::size_t shards_;
-        detail::Topology topology_;
+        Topology topology_;
         std::vector<NodeId> owners_;
         std::string nodes_text_;
     };

@@ -73,6 +73,8 @@ struct Range {
         ShardId shard_of(Bytes key) const noexcept { return in_order_[place_of(key)]; }
         /// Returns the number of shards, including those added by split().
         std::size_t shards() const noexcept { return in_order_.size(); }
+        /// Returns an empty vector, because the ranges count as equal when a ring moves them to other nodes.
+        std::vector<double> shard_sizes() const { return {}; }
         /// Returns the configured nodes, or the default nodes if Options::nodes was empty.
         const NodeList& nodes() const noexcept { return topology_.nodes(); }
         /// Returns the node that holds the first replica of `shard`.
@@ -81,9 +83,6 @@ struct Range {
         void preference_list(ShardId shard, std::vector<NodeId>& order) const {
             topology_.owner_and_successors(owners_[shard], order);
         }
-
-        /// Always returns 1, because this map never reassigns a shard.
-        PlacementVersion placement_version() const noexcept { return 1; }
 
         /// Returns the original split points and the node list as text, such as `range/a,b%00`. The store compares this
         /// text on every open. Bytes other than letters, digits and `-._~` are percent-encoded.
@@ -106,7 +105,7 @@ struct Range {
 
     private:
         std::vector<std::string> splits_; // ascending
-        detail::Topology topology_;
+        Topology topology_;
         std::vector<NodeId> owners_; // indexed by shard
         std::string nodes_text_;
         std::vector<ShardId> in_order_; // shard numbers in key order

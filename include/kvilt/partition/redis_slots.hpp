@@ -103,13 +103,11 @@ struct RedisSlots {
             topology_.owner_and_successors(owners_[shard], order);
         }
 
-        /// Always returns 1, because this map never reassigns a shard.
-        PlacementVersion placement_version() const noexcept { return 1; }
         /// Returns the node list as text, which the store compares on every open.
-        std::string layout() const { return "redis_slots/" + detail::text_of(topology_.nodes()); }
+        std::string layout() const { return "redis_slots/" + topology_.layout(); }
 
     private:
-        detail::Topology topology_;
+        Topology topology_;
         std::vector<NodeId> owners_;
     };
 };

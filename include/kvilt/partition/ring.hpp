@@ -134,15 +134,11 @@ struct Ring {
             topology_.spread_over_racks(order);
         }
 
-        /// Always returns 1, because this map never reassigns a shard.
-        PlacementVersion placement_version() const noexcept { return 1; }
         /// Returns `VirtualNodes` and the node list as text, which the store compares on every open.
-        std::string layout() const {
-            return "ring/" + std::to_string(VirtualNodes) + "/" + detail::text_of(topology_.nodes());
-        }
+        std::string layout() const { return "ring/" + std::to_string(VirtualNodes) + "/" + topology_.layout(); }
 
     private:
-        detail::Topology topology_;
+        Topology topology_;
         detail::RingPoints points_;
     };
 };

@@ -12,7 +12,7 @@ namespace kvilt::inline KVILT_ABI::partition {
 ///
 /// Because any node can hold keys from any range, every scan does work on all nodes and keeps a cursor open on each.
 /// Keys are placed exactly as `P` places them, so you can add or remove this wrapper when you reopen a store.
-template <PartitionPolicy P>
+template <detail::CheckedPartition P>
 struct ScatterGather {
     static_assert(!P::Map::ordered,
                   "kvilt: this partition policy already keeps keys in order. Use it without partition::ScatterGather.");

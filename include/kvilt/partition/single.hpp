@@ -63,15 +63,12 @@ struct Single {
             topology_.owner_and_successors(NodeId{0}, order);
         }
 
-        /// Always returns 1, because this map never reassigns a shard.
-        PlacementVersion placement_version() const noexcept { return 1; }
-
         /// Returns the node list as text, or an empty string for the default nodes. The store compares it on every
         /// open.
         std::string layout() const { return text_; }
 
     private:
-        detail::Topology topology_;
+        Topology topology_;
         std::string text_;
     };
 };

@@ -63,6 +63,8 @@ struct Slots {
         ShardId shard_of(Bytes key) const noexcept { return detail::slot_of<Q>(key); }
         /// Returns `Q`, because each slot is a shard.
         std::size_t shards() const noexcept { return Q; }
+        /// Returns an empty vector, because the slots count as equal when a ring moves them to other nodes.
+        std::vector<double> shard_sizes() const { return {}; }
         /// Returns the configured nodes, or the default nodes if Options::nodes was empty.
         const NodeList& nodes() const noexcept { return topology_.nodes(); }
         /// Returns the node that holds the first replica of `shard`.
@@ -75,10 +77,8 @@ struct Slots {
             topology_.spread_over_racks(order);
         }
 
-        /// Returns the version of the slot table.
-        PlacementVersion placement_version() const noexcept { return table_.version(); }
         /// Returns the number of slots and the node list as text, which the store compares on every open.
-        std::string layout() const { return layout_prefix() + detail::text_of(topology_.nodes()); }
+        std::string layout() const { return layout_prefix() + topology_.layout(); }
 
         /// Parses the node list from the result of layout(). Returns nothing if the text describes a different policy
         /// or a different number of slots.
@@ -87,13 +87,10 @@ struct Slots {
             return detail::read_node_list(layout.substr(layout_prefix().size()));
         }
 
-        /// Returns the table that assigns slots to nodes.
-        const detail::SlotTable& table() const noexcept { return table_; }
-
     private:
         static std::string layout_prefix() { return "slots/" + std::to_string(Q) + "/"; }
 
-        detail::Topology topology_;
+        Topology topology_;
         detail::SlotTable table_;
     };
 };

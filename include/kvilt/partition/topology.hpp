@@ -5,6 +5,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/node_id.hpp>
+#include <kvilt/detail/partition/node_list.hpp>
 
 #include <algorithm>
 #include <array>
@@ -13,26 +14,31 @@
 #include <string>
 #include <vector>
 
-namespace kvilt::inline KVILT_ABI::partition::detail {
+namespace kvilt::inline KVILT_ABI::partition {
 
-// Records the site and rack of each node, and spreads a shard's replicas across them.
+/// The nodes of a partition map, with their sites and racks. Every built-in policy has one, and a custom policy can use
+/// one to implement `nodes()`, `preference_list()` and `layout()`. Immutable, and therefore thread-safe.
 class Topology {
 public:
-    // If `given` is empty, the topology consists of `count_if_none` default nodes.
+    /// Copies the `given` nodes or, if that list is empty, creates `count_if_none` default nodes, which must be at
+    /// least `replication_factor`.
     KVILT_DECL Topology(const NodeList& given, std::size_t count_if_none, std::size_t replication_factor);
 
+    /// Returns the nodes.
     const NodeList& nodes() const noexcept { return nodes_; }
+    /// Returns the number of nodes.
     std::size_t count() const noexcept { return nodes_.size(); }
+    /// Returns the number of nodes and their capacities, racks and sites as text, such as `nodes/3`.
+    std::string layout() const { return detail::text_of(nodes_); }
 
-    // Reorders `order`, which lists every node once, so that the replicas at its front span sites and racks.
-    //
-    // The first node stays in place. Each further replica is the earliest node at a site that has no replica yet. If
-    // there is no such site, a rack without a replica is chosen, and as a last resort the location with the fewest
-    // replicas. The remaining nodes keep their relative order.
+    /// Reorders `order`, which lists every node once, so that the replicas at its front span sites and racks.
+    ///
+    /// The first node stays in place. Each further replica is the earliest node at a site that has no replica yet. If
+    /// there is no such site, a rack without a replica is chosen, and as a last resort the location with the fewest
+    /// replicas. The remaining nodes keep their relative order.
     KVILT_DECL void spread_over_racks(std::vector<NodeId>& order) const;
 
-    // Fills `order` with the owner and then the following node numbers, wrapping around. It then reorders them so that
-    // the replicas span sites and racks.
+    /// Fills `order` with `owner` and then the following node numbers, wrapping around, and calls spread_over_racks().
     void owner_and_successors(NodeId owner, std::vector<NodeId>& order) const {
         order.clear();
         const auto count = static_cast<std::uint32_t>(nodes_.size());
@@ -67,6 +73,8 @@ private:
     bool several_racks_ = false;
 };
 
+namespace detail {
+
 // Builds a list of nodes without duplicates, in the order in which they are first added.
 class DistinctNodes {
 public:
@@ -90,7 +98,9 @@ private:
     std::array<std::uint64_t, (nodes_max + 63) / 64> seen_{};
 };
 
-} // namespace kvilt::inline KVILT_ABI::partition::detail
+} // namespace detail
+
+} // namespace kvilt::inline KVILT_ABI::partition
 
 #ifndef KVILT_SEPARATE_COMPILATION
 #include <kvilt/partition/topology.ipp>

@@ -3,7 +3,7 @@
 
 #include <kvilt/partition/topology.hpp>
 
-namespace kvilt::inline KVILT_ABI::partition::detail {
+namespace kvilt::inline KVILT_ABI::partition {
 
 KVILT_DECL Topology::Topology(const NodeList& given, std::size_t count_if_none, std::size_t replication_factor)
     : nodes_(given.empty() ? NodeList(count_if_none) : given), copies_(replication_factor) {
@@ -42,8 +42,8 @@ KVILT_DECL Topology::Occupancy Topology::occupancy(const std::vector<NodeId>& or
     return occupancy;
 }
 
-KVILT_DECL void DistinctNodes::add_rest(NodeId first) {
+KVILT_DECL void detail::DistinctNodes::add_rest(NodeId first) {
     for (std::uint32_t n = 0; n < nodes_ && !all(); ++n) add({(first.number + n) % static_cast<std::uint32_t>(nodes_)});
 }
 
-} // namespace kvilt::inline KVILT_ABI::partition::detail
+} // namespace kvilt::inline KVILT_ABI::partition

@@ -31,7 +31,7 @@ namespace kvilt::inline KVILT_ABI {
 /// **Membership changes.** join(), leave(), remove(), replace(), set_capacity(), split() and continue_moves() compile
 /// only for rings that use partition::Single, Ring, Slots or Range together with replication::Quorum or
 /// replication::LeaderFollower. With LeaderFollower, the ring must have at least three replicas and must not use
-/// `Ack::async`.
+/// `Ack::async`. A custom partition policy needs `shard_sizes()`; see PartitionPolicy.
 ///
 /// Shards move in batches while the store continues to serve requests. All other nodes must be running, except that
 /// remove() and replace() tolerate nodes whose data is lost. If a change fails or the process exits partway through,
@@ -435,7 +435,7 @@ private:
                       "kvilt: membership changes require partition::Single, Ring, Slots or Range, and either "
                       "replication::Quorum or "
                       "LeaderFollower<N> with N >= 3 and without Ack::async. Use these policies, or copy the data into "
-                      "a new store with the nodes that you want.");
+                      "a new store with the nodes that you want. A custom partition policy needs Map::shard_sizes().");
         if constexpr (detail::ring::members_can_change<Ring>)
             return detail::ring::MemberChanges<Ring>(*cluster_);
         else

@@ -120,7 +120,7 @@ struct ClientBackend {
     }
 
     Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const
-        requires has_deadlines<Conflict>
+        requires HasDeadlines<Conflict>
     {
         RemainingTtl left;
         KVILT_TRY(requests.read(key, at.level, [&](const std::optional<Cell>& cell, const auto&) {

@@ -5,7 +5,7 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/memtable/options.hpp>
+#include <kvilt/memtable/concept.hpp>
 
 #include <iterator>
 #include <map>

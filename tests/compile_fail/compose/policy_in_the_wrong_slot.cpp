@@ -1,4 +1,4 @@
-// expect: Slot::memtable
+// expect: kvilt: this policy belongs in another slot: the first argument of Store needs Slot::memtable.
 #include <kvilt/compose/composition.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/log/none.hpp>

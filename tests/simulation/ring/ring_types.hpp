@@ -60,9 +60,6 @@ struct AnyPartition : partition::Range {
         void preference_list(ShardId shard, std::vector<NodeId>& order) const {
             std::visit([&](const auto& map) { map.preference_list(shard, order); }, map_);
         }
-        PlacementVersion placement_version() const {
-            return std::visit([](const auto& map) { return map.placement_version(); }, map_);
-        }
         std::string layout() const {
             return std::visit([](const auto& map) { return map.layout(); }, map_);
         }
@@ -83,6 +80,7 @@ struct AnyPartition : partition::Range {
         std::size_t place_of(Bytes key) const { return std::get<Range::Map>(map_).place_of(key); }
         ShardId shard_at(std::size_t place) const { return std::get<Range::Map>(map_).shard_at(place); }
         Bytes first_key_at(std::size_t place) const { return std::get<Range::Map>(map_).first_key_at(place); }
+        bool is_of_options(ShardId shard) const { return std::get<Range::Map>(map_).is_of_options(shard); }
 
     private:
         AnyMap map_;

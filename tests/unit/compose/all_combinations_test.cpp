@@ -161,6 +161,7 @@ const std::vector<ReplicationCase> replication_cases{
     with_leader<Ack::majority, conflict::Expiring>(true),
     with_leader<Ack::majority, conflict::Version>(true),
     with_leader<Ack::majority, conflict::LastWriteWins<>>(false),
+    with_leader<Ack::majority, unsafe::LeaderlessVersion>(false),
     with_leader<Ack::all, conflict::VectorClock<>>(false),
     with_leader<Ack::async, conflict::Overwrite>(true),
     with_leader<Ack::async, conflict::Version>(true),

@@ -97,7 +97,10 @@ TEST_CASE("explain names the broken rules of any policies in any order") {
     static_assert(explain<minimal::Ordered, Diverging, minimal::Stamped>().empty());
     static_assert(explain<minimal::Ordered, Led, conflict::Overwrite>().empty());
     static_assert(explain<Led, conflict::Overwrite>().has("copies_are_repaired_in_order"));
-    static_assert(explain<replication::None, minimal::Stamped>().has("needs_are_provided"));
+    static_assert(explain<replication::None, minimal::Stamped>().has("stamps_need_replicas"));
+    static_assert(explain<replication::None, minimal::Stamped>().size() == 1);
+    static_assert(explain<minimal::Ordered, replication::Quorum<1, 1, 1>, conflict::Overwrite>().size() == 1);
+    static_assert(explain<replication::Quorum<1, 1, 1>, minimal::Stamped>().has("copies_are_repaired_in_order"));
 
     using Exact = replication::Quorum<3, 2, 2, QuorumMode::linearizable>;
     using VolatileReplicas = unsafe::volatile_replicas<Exact>;
@@ -158,7 +161,8 @@ TEST_CASE("describe lists every option of every slot including custom policies")
                              .partition = {.shards = 1024, .nodes = {{.directory = "/a", .capacity = 1.5}}},
                              .memory_bytes_max = 3_GiB,
                              .lock_timeout = 1500ms};
-    CHECK(describe<C>(options) == R"(memtable.bytes_max = 0
+    CHECK(describe<C>(options) == R"(memtable.bytes_max = 64 MiB
+memtable.entries_max = 0
 log.sync = every_write
 log.sync_interval = 10ms
 log.segment_bytes_min = 64 KiB

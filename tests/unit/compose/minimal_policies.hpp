@@ -21,9 +21,7 @@ using enum kvilt::ext::Trait;
 template <class ThreadsOf, auto... Provided>
 struct MemTable {
     using Threads = ThreadsOf;
-    struct Options {
-        std::size_t bytes_max = 0;
-    };
+    using Options = memtable::Options;
     static constexpr Slot slot = Slot::memtable;
     static constexpr std::string_view name = "minimal::MemTable";
     static constexpr std::string_view format = "";
@@ -43,6 +41,18 @@ struct MemTable {
         void erase(LogRecord*) {}
         std::size_t count() const { return 0; }
         std::size_t bytes_used() const { return 0; }
+
+        struct Cursor {
+            explicit Cursor(const Index&) {}
+            void seek(Bytes) {}
+            void seek_before(Bytes) {}
+            void seek_first() {}
+            void seek_last() {}
+            void next() {}
+            void previous() {}
+            bool valid() const { return false; }
+            LogRecord* record() const { return nullptr; }
+        };
     };
 };
 

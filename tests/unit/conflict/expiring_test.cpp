@@ -1,34 +1,20 @@
 #include <kvilt/conflict/expiring.hpp>
-#include <kvilt/testing/laws/conflict.hpp>
 
 #include <doctest/doctest.h>
 
 using namespace kvilt;
-using namespace kvilt::testing;
+using namespace kvilt::ext;
 
-namespace {
-
-struct Early : conflict::Expiring { // a value has a microsecond less than is left
-    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept {
-        const auto left = Expiring::ttl(deadline, now);
-        return left == forever || left.count() == 0 ? left : left - std::chrono::microseconds(1);
+TEST_CASE("rewriting a value with its remaining TTL keeps its deadline") {
+    for (const Deadline now : {Deadline{1}, Deadline{1'700'000'000'000'000}}) {
+        CHECK(kvilt::detail::ttl_until(no_deadline, now) == forever);
+        CHECK(kvilt::detail::ttl_until(now, now + 1).count() == 0);
+        for (const Deadline left : {Deadline{0}, Deadline{1}, Deadline{3'600'000'000}}) {
+            const kvilt::detail::ExpiringWriteOptions options{.expires_in = kvilt::detail::ttl_until(now + left, now)};
+            CHECK(options.has_deadline());
+            CHECK(options.deadline(now) == now + left);
+        }
     }
-};
-
-struct NothingLasts : conflict::Expiring { // a value without a deadline has no time left
-    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept {
-        return Expiring::ttl(deadline == no_deadline ? now : deadline, now);
-    }
-};
-
-} // namespace
-
-TEST_CASE("Expiring satisfies the TTL laws") { CHECK(laws::check_conflict<conflict::Expiring>() == ""); }
-
-TEST_CASE("the laws catch a policy that expires values early") { CHECK(laws::check_conflict<Early>() != ""); }
-
-TEST_CASE("the laws catch a policy that expires values without a deadline") {
-    CHECK(laws::check_conflict<NothingLasts>() == "ttl() is not longest for a value that never expires");
 }
 
 TEST_CASE("a stamp takes eight bytes with a deadline and none without") {

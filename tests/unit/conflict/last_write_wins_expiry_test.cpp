@@ -26,7 +26,6 @@ struct Returns : Lww {
         const bool same_write = a.stamp.substr(0, 12) == b.stamp.substr(0, 12);
         return same_write && values(a) != values(b) ? values(a) > values(b) : Lww::covers(a, b);
     }
-    static bool drops_incoming(const Cell& present, const Cell& incoming) { return !covers(incoming, present); }
 };
 
 } // namespace

@@ -1,10 +1,8 @@
 #include <kvilt/conflict/overwrite.hpp>
-#include <kvilt/testing/laws/conflict.hpp>
 
 #include <doctest/doctest.h>
 
 using namespace kvilt;
-using namespace kvilt::testing;
 namespace {
 
 // A wrong policy: it has no total order, but also no stamp that a join could use.
@@ -17,10 +15,9 @@ struct Undecided : conflict::Overwrite {
 
 TEST_CASE("Overwrite adds no bytes and has a total order") {
     CHECK(conflict::Overwrite::stamp_bytes == 0);
-    CHECK(laws::check_conflict<conflict::Overwrite>() == "");
+    CHECK(conflict::Overwrite::total_order);
 }
 
-TEST_CASE("the laws reject a policy with neither stamps nor a total order") {
-    CHECK(laws::check_conflict<Undecided>() ==
-          "a policy without stamps cannot join cells, so total_order must be true");
+TEST_CASE("a policy with neither stamps nor a total order is not a conflict policy") {
+    CHECK(!ConflictPolicy<Undecided>);
 }

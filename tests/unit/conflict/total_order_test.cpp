@@ -35,13 +35,13 @@ struct RevivesErased : Lww {
         std::string scratch;
         return same_cell(join(a, b, scratch), a);
     }
-    static bool drops_incoming(const Cell& present, const Cell& incoming) { return !covers(incoming, present); }
 };
 
 // Wrong policies that differ only in the value that join() gives the winning stamp.
 enum class JoinedValue { literal, of_loser, concatenated, invented };
 template <JoinedValue joined, bool total>
 struct JoinsValues : Lww {
+    static constexpr Capabilities provides{};
     static constexpr bool total_order = total;
     static Cell join(const Cell& a, const Cell& b, std::string& scratch) {
         if (same_cell(a, b)) return a;
@@ -112,7 +112,7 @@ TEST_CASE("last-write-wins breaks timestamp ties by node then tombstone then val
         for (std::size_t j = 0; j < ascending.size(); ++j) {
             const Cell won = Lww::join(ascending[i].cell(), ascending[j].cell(), scratch);
             CHECK(same_cell(won, ascending[std::max(i, j)].cell()));
-            CHECK(Lww::drops_incoming(ascending[i].cell(), ascending[j].cell()) == (j < i));
+            CHECK(Lww::covers(ascending[i].cell(), ascending[j].cell()) == (j <= i));
         }
 }
 
@@ -139,7 +139,7 @@ TEST_CASE("one racing write survives and each lost write is counted where it arr
     OwnedCell copy = racing[2];
     for (const OwnedCell& write : racing) {
         std::string scratch;
-        if (Lww::drops_incoming(copy.cell(), write.cell())) ++losses;
+        if (!Lww::covers(write.cell(), copy.cell())) ++losses;
         copy = OwnedCell(Lww::join(copy.cell(), write.cell(), scratch));
     }
     CHECK(losses == 2);
@@ -248,7 +248,7 @@ TEST_CASE("the laws catch a non-commutative join and a join that resurrects eras
         if (revived.empty()) revived = laws::check_conflict<RevivesErased>(seed);
     }
     CHECK(ties.starts_with("join is not commutative"));
-    CHECK(revived.starts_with("a write does not cover its context"));
+    CHECK(revived.starts_with("a later write does not replace an earlier one"));
 }
 
 TEST_CASE("the laws catch a join with the wrong value and a policy that accepts the engine's tombstones") {

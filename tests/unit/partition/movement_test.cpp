@@ -177,8 +177,6 @@ TEST_CASE("slot partitioning moves exactly the new node's share of keys") {
         for (const NodeSpec& node : after) sum += node.capacity;
         const double ideal = static_cast<double>(new_map.shards()) * after[joined].capacity / sum;
         CHECK(std::abs(static_cast<double>(moved) - ideal) <= 1);
-        CHECK(new_map.table().share(joined) == moved);
-        CHECK(new_map.placement_version() > old_map.placement_version());
     };
     for (int nodes = 1; nodes < 40; ++nodes) check(partition::Slots<>(), nodes, nodes + 1);
     std::vector<NodeSpec> specs{{.capacity = 3}};
@@ -210,7 +208,6 @@ TEST_CASE("every node is within one slot of its share after any joins and leaves
             table.leave(changed);
             --present;
         }
-        REQUIRE(table.version() == n + 1);
         double sum = 0;
         for (const double capacity : capacities) sum += capacity;
         std::vector<double> counts(capacities.size());

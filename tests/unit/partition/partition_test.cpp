@@ -115,10 +115,35 @@ struct TooFewNodes : CorrectMap {
     explicit TooFewNodes(const CorrectPolicy::Options& options, std::size_t = 1) : CorrectMap(options, 1) {}
 };
 
-struct UnstableVersion : CorrectMap {
+struct IgnoresNodes : CorrectMap {
+    IgnoresNodes(const CorrectPolicy::Options&, std::size_t copies) : CorrectMap({}, copies) {}
+};
+struct LayoutWithoutNodes : CorrectMap {
     using CorrectMap::CorrectMap;
-    auto placement_version() const { return CorrectMap::placement_version() + ++asked; }
-    static inline std::uint32_t asked = 0;
+    std::string layout() const { return std::to_string(shards()); }
+};
+struct LayoutWithDirectory : CorrectMap {
+    using CorrectMap::CorrectMap;
+    std::string layout() const { return CorrectMap::layout() + nodes()[NodeId{0}].directory; }
+};
+struct KeepsOptions : CorrectMap {
+    KeepsOptions(const CorrectPolicy::Options& given, std::size_t copies)
+        : CorrectMap(given, copies), options(&given) {}
+    ShardId shard_of(Bytes key) const { return static_cast<ShardId>(hash_key(key) % options->shards); }
+    const CorrectPolicy::Options* options;
+};
+template <std::size_t count>
+struct SizesOfOne : CorrectMap {
+    using CorrectMap::CorrectMap;
+    std::vector<double> shard_sizes() const { return std::vector<double>(count, 1.0); }
+};
+struct SplitsPartitions : CorrectMap {
+    using CorrectMap::CorrectMap;
+    static Bytes partition_key(Bytes key) { return key.substr(0, 1); }
+};
+struct ForgetsRows : CorrectMap {
+    using CorrectMap::CorrectMap;
+    ShardId shard_of(Bytes key) const { return key.contains("kvilt") ? 4 : CorrectMap::shard_of(key); }
 };
 
 // Wrong partitions: their capabilities do not describe their maps.
@@ -190,12 +215,22 @@ TEST_CASE("the laws catch wrong owners as well as wrong orders and replicas") {
     CHECK(violation_of<NodeMissing>().starts_with("the preference list of a shard does not contain every node once"));
     CHECK(violation_of<AppendsToOrder>().starts_with("a shard's preference list is not deterministic"));
     CHECK(violation_of<Unstable>().starts_with("identical options produce different layouts"));
-    CHECK(violation_of<UnstableVersion>().starts_with("identical options produce different placement versions"));
     CHECK(violation_of<IgnoresSites>({.nodes = spread_out()})
               .starts_with("the replicas of a shard are on too few sites"));
     CHECK(violation_of<IgnoresSites>({.nodes = {{.rack = "a"}, {.rack = "a"}, {.rack = "b"}}})
               .starts_with("the replicas of a shard are in too few racks"));
     CHECK(violation_of<TooFewNodes>({.shards = 1}).starts_with("there are fewer nodes than replicas"));
+}
+
+TEST_CASE("the laws catch a map that misuses its options, or misreports its layout, sizes or partition keys") {
+    CHECK(violation_of<IgnoresNodes>().starts_with("nodes() differs from options.nodes"));
+    CHECK(violation_of<LayoutWithoutNodes>().starts_with("other nodes change the placement, but not the layout"));
+    CHECK(violation_of<LayoutWithDirectory>().starts_with("the layout depends on a node's directory"));
+    CHECK(violation_of<KeepsOptions>({.shards = 7}).starts_with("the map keeps a reference to its options"));
+    CHECK(violation_of<SizesOfOne<1>>().starts_with("shard_sizes() is neither empty nor"));
+    CHECK(violation_of<SizesOfOne<4>>().starts_with("shard_sizes() are not fractions"));
+    CHECK(violation_of<SplitsPartitions>().starts_with("a key is in another shard than its partition_key()"));
+    CHECK(violation_of<ForgetsRows>().starts_with("a key is placed in a shard that does not exist"));
 }
 
 TEST_CASE("replica placement prefers new sites then new racks then the fewest replicas") {

@@ -63,7 +63,7 @@ struct Distant {
         Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const {
             RemainingTtl left;
             KVILT_TRY(read(key, at, [&](const Record& record) {
-                left = conflict::Expiring::ttl(DeadlineStamp::read(record.cell), 0);
+                left = kvilt::detail::ttl_until(DeadlineStamp::read(record.cell), 0);
             }));
             return left;
         }

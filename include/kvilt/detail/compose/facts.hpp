@@ -41,10 +41,9 @@ constexpr Facts facts_of() noexcept {
     Facts facts{.provides = provided_by<P>(), .needs = needs_of<P>};
     if constexpr (P::slot == Slot::replication) {
         facts.replication_factor = P::replication_factor;
-        // Only quorum policies declare R and W; all others keep R = W = 1. So if a policy claims to be linearizable but
-        // has neither quorums nor a leader, the rule linearizable_quorums_intersect rejects it.
-        if constexpr (requires { P::reads; }) facts.reads = P::reads;
-        if constexpr (requires { P::writes; }) facts.writes = P::writes;
+        // Only the rule linearizable_quorums_intersect uses R and W, and the concept requires them where it applies.
+        facts.reads = declared_reads<P>;
+        if constexpr (requires { requires P::writes >= 1; }) facts.writes = P::writes;
     }
     if constexpr (P::slot == Slot::conflict) {
         facts.stamp_bytes = P::stamp_bytes;

@@ -308,15 +308,14 @@ public:
     {
         RemainingTtl left;
         KVILT_TRY(read(key, at, [&](const Record& record) {
-            left =
-                P::Conflict::ttl(DeadlineStamp::read(record.cell), at.snapshot != nullptr ? at.snapshot->now : now());
+            left = ttl_until(DeadlineStamp::read(record.cell), at.snapshot != nullptr ? at.snapshot->now : now());
         }));
         return left;
     }
     std::chrono::microseconds time_until(Deadline deadline) const
         requires expires
     {
-        return P::Conflict::ttl(deadline, now());
+        return ttl_until(deadline, now());
     }
 
     // ---- maintenance

@@ -19,7 +19,6 @@ public:
     std::size_t slots() const noexcept { return owners_.size(); }
     NodeId owner(std::size_t slot) const noexcept { return owners_[slot]; }
     std::size_t share(NodeId node) const noexcept { return shares_[node.number]; }
-    PlacementVersion version() const noexcept { return version_; } // number of joins and leaves
 
     // The new node gets the next number.
     KVILT_DECL void join(double capacity);
@@ -54,7 +53,6 @@ private:
     std::vector<NodeId> owners_;
     std::vector<double> capacities_{}; // 0 if the node has left
     std::vector<std::size_t> shares_{};
-    PlacementVersion version_ = 0;
 };
 
 } // namespace kvilt::inline KVILT_ABI::partition::detail

@@ -15,7 +15,6 @@ KVILT_DECL void SlotTable::join(double capacity) {
     else
         take_slots(node, next);
     shares_ = std::move(next);
-    ++version_;
 }
 
 KVILT_DECL void SlotTable::leave(NodeId node) {
@@ -23,7 +22,6 @@ KVILT_DECL void SlotTable::leave(NodeId node) {
     std::vector<std::size_t> next = current_shares();
     release_slots(node, next);
     shares_ = std::move(next);
-    ++version_;
 }
 
 KVILT_DECL std::vector<std::size_t> SlotTable::current_shares() const {

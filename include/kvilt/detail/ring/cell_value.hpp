@@ -3,6 +3,7 @@
 
 #include <kvilt/backend/backend.hpp>
 #include <kvilt/conflict/concept.hpp>
+#include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/front/merging_update.hpp>
 
@@ -57,13 +58,13 @@ void for_each_sibling(const Cell& cell, Use&& use) {
 }
 
 // Returns the time until the last value of the cell expires, or an empty optional if there is no value.
-template <has_deadlines C>
+template <HasDeadlines C>
 RemainingTtl remaining_ttl(const std::optional<Cell>& cell, Deadline now) {
     if (!cell || C::values(*cell) == 0) return std::nullopt;
     if constexpr (C::total_order)
-        return C::ttl(C::deadline(*cell), now);
+        return ttl_until(C::deadline(*cell), now);
     else
-        return C::ttl(C::last_deadline(*cell), now);
+        return ttl_until(C::last_deadline(*cell), now);
 }
 
 template <ConflictPolicy C>

@@ -232,7 +232,7 @@ public:
     // a version that the read does not see. The error is Errc::read_only, so existing collections still open.
     Result<MetadataLevels> prepare_metadata_write(Bytes key) {
         if constexpr (C::total_order && !Ring::Replication::provides.has(Capability::reads_see_writes)) {
-            constexpr MetadataLevels weakest = MetadataLevels::of<Ring>(false);
+            const MetadataLevels weakest = MetadataLevels::of<Ring>(false, options_.replication);
             Result<void> ready;
             if constexpr (!Ring::has_leader) ready = ReadBarrier(*this, weakest.write, weakest.read, key).run("");
             if constexpr (MetadataLevels::needs_both_replicas<Ring>)
@@ -243,7 +243,7 @@ public:
         return metadata_levels(key);
     }
     Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const
-        requires has_deadlines<C>
+        requires HasDeadlines<C>
     {
         if constexpr (Ring::has_commits)
             if (at.snapshot != nullptr) {
@@ -285,7 +285,7 @@ public:
     Result<WriteSummary> put(Bytes key, Bytes value, const PutOptions& options, NodeId via, See see = {},
                              std::span<const detail::SchemaCheck* const> schema_checks = {}) {
         Deadline deadline = no_deadline;
-        if constexpr (has_deadlines<C>)
+        if constexpr (HasDeadlines<C>)
             if (options.has_deadline()) deadline = options.deadline(now());
         auto written = write({key, RecordKind::put, value, options.context, options.level, options.sync, deadline,
                               nullptr, nullptr, schema_checks},
@@ -331,12 +331,12 @@ public:
             if (const auto& done = nodes_.run(operation, ClientRequest::Kind::write); !done)
                 return std::unexpected(done.error());
             load_meter_.count(operation.number(), shard, request.key, bytes);
-            if constexpr (prunes<C>) must_prune = operation.cell() && has_long_stamp<C>(*operation.cell());
+            if constexpr (Prunes<C>) must_prune = operation.cell() && has_long_stamp<C>(*operation.cell());
             see(operation.cell());
             return operation.written();
         };
         auto written = request_through(via, call, write_once);
-        if constexpr (prunes<C>) {
+        if constexpr (Prunes<C>) {
             if (must_prune)
                 (void)prune();
             else if (!written && written.error() == Errc::full && must_prune_at(request.key) && prune())
@@ -370,7 +370,8 @@ public:
             typename Gate::Pass pass(nodes_.gate());
             const ShardId shard = placement().shard_of(key);
             if constexpr (!Ring::has_leader && sites_of<typename Ring::Replication> == 1)
-                nodes_.template prefetch<Ring::Replication::reads>(shard, key, engine::LookupPurpose::read);
+                nodes_.template prefetch<declared_reads<typename Ring::Replication>>(shard, key,
+                                                                                     engine::LookupPurpose::read);
             typename Ring::Read operation(coordinator, key, level, shard);
             if (const auto& done = nodes_.run(operation, ClientRequest::Kind::read); !done)
                 return std::unexpected(done.error());
@@ -612,7 +613,7 @@ private:
         bool all_are_alive = true;
         for (const NodeId node : placement().replicas(placement().shard_of(key)))
             all_are_alive = all_are_alive && front_->liveness(node) == Liveness::alive;
-        return MetadataLevels::of<Ring>(all_are_alive);
+        return MetadataLevels::of<Ring>(all_are_alive, options_.replication);
     }
 
     // Reveals a failing replica without changing the value. A change that failed on it would be visible on the others.

@@ -318,7 +318,7 @@ private:
         if constexpr (requires { options.hint_bytes_max; })
             return options.hint_bytes_max;
         else
-            return 0; // this policy stores no hints
+            return Ring::has_leader ? 0 : 64_MiB; // as in replication::Quorum
     }
 
     std::unique_ptr<Engine> engine_;

@@ -12,7 +12,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // True if releases without TTL support for C use the same format name, so that the first TTL must mark the store.
 template <class C>
-inline constexpr bool marks_first_ttl = has_deadlines<C> && requires { requires C::marks_first_ttl; };
+inline constexpr bool marks_first_ttl = HasDeadlines<C> && requires { requires C::marks_first_ttl; };
 
 // Until a ring stores its first deadline, its requests skip all TTL work and its files stay readable by older releases.
 //

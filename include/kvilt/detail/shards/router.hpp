@@ -54,7 +54,7 @@ public:
         requires(!P::on_disk)
     {
         if constexpr (expires) engine::Expiry<P>::add_clock(options);
-        Map map(partition);
+        Map map(partition, 1);
         std::vector<std::unique_ptr<Engine>> shards;
         for (std::size_t shard = 0; shard < map.nodes().size(); ++shard) {
             KVILT_TRY_ASSIGN(state, engine::open_in_memory<P>(engine::options_per_shard(options, map.nodes().size())));
@@ -69,7 +69,7 @@ public:
         requires P::on_disk
     {
         if constexpr (expires) engine::Expiry<P>::add_clock(options, environment);
-        Map map(partition);
+        Map map(partition, 1);
         ShardOpener<P> opening(std::move(options), directory, environment);
         KVILT_TRY_ASSIGN(shards, opening.open(map.nodes()));
         return start(std::move(map), std::move(shards), opening.take_disk());

@@ -4,7 +4,6 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/storage/deadline.hpp>
-#include <kvilt/core/write_options.hpp>
 #include <kvilt/testing/detail/laws/conflict_harness.hpp>
 
 #include <functional>
@@ -40,6 +39,8 @@ std::string check_cell(const Cell& cell) {
     if (C::well_formed({RecordKind::tombstone, cell.stamp, cell.value}))
         return "well_formed() accepts a RecordKind::tombstone cell, which the engine would drop";
     if (cell.stamp.size() < C::stamp_bytes) return "a stamp is shorter than stamp_bytes";
+    if (C::well_formed({cell.kind, cell.stamp.substr(0, C::stamp_bytes - 1), cell.value}))
+        return "well_formed() accepts a stamp that is shorter than stamp_bytes";
     const std::vector<std::string> values = values_of<C>(cell);
     if (values.size() != C::values(cell)) return "values() does not match the number of values visited";
     if (C::total_order && values.size() > 1) return "a cell has siblings although total_order is true";
@@ -47,7 +48,12 @@ std::string check_cell(const Cell& cell) {
         return "a cell has siblings, but the policy neither declares them nor defines merged()";
     if (!same_cell(C::join(cell, cell, scratch), cell)) return "join is not idempotent";
     if (!C::covers(cell, cell)) return "a cell does not cover itself";
-    if constexpr (expires_without_leader<C>) {
+    if constexpr (Prunes<C>)
+        if (!values.empty()) {
+            const Cell pruned = C::pruned(cell, scratch);
+            if (!C::well_formed(pruned) || values_of<C>(pruned) != values) return "pruned() does not keep the values";
+        }
+    if constexpr (ExpiresWithoutLeader<C>) {
         if (C::deadline(cell) == no_deadline) return {};
         const Cell expired = C::expired(cell, C::deadline(cell), scratch);
         if (!C::well_formed(expired) || C::values(expired) >= values.size() ||
@@ -82,9 +88,6 @@ std::string check_pair(const Cell& a, const Cell& b) {
         if (std::find(of_a.begin(), of_a.end(), value) == of_a.end() &&
             std::find(of_b.begin(), of_b.end(), value) == of_b.end())
             return "join() returns a value that is in neither input";
-    if constexpr (requires { C::drops_incoming(a, b); })
-        if (C::drops_incoming(a, b) != (same_cell(ab, a) && !same_cell(a, b)))
-            return "drops_incoming() disagrees with join()";
     return {};
 }
 
@@ -96,18 +99,52 @@ std::string check_triple(const Cell& a, const Cell& b, const Cell& c) {
     return same_cell(left, right) ? "" : "join is not associative";
 }
 
+// A session remembers the stamps that it has seen, and compares later cells with them.
 template <ConflictPolicy C>
-std::string check_deadlines() {
-    for (const Deadline now : {Deadline{1}, Deadline{1'700'000'000'000'000}}) {
-        if (C::ttl(no_deadline, now) <= C::ttl(now + 1'000'000'000'000'000, now))
-            return "ttl() is not longest for a value that never expires";
-        for (const Deadline left : {Deadline{0}, Deadline{1}, Deadline{3'600'000'000}}) {
-            const ExpiringWriteOptions options{.expires_in = C::ttl(now + left, now)};
-            if (!options.has_deadline() || options.deadline(now) != now + left)
-                return "rewriting a value with its remaining TTL changes its deadline";
-        }
-        if (C::ttl(now, now + 1) != C::ttl(now, now)) return "ttl() does not stay at zero after the deadline";
-    }
+std::string check_stamp_alone(const Cell& a, const Cell& b) {
+    const bool covers = C::covers(a, b);
+    const bool must_agree = covers || (C::total_order && a.stamp != b.stamp);
+    if (must_agree && covers != C::covers(a, {b.kind, b.stamp, {}}))
+        return "covers() needs the value of its second argument, which a session does not remember";
+    return {};
+}
+
+// Checks the first write of a key.
+template <ConflictPolicy C>
+std::string check_first_write() {
+    const WriteStamp by{.node = {1},
+                        .incarnation = 1,
+                        .time = C::needs_current_value ? 7 : 0x7172'7374'f5f6'f7f8U,
+                        .deadline = HasDeadlines<C> ? 1'000 : no_deadline};
+    std::string scratch;
+    const Result<Cell> put = C::write(nullptr, {}, by, RecordKind::put, "value", scratch);
+    if (!put || !C::well_formed(*put) || values_of<C>(*put) != std::vector<std::string>{"value"})
+        return "the first put of a key does not store its value";
+    if (C::time(*put) != (C::needs_current_value ? 0 : by.time))
+        return "time() must return WriteStamp::time, or 0 with needs_current_value";
+    if (C::total_order && !C::needs_current_value && !C::context(*put).empty())
+        return "context() is not empty, although the ring passes no context to this policy";
+    if constexpr (HasDeadlines<C>)
+        if (C::deadline(*put) != by.deadline) return "deadline() does not return WriteStamp::deadline";
+    const Result<Cell> erase = C::write(nullptr, {}, by, RecordKind::tombstone, {}, scratch);
+    if (!erase || !C::well_formed(*erase) || C::values(*erase) != 0) return "an erase does not produce a tombstone";
+    return {};
+}
+
+// Without the current value and a context, only the time tells which write has seen the other.
+template <ConflictPolicy C>
+std::string check_later_wins() {
+    const auto write = [](std::uint32_t node, std::uint64_t time, Bytes value) {
+        std::string scratch;
+        const WriteStamp by{.node = {node}, .incarnation = 1, .time = time};
+        const RecordKind kind = value.empty() ? RecordKind::tombstone : RecordKind::put;
+        return OwnedCell(C::write(nullptr, {}, by, kind, value, scratch).value());
+    };
+    for (const Bytes earlier : {"", "a", "z"})
+        for (const Bytes later : {"", "a", "z"})
+            for (const std::uint32_t node : {0U, 2U})
+                if (!C::covers(write(node, 0x100, later).cell(), write(1, 0xff, earlier).cell()))
+                    return "a later write does not replace an earlier one, which erases, maps and tables rely on";
     return {};
 }
 
@@ -132,28 +169,29 @@ std::string check_conflict(const std::vector<detail::OwnedCell>& samples) {
         for (const detail::OwnedCell& b : samples)
             for (const detail::OwnedCell& c : samples)
                 if (wrong = detail::check_triple<C>(a.cell(), b.cell(), c.cell()); !wrong.empty()) return wrong;
+    for (const detail::OwnedCell& a : samples)
+        for (const detail::OwnedCell& b : samples)
+            if (wrong = detail::check_stamp_alone<C>(a.cell(), b.cell()); !wrong.empty()) return wrong;
     return {};
 }
 
 /// Checks the conflict policy `C` on cells produced by random writes at several simulated replicas.
 ///
-/// In addition to the laws of `join()`, this checks that a write covers the context it was given and, if the policy
-/// keeps siblings, that no value is lost or resurrected. A policy without stamps must declare a total order.
+/// In addition to the laws of `join()`, this checks that a write replaces what its writer has seen and, if the
+/// policy keeps siblings, that no value is lost or resurrected. A policy without stamps has no laws.
 ///
 /// @return An empty string on success; otherwise the violated law.
 template <ConflictPolicy C>
+    requires(C::stamp_bytes != 0)
 std::string check_conflict(std::uint64_t seed = 1) {
-    if constexpr (C::provides.has(Capability::expires))
-        if (std::string wrong = detail::check_deadlines<C>(); !wrong.empty()) return wrong;
-    if constexpr (C::stamp_bytes == 0) {
-        return C::total_order ? "" : "a policy without stamps cannot join cells, so total_order must be true";
-    } else {
-        detail::ConflictHarness<C> harness({.seed = seed, .crashes = true});
-        std::string wrong = harness.run();
-        if (!wrong.empty()) return wrong;
-        wrong = check_conflict<C>(harness.samples());
-        return wrong.empty() ? wrong : wrong + " (seed " + std::to_string(seed) + ")";
-    }
+    std::string wrong = detail::check_first_write<C>();
+    if (wrong.empty() && C::total_order && !C::needs_current_value) wrong = detail::check_later_wins<C>();
+    if (!wrong.empty()) return wrong;
+    detail::ConflictHarness<C> harness({.seed = seed, .crashes = true});
+    wrong = harness.run();
+    if (!wrong.empty()) return wrong;
+    wrong = check_conflict<C>(harness.samples());
+    return wrong.empty() ? wrong : wrong + " (seed " + std::to_string(seed) + ")";
 }
 
 } // namespace kvilt::inline KVILT_ABI::testing::laws

@@ -13,6 +13,7 @@
 #include <iterator>
 #include <map>
 #include <set>
+#include <utility>
 
 namespace kvilt::inline KVILT_ABI::testing::laws {
 
@@ -43,6 +44,7 @@ public:
                 if (!put(key)) return "put() does not return the key's previous record and link to it";
             } else if (choice < erased) {
                 index_.erase(at->second.back());
+                former_heads_.push_back(at->second.back());
                 chains_.erase(at);
                 untouched_.erase(key);
             } else {
@@ -55,10 +57,13 @@ public:
 
     std::string compare() {
         if (index_.count() != chains_.size()) return "count() is not the number of distinct keys";
-        for (const std::string& key : keys_) {
-            const auto at = chains_.find(key);
-            if (index_.find(key) != (at == chains_.end() ? nullptr : at->second.back()))
-                return "find() does not return a key's newest record";
+        if (!finds_heads()) return "find() does not return a key's newest record";
+        overwrite_former_heads();
+        if (!finds_heads()) return "the index reads the key of a record that is no longer a head, and may be freed";
+        if constexpr (M::provides.has(Capability::evicting)) {
+            for (const std::string& key : keys_)
+                if (index_.peek(key) != index_.find(key)) return "peek() disagrees with find()";
+            if (index_.bytes_needed(0) < index_.bytes_used()) return "bytes_needed() is less than bytes_used()";
         }
         if constexpr (SteppedLookupIndex<typename M::Index>)
             if (std::string wrong = compare_descents(); !wrong.empty()) return wrong;
@@ -98,10 +103,24 @@ public:
     }
 
 private:
+    bool finds_heads() const {
+        return std::all_of(keys_.begin(), keys_.end(), [this](const std::string& key) {
+            const auto at = chains_.find(key);
+            return index_.find(key) == (at == chains_.end() ? nullptr : at->second.back());
+        });
+    }
+
+    // Does to their keys what reusing their segment would do. No epoch is pinned.
+    void overwrite_former_heads() {
+        for (const LogRecord* record : std::exchange(former_heads_, {}))
+            std::fill_n(const_cast<char*>(record->key().data()), record->key().size(), '?');
+    }
+
     bool put(const std::string& key) {
         LogRecord* const record = arena_.record(key);
         std::vector<LogRecord*>& chain = chains_[key];
         LogRecord* const former = chain.empty() ? nullptr : chain.back();
+        if (former != nullptr) former_heads_.push_back(former);
         chain.push_back(record);
         return index_.put(record) == former && record->older() == former;
     }
@@ -110,7 +129,7 @@ private:
         LogRecord* const with = arena_.record(chain.back()->key());
         with->set_older(chain.back()->older());
         index_.replace(chain.back(), with);
-        chain.back() = with;
+        former_heads_.push_back(std::exchange(chain.back(), with));
     }
 
     // Interleaves the lookups of several keys, which finish at different times.
@@ -134,8 +153,8 @@ private:
     }
 
     std::string compare_visit() {
-        std::set<LogRecord*> seen;
-        index_.for_each([&](LogRecord* head) { seen.insert(head); });
+        std::multiset<LogRecord*> seen;
+        std::as_const(index_).for_each([&](LogRecord* head) { seen.insert(head); });
         if (seen.size() != chains_.size()) return "for_each() does not visit each key once";
         for (const auto& [key, chain] : chains_)
             if (!seen.contains(chain.back())) return "for_each() does not visit a key's newest record";
@@ -202,6 +221,7 @@ private:
     Epochs<Threads> epochs_;
     typename M::Index index_;
     VersionChains chains_;
+    std::vector<LogRecord*> former_heads_;
     std::set<std::string, std::less<>> untouched_; // keys that were present throughout the walk
 };
 

@@ -4,10 +4,12 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/partition/concept.hpp>
 #include <kvilt/testing/detail/namespaces.hpp>
 
 #include <algorithm>
+#include <numeric>
 #include <set>
 #include <string>
 #include <utility>
@@ -23,12 +25,18 @@ template <PartitionPolicy P>
 class PartitionHarness {
 public:
     PartitionHarness(const typename P::Options& options, std::size_t copies)
-        : copies_(copies), map_(options, copies), twin_(options, copies) {}
+        : copies_(copies), options_(options), map_(options_, copies), twin_(options, copies) {}
 
-    std::string check(const std::vector<std::string>& sorted_keys, std::uint64_t seed) const {
+    std::string check(const std::vector<std::string>& sorted_keys, std::uint64_t seed) {
         if (std::string violation = check_schema(); !violation.empty()) return violation;
         if (std::string violation = check_keys(sorted_keys); !violation.empty()) return violation;
-        return check_shards(seed);
+        if (std::string violation = check_shards(seed); !violation.empty()) return violation;
+        if (std::string violation = check_sizes(); !violation.empty()) return violation;
+        if (copies_ == 2 || map_.nodes().size() == 1) // it builds several maps, so once is enough
+            if (std::string violation = check_layout(); !violation.empty()) return violation;
+        options_ = {};
+        const bool is_unchanged = check_schema().empty() && check_keys(sorted_keys).empty();
+        return is_unchanged ? "" : "the map keeps a reference to its options";
     }
 
 private:
@@ -40,8 +48,12 @@ private:
         if (nodes == 0) return "the map has no nodes";
         if (nodes < copies_) return "there are fewer nodes than replicas";
         if (map_.layout() != twin_.layout()) return "identical options produce different layouts";
-        if (map_.placement_version() != twin_.placement_version())
-            return "identical options produce different placement versions";
+        const auto same = [](const NodeSpec& a, const NodeSpec& b) {
+            return a.directory == b.directory && a.capacity == b.capacity && a.rack == b.rack && a.site == b.site;
+        };
+        const NodeList& given = options_.nodes;
+        if (!given.empty() && !std::equal(given.begin(), given.end(), map_.nodes().begin(), map_.nodes().end(), same))
+            return "nodes() differs from options.nodes";
         if (Map::ordered && scatters<P>) return "an ordered map declares `scattered`";
         if (map_.shards() > 1 && !P::provides.has(Capability::sharded))
             return "the map has several shards, but the policy lacks Capability::sharded";
@@ -56,9 +68,55 @@ private:
             if (shard != map_.shard_of(std::string(key)) || shard != twin_.shard_of(key))
                 return "shard_of() is not deterministic";
             if (Map::ordered && shard < last) return "an ordered map places a smaller key in a later shard";
+            if constexpr (requires { Map::partition_key(key); })
+                if (shard != map_.shard_of(Map::partition_key(key)))
+                    return "a key is in another shard than its partition_key()";
             last = shard;
         }
         return {};
+    }
+
+    std::string check_sizes() const {
+        if constexpr (requires { map_.shard_sizes(); }) {
+            const std::vector<double> sizes = map_.shard_sizes();
+            if (sizes.empty()) return {};
+            if (sizes.size() != map_.shards()) return "shard_sizes() is neither empty nor has one size for each shard";
+            const double sum = std::accumulate(sizes.begin(), sizes.end(), 0.0);
+            if (*std::min_element(sizes.begin(), sizes.end()) < 0 || !(sum > 0.99 && sum < 1.01))
+                return "shard_sizes() are not fractions that add up to 1";
+        }
+        return {};
+    }
+
+    // Varies the nodes. The layout must change if the placement does, but not because of a directory.
+    std::string check_layout() const {
+        enum Change { directory, count, capacity, rack };
+        for (const Change change : {directory, count, capacity, rack}) {
+            std::vector<NodeSpec> specs(map_.nodes().begin(), map_.nodes().end());
+            if (change == directory) specs.front().directory = "another directory";
+            if (change == count) specs.emplace_back();
+            if (change == capacity) specs.front().capacity *= 2;
+            if (change == rack) specs.back().rack += "'";
+            typename P::Options options = options_;
+            options.nodes = NodeList(std::move(specs));
+            if (!P::validate(options) || !check_nodes<P>(options, copies_)) continue;
+            const Map other(options, copies_);
+            const bool same_layout = other.layout() == map_.layout();
+            if (change == directory && !same_layout) return "the layout depends on a node's directory";
+            if (same_layout && !places_alike(other)) return "other nodes change the placement, but not the layout";
+        }
+        return {};
+    }
+
+    bool places_alike(const Map& other) const {
+        bool alike = other.shards() == map_.shards();
+        std::vector<NodeId> order, other_order;
+        for (ShardId shard = 0; alike && shard < std::min<std::size_t>(map_.shards(), 16); ++shard) {
+            map_.preference_list(shard, order);
+            other.preference_list(shard, other_order);
+            alike = order == other_order;
+        }
+        return alike;
     }
 
     // Checks every shard if there are only a few, and a random sample otherwise.
@@ -114,6 +172,7 @@ private:
     }
 
     std::size_t copies_;
+    typename P::Options options_;
     Map map_;
     Map twin_;
 };
@@ -125,6 +184,7 @@ inline std::vector<std::string> random_keys(std::uint64_t seed) {
         const std::size_t size = mix(seed, 3 * i) % 12;
         for (std::size_t at = 0; at < size; ++at)
             key.push_back(static_cast<char>(mix(mix(seed, 3 * i + 1), at) % (i % 2 == 0 ? 256 : 3)));
+        if (i % 10 == 0) key.insert(0, row_marker); // as in the rows of maps and tables
         keys.push_back(std::move(key));
     }
     return keys;
@@ -146,7 +206,8 @@ std::string check_partition(const typename P::Options& options = {}, std::uint64
     keys.emplace_back();
     for (std::string& key : detail::random_keys(seed)) keys.push_back(std::move(key));
     std::sort(keys.begin(), keys.end());
-    for (std::size_t copies = 1; copies <= 3; ++copies) {
+    for (const std::size_t copies : {1U, 2U, 3U, 5U}) {
+        if (copies > 3 && !options.nodes.empty()) break; // only the default nodes must grow further
         if (copies > 1 && !detail::check_nodes<P>(options, copies)) break;
         const std::string violation = detail::PartitionHarness<P>(options, copies).check(keys, seed);
         if (!violation.empty()) return says(violation);

@@ -134,7 +134,7 @@ public:
                 check_siblings(simulation, key, detail::with_expiries(operations), verdict);
             else if constexpr (detail::sites_of<typename Ring::Replication> > 1)
                 check_sites(key, detail::registers_of(operations), simulation.options().lost_site, verdict);
-            else if constexpr (has_deadlines<typename Ring::Conflict>)
+            else if constexpr (HasDeadlines<typename Ring::Conflict>)
                 check_register(key, detail::with_expiries(detail::registers_of(operations)), verdict);
             else
                 check_register(key, detail::registers_of(operations), verdict);

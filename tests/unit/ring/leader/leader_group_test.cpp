@@ -388,7 +388,7 @@ TEST_CASE("the stamps of leaders are as documented in docs/formats/stamps.md") {
     CHECK(erased.stamp.back() == '\1');
     CHECK(Order::values(erased) == 0);
     CHECK(Order::covers(erased, put));
-    CHECK(Order::drops_incoming(erased, put));
+    CHECK(!Order::covers(put, erased));
     CHECK(!Order::well_formed({RecordKind::put, Bytes("\0\0\0\0\0\0\0\0\1\0\0\0\0\0\0\0\0", 17), "v"}));
     CHECK(Order::check(&put, "context").error() == Errc::invalid_argument);
 }

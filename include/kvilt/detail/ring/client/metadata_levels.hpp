@@ -25,7 +25,8 @@ struct MetadataLevels {
         "the nodes that health() reports, and try again";
 
     template <class Ring>
-    static constexpr MetadataLevels of(bool all_replicas_are_alive) noexcept {
+    static MetadataLevels of(bool all_replicas_are_alive,
+                             [[maybe_unused]] const typename Ring::Replication::Options& options) {
         using R = typename Ring::Replication;
         constexpr bool reads_see_writes = R::provides.has(Capability::reads_see_writes);
         // Releases before 0.16.0, and fallback nodes, may have left the latest entry on a single replica.
@@ -38,7 +39,8 @@ struct MetadataLevels {
             if (!reads_see_writes) levels.read = ConsistencyLevel::quorum;
             levels.write = ConsistencyLevel::quorum;
             if constexpr (!Ring::has_leader) // R may rely on a larger W
-                if (2 * R::writes > R::replication_factor) levels.write = ConsistencyLevel::standard;
+                if (2 * detail::standard_writes<R>(options) > R::replication_factor)
+                    levels.write = ConsistencyLevel::standard;
         }
         return levels;
     }

@@ -89,12 +89,13 @@ private:
     static constexpr ConsistencyLevel strongest = Ring::has_leader ? ConsistencyLevel::standard : ConsistencyLevel::all;
 
     // Returns the next level that requires more replicas, if any. With leaders, `standard` already sees every write.
-    static std::optional<ConsistencyLevel> stronger(ConsistencyLevel level) noexcept {
+    std::optional<ConsistencyLevel> stronger(ConsistencyLevel level) const {
         if constexpr (Ring::has_leader) {
             return level == ConsistencyLevel::one ? std::optional(ConsistencyLevel::standard) : std::nullopt;
         } else {
-            const auto answers = [](ConsistencyLevel of) {
-                return required_answers(of, Replication::replication_factor, Replication::reads);
+            const std::size_t reads = detail::standard_reads<Replication>(requests_.cluster->options().replication);
+            const auto answers = [reads](ConsistencyLevel of) {
+                return required_answers(of, Replication::replication_factor, reads);
             };
             std::optional<ConsistencyLevel> next;
             for (const ConsistencyLevel each :

@@ -116,7 +116,7 @@ private:
     // A failover must not lose an entry, and neither must a power loss that other groups survive with its rows.
     void protect_catalogue(WriteRequest& request) const {
         if (request.level == ConsistencyLevel::standard && !Ring::Replication::provides.has(Capability::linearizable))
-            request.level = MetadataLevels::of<Ring>(false).write;
+            request.level = MetadataLevels::of<Ring>(false, cluster_.options().replication).write;
         request.sync = request.sync || (Ring::P::durable && !Ring::commits_any_keys);
     }
 

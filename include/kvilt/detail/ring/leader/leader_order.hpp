@@ -23,8 +23,8 @@ struct LeaderOrder {
     static constexpr Slot slot = Slot::conflict;
     static constexpr std::string_view name = C::name;
     static constexpr std::string_view format = "leader_order/1";
-    static constexpr Capabilities provides = C::provides | Capabilities{Capability::expires};
-    static constexpr Capabilities needs = detail::needs_of<C>;
+    static constexpr Capabilities provides{Capability::expires};
+    static constexpr Capabilities needs{Capability::leader};
     static constexpr bool total_order = true;
     static constexpr std::size_t stamp_bytes = Position::bytes + 1;
     static constexpr bool compares = C::total_order && requires { requires C::needs_current_value; };
@@ -32,7 +32,6 @@ struct LeaderOrder {
     static Result<void> validate(const Options& options) { return C::validate(options); }
 
     static constexpr bool marks_first_ttl = true;
-    static std::chrono::microseconds ttl(Deadline deadline, Deadline now) noexcept { return ttl_until(deadline, now); }
     static Deadline deadline(const Cell& cell) noexcept {
         if (cell.stamp.size() != stamp_bytes + sizeof(Deadline)) return no_deadline;
         return coding::load<Deadline>(cell.stamp.data() + Position::bytes);
@@ -40,9 +39,6 @@ struct LeaderOrder {
 
     static Cell join(const Cell& a, const Cell& b, std::string&) noexcept { return covers(a, b) ? a : b; }
     static bool covers(const Cell& a, const Cell& b) noexcept { return position(a) >= position(b); }
-    static bool drops_incoming(const Cell& current, const Cell& incoming) noexcept {
-        return !covers(incoming, current);
-    }
 
     static std::size_t values(const Cell& cell) noexcept { return erased(cell) ? 0 : 1; }
     template <class Visit>

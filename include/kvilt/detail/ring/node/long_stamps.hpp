@@ -11,7 +11,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 template <class C>
 bool has_long_stamp(const Cell& cell) {
     constexpr std::size_t long_stamp_bytes = 1'024; // half the limit for a write's resulting stamp
-    if constexpr (prunes<C>)
+    if constexpr (Prunes<C>)
         return cell.stamp.size() > long_stamp_bytes && C::needs_pruning(cell);
     else
         return false;

@@ -128,7 +128,7 @@ private:
     // the leader may replace a value, so the result is always empty.
     std::optional<Cell> tombstone_if_expired([[maybe_unused]] const Cell& cell, [[maybe_unused]] Deadline now,
                                              [[maybe_unused]] std::string& scratch) const {
-        if constexpr (expires_without_leader<C>)
+        if constexpr (ExpiresWithoutLeader<C>)
             if (coordinator_.uses_ttls() && C::deadline(cell) <= now)
                 if (const Cell rest = C::expired(cell, now, scratch); C::values(rest) == 0) return rest;
         return std::nullopt;
@@ -149,7 +149,7 @@ private:
             reply.latest_time = std::max(reply.latest_time, C::time(cell));
             return true;
         }));
-        if constexpr (expires_without_leader<C>) KVILT_TRY(store_cells(expired, false, request.fence_epoch));
+        if constexpr (ExpiresWithoutLeader<C>) KVILT_TRY(store_cells(expired, false, request.fence_epoch));
         reply.payload = key_digests;
         sink.reply(reply);
         return {};
@@ -174,7 +174,7 @@ private:
                 });
         });
         KVILT_TRY(found);
-        if constexpr (expires_without_leader<C>) KVILT_TRY(store_cells(expired, false, request.fence_epoch));
+        if constexpr (ExpiresWithoutLeader<C>) KVILT_TRY(store_cells(expired, false, request.fence_epoch));
         KVILT_TRY(metadata_.make_durable());
         reply.payload = same;
         sink.reply(reply);

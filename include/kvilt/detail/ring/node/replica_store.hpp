@@ -167,7 +167,7 @@ public:
     // have the same cell.
     static bool is_purgeable(const Cell& cell) {
         if (C::values(cell) == 0) return true;
-        if constexpr (prunes<C>)
+        if constexpr (Prunes<C>)
             return C::needs_pruning(cell);
         else
             return false;
@@ -180,7 +180,7 @@ public:
         const auto decide = [&](const Record* current, Cell& made) -> engine::Decision {
             if (current == nullptr || digest_of(current->cell) != digest) return false;
             made = Cell{.kind = RecordKind::tombstone};
-            if constexpr (prunes<C>)
+            if constexpr (Prunes<C>)
                 if (C::values(current->cell) != 0) made = pruned(current->cell, fence_epoch, scratch);
             return true;
         };
@@ -318,7 +318,8 @@ public:
 private:
     // If the timestamp alone decides, a cell newer than everything on this node replaces the stored cell without
     // reading it.
-    static constexpr bool newest_wins = C::total_order && !C::needs_current_value;
+    static constexpr bool newest_wins =
+        C::total_order && !C::needs_current_value && requires { requires C::newest_wins; };
     // After a restart, a node's stamps can be up to this far ahead of its clock. It is a fifth of the default
     // `drift_max`, so that other nodes do not reject them.
     static constexpr std::uint64_t time_step = std::uint64_t{100'000} << 12; // us, shifted as in a hybrid clock

@@ -206,14 +206,13 @@ private:
         [[maybe_unused]] std::string unexpired_bytes;
         const auto make = [&](const Cell* current, std::string& scratch) -> Result<Cell> {
             [[maybe_unused]] Cell unexpired;
-            if constexpr (expires_without_leader<C>) // expired siblings must not count toward the limits of a key
+            if constexpr (ExpiresWithoutLeader<C>) // expired siblings must not count toward the limits of a key
                 if (current != nullptr && coordinator_.uses_ttls())
                     if (const Deadline now = coordinator_.wall_us(); C::deadline(*current) <= now) {
                         unexpired = C::expired(*current, now, unexpired_bytes);
                         current = &unexpired;
                     }
-            if constexpr (!requires { typename C::Clock; })
-                stamp.time = metadata_.writes(); // this number never decreases
+            if constexpr (C::needs_current_value) stamp.time = metadata_.writes(); // this number never decreases
             stamp.fence_epoch = metadata_.fence_epoch();
             stamp.incarnation = metadata_.stamp_incarnation();
             if (request.hinted_for != no_node) KVILT_TRY(metadata_.take_fallback_incarnation(stamp.incarnation));

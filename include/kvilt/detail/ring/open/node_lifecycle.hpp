@@ -276,7 +276,7 @@ private:
             fence_epoch = std::max(fence_epoch, fenced);
         }
         cluster_.start_front(time, fence_epoch);
-        if (marks_first_ttl<C> ? opener_.has_ttl_marker() : has_deadlines<C>) cluster_.ttl_state().set_in_use();
+        if (marks_first_ttl<C> ? opener_.has_ttl_marker() : HasDeadlines<C>) cluster_.ttl_state().set_in_use();
         return start_all(std::move(engines));
     }
 

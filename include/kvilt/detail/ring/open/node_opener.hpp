@@ -46,14 +46,6 @@ Result<void> compare_ring_formats(const RingDirectory& root, engine::OptionsOf<t
     return engine::compare_formats(root.path(), root.manifest()->formats, options.formats);
 }
 
-// Returns the placement that the partition policy computed when the ring was created with `copies` replicas.
-template <class Ring>
-typename Ring::Placement initial_placement(const NodeList& nodes, std::size_t copies) {
-    typename Ring::Partition::Options partition;
-    partition.nodes = nodes;
-    return {typename Ring::Partition::Map(partition, copies), copies};
-}
-
 template <class Ring>
 replication::SlowDiskOptions slow_disk_options_of(const ClusterOptions<Ring>& options) {
     if constexpr (requires { options.replication.slow_disks; }) return options.replication.slow_disks;
@@ -72,7 +64,12 @@ public:
 
     // `where` is empty for in-memory rings, and otherwise the store's directory and its Environment.
     template <class... Where>
-    explicit NodeOpener(const ClusterOptions<Ring>& options, const Where&... where) : Base(options.engine, where...) {
+    explicit NodeOpener(const ClusterOptions<Ring>& options, const Where&... where)
+        : Base(options.engine, where...), partition_(options.partition) {
+        if constexpr (!Ring::has_leader) {
+            read_copies_ = detail::standard_reads<typename Ring::Replication>(options.replication);
+            written_copies_ = detail::standard_writes<typename Ring::Replication>(options.replication);
+        }
         if constexpr (isolates_disks<Ring>) {
             Executor& executor = *this->environment_.executor;
             if (!executor.dedicates_threads()) return;
@@ -129,10 +126,10 @@ public:
     // this composition guarantees that reads see every write.
     bool reads_may_miss() const {
         if constexpr (P::on_disk && !Ring::has_leader && Ring::Replication::provides.has(Capability::reads_see_writes))
-            return Ring::Replication::reads + ring_identity_->written() <= Ring::Replication::replication_factor;
+            return read_copies_ + ring_identity_->written() <= Ring::Replication::replication_factor;
         return false;
     }
-    void set_all_written() noexcept { ring_identity_->set_written(written_copies); }
+    void set_all_written() noexcept { ring_identity_->set_written(written_copies_); }
 
     // Prepares the directory of a node that is joining or getting a new disk. Removes leftover files of a departed node
     // of this ring, but no others.
@@ -169,13 +166,6 @@ private:
     using Base::ring_exists_;
     using Base::ring_identity_;
     using Base::root_;
-
-    static constexpr std::size_t written_copies = [] {
-        if constexpr (requires { Ring::Replication::writes; })
-            return Ring::Replication::writes;
-        else
-            return Ring::Replication::replication_factor; // a leader knows which replicas have a write
-    }();
 
     Result<void> adopt(Placement& placement, const MemberTable& table) const {
         if (!replication_factor_can_change<Ring> && table.copies != placement.copies())
@@ -229,16 +219,24 @@ private:
                                replication_factor_can_change<Ring>);
         KVILT_TRY(this->load_identities());
         if constexpr (replication_factor_can_change<Ring>) {
-            if (placement.members_version() == 0 && placement.copies() != ring_identity_->copies())
-                placement = initial_placement<Ring>(placement.map().nodes(), ring_identity_->copies());
+            if (placement.members_version() == 0 && placement.copies() != ring_identity_->copies()) {
+                const std::size_t copies = ring_identity_->copies(); // as when the ring was created
+                partition_.nodes = placement.map().nodes();
+                placement = Placement(typename Ring::Partition::Map(partition_, copies), copies);
+            }
             ring_identity_->set_copies(placement.copies());
         }
         if (!replication_factor_can_change<Ring> ||
             placement.copies() == Ring::Replication::replication_factor) // otherwise it cannot write yet
-            ring_identity_->set_written(std::min(ring_identity_->written(), written_copies));
+            ring_identity_->set_written(std::min(ring_identity_->written(), written_copies_));
         return this->begin_generations();
     }
 
+    typename Ring::Partition::Options partition_;
+    // The standard quorums. With leaders, they count as all replicas, because a leader knows which of them have a
+    // write.
+    std::size_t read_copies_ = Ring::Replication::replication_factor;
+    std::size_t written_copies_ = Ring::Replication::replication_factor;
     std::size_t initial_nodes_ = 0;
 };
 

@@ -18,18 +18,13 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 template <class Map>
 concept SplittingMap = requires(Map& map, std::string key, std::size_t place) {
     map.split(std::move(key));
-    { map.shard_at(place) } -> std::same_as<ShardId>;
-};
-
-// A partition map whose shards differ in size by known amounts.
-template <class Map>
-concept WeightedMap = requires(const Map& map) {
-    { map.shard_sizes() } -> std::same_as<std::vector<double>>;
+    { map.shard_at(map.place_of(map.first_key_at(place))) } -> std::same_as<ShardId>;
+    { map.is_of_options(ShardId()) } -> std::same_as<bool>;
 };
 
 // A partition map whose shards can be divided fairly among other nodes than the initial ones.
 template <class Map>
-concept MovableMap = SplittingMap<Map> || WeightedMap<Map> || requires(const Map& map) { map.table(); };
+concept MovableMap = requires(const Map& map) { map.shard_sizes(); };
 
 // The policy-independent part of a placement. Code that needs only this part is compiled once for all partition
 // policies.
@@ -92,11 +87,10 @@ public:
     }
 
 protected:
-    PlacementBase(std::size_t initial_nodes, std::size_t shards, PlacementVersion version)
-        : placement_version_(version), initial_nodes_(initial_nodes), shards_(shards) {}
+    PlacementBase(std::size_t initial_nodes, std::size_t shards) : initial_nodes_(initial_nodes), shards_(shards) {}
 
     MemberTable table_{}; // version 0 and no members if the partition policy computed the replicas
-    PlacementVersion placement_version_;
+    PlacementVersion placement_version_ = 1;
     std::size_t initial_nodes_; // number of nodes that the partition policy lists
     std::size_t shards_;
 };
@@ -111,8 +105,7 @@ public:
     static constexpr bool replication_factor_can_change = requires(std::string_view layout) { Map::nodes_of(layout); };
 
     ShardPlacement(Map map, std::size_t copies)
-        : PlacementBase(map.nodes().size(), map.shards(), map.placement_version()), map_(std::move(map)),
-          stored_shards_(map_.shards()) {
+        : PlacementBase(map.nodes().size(), map.shards()), map_(std::move(map)), stored_shards_(map_.shards()) {
         table_.copies = std::min(copies, map_.nodes().size()); // the ring may have fewer nodes than `copies`
         std::vector<NodeId> order;
         for (ShardId shard = 0; shard < map_.shards(); ++shard) {
@@ -199,7 +192,7 @@ public:
     }
     // Returns the fraction of all keys in each shard, or nothing if the shards count as equal.
     std::vector<double> shard_sizes() const {
-        if constexpr (WeightedMap<Map>) return map_.shard_sizes();
+        if constexpr (MovableMap<Map>) return map_.shard_sizes();
         return {};
     }
     // Returns whether the partition policy assigned the shard to `node`, before there was a member table.
@@ -226,7 +219,7 @@ public:
         shards_ = map_.shards();
         placement_version_ = version_of(table);
     }
-    // The high bit keeps the result distinct from the versions of partition policies, which count from 0.
+    // The high bit keeps the result distinct from the version of the initial placement.
     static PlacementVersion version_of(const MemberTable& table) noexcept {
         return table.version | PlacementVersion{1} << 63;
     }
@@ -253,8 +246,7 @@ public:
 protected:
     // Uses explicit replicas, `copies` per shard, instead of the head of each preference list.
     ShardPlacement(Map map, std::size_t copies, std::vector<NodeId> replicas)
-        : PlacementBase(map.nodes().size(), map.shards(), map.placement_version()), map_(std::move(map)),
-          stored_shards_(map_.shards()) {
+        : PlacementBase(map.nodes().size(), map.shards()), map_(std::move(map)), stored_shards_(map_.shards()) {
         table_.copies = copies;
         table_.replicas = std::move(replicas);
     }

@@ -39,17 +39,23 @@ protected:
     ~LagObserver() = default;
 };
 
-// Selects the clock for a conflict policy's stamps. Policies without timestamps get a hybrid logical clock.
+template <class C>
+struct NamedClock : std::type_identity<clocks::Hybrid> {};
+template <class C>
+    requires requires { typename C::Clock; }
+struct NamedClock<C> : std::type_identity<typename C::Clock> {};
+
+// Selects the clock for a conflict policy's stamps.
 template <ConflictPolicy C>
 struct ClockOf {
-    using type = clocks::Hybrid;
-    static clocks::Options options(const typename C::Options&) noexcept { return {}; }
-};
-template <ConflictPolicy C>
-    requires requires { typename C::Clock; }
-struct ClockOf<C> {
-    using type = typename C::Clock;
-    static const clocks::Options& options(const typename C::Options& options) noexcept { return options; }
+    using type = typename NamedClock<C>::type;
+
+    static clocks::Options options(const typename C::Options& options) {
+        if constexpr (std::is_convertible_v<const typename C::Options&, clocks::Options>)
+            return options;
+        else
+            return {};
+    }
 };
 
 // Selects a ring's placement type. <kvilt/ring/multi_leader.hpp> specializes it for rings with several sites.
@@ -254,7 +260,7 @@ public:
     }
 
 private:
-    static constexpr bool stamps_have_times = requires { typename Conflict::Clock; };
+    static constexpr bool stamps_have_times = !has_leader && !Conflict::needs_current_value;
 
     struct NoLeaderCache {
         explicit NoLeaderCache(const Placement&) noexcept {}

@@ -18,9 +18,9 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // default read quorum waits for one replica. A sloppy quorum waits for none, because its reads may miss any write
 // anyway.
 template <ReplicationPolicy R>
-constexpr std::size_t tombstones_needed(const ReadPlan& plan) noexcept {
+[[KVILT_NOINLINE]] std::size_t tombstones_needed(const ReadPlan& plan, const typename R::Options& options) {
     if (plan.uses_fallback_nodes) return 0;
-    return plan.needed < R::reads ? 1 : plan.write_back_needed;
+    return plan.needed < detail::standard_reads<R>(options) ? 1 : detail::standard_writes<R>(options);
 }
 
 // Whether an expired value may have been removed from this cell. A cell with siblings keeps no trace of that.

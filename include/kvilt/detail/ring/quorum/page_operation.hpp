@@ -66,7 +66,7 @@ public:
 
     void reply(const Message& message) override {
         coordinator_.learn_from(message);
-        if constexpr (has_deadlines<C>)
+        if constexpr (HasDeadlines<C>)
             if (phase_of(message) != (writes_back_ ? 1 : 0)) return;
         if (done() || replicas_.record_reply(message.from, !message.error) == nullptr) return;
         if (message.error) {
@@ -74,11 +74,11 @@ public:
             for (const bool even_suspects : {false, true}) ask(replicas_.to_ask(needed_), even_suspects);
             return;
         }
-        if constexpr (has_deadlines<C>)
+        if constexpr (HasDeadlines<C>)
             if (writes_back_) return conclude_write_back();
         replies_.push_back({std::string(message.payload), message.has_more});
         if (replicas_.counted(replies_.size()) != needed_) return;
-        if constexpr (has_deadlines<C>)
+        if constexpr (HasDeadlines<C>)
             if (coordinator_.uses_ttls() && write_back_tombstones()) return;
         finish();
     }
@@ -121,7 +121,7 @@ private:
     // Asks more replicas until `count` have answered or are expected to.
     void ask(std::size_t count, bool even_suspects) {
         for (auto& target : replicas_.targets()) {
-            if constexpr (has_deadlines<C>)
+            if constexpr (HasDeadlines<C>)
                 if (writes_back_) return;
             if (done() || replicas_.count(State::asked) + replicas_.count(State::answered) >= count) return;
             if (target.state != State::idle || !coordinator_.alive(target.replica)) continue;
@@ -148,7 +148,8 @@ private:
         std::string tombstones = missing_tombstones<C>(replies_, request_.shard, coordinator_.wall_us());
         if (tombstones.empty()) return false;
         replies_.push_back({std::move(tombstones), false});
-        needed_ = tombstones_needed<R>(*R::read_plan(request_.level, coordinator_.replication()));
+        needed_ = ring::tombstones_needed<R>(*R::read_plan(request_.level, coordinator_.replication()),
+                                             coordinator_.replication());
         writes_back_ = true;
         replicas_.reset();
         for (auto& target : replicas_.targets()) {

@@ -183,12 +183,12 @@ private:
         if (done() || phase_ != Phase::read || replicas_.counted(summary_.replies) < plan_->needed) return;
         // Fallback nodes cannot show that a key is absent which the replicas have failed to read.
         if (saw_storage_failure_ && !joined_.cell() && !any_replica_answered()) return;
-        if constexpr (has_deadlines<C>) replace_expired();
+        if constexpr (HasDeadlines<C>) replace_expired();
         joined_version_ = joined_.version();
         const bool all_agree = count_agreeing() == summary_.replies;
-        if constexpr (has_deadlines<C>)
+        if constexpr (HasDeadlines<C>)
             if (!all_agree && !plan_->write_back && coordinator_.uses_ttls() && may_hide_expired<C>(*joined_.cell())) {
-                plan_->write_back_needed = tombstones_needed<R>(*plan_);
+                plan_->write_back_needed = ring::tombstones_needed<R>(*plan_, coordinator_.replication());
                 return write_back();
             }
         if (plan_->write_back && joined_version_ != JoinedCell<C>::nothing &&

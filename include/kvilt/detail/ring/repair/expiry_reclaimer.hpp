@@ -35,7 +35,7 @@ public:
     // Sweeps the next batch of keys, and returns false if no sweep is due. Calls request_purge() at the end of a sweep
     // that has found or written tombstones.
     bool step([[maybe_unused]] MaintainReport& report, [[maybe_unused]] detail::FunctionRef<void()> request_purge) {
-        if constexpr (has_deadlines<C>) {
+        if constexpr (HasDeadlines<C>) {
             if (compact_next_node()) return true;
             if (!sweep_ && !start_sweep_if_due()) return false;
             const std::uint64_t begin_us = now_us();

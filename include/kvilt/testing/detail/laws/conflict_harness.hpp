@@ -74,7 +74,7 @@ public:
     std::size_t writes() const noexcept { return values_.size(); }
     std::size_t refused() const noexcept { return refused_; }
     std::size_t crashes() const noexcept { return crashes_; }
-    // Number of deliveries that were dropped according to C::drops_incoming.
+    // Number of deliveries that lost to the cell of the replica, in a policy without siblings.
     std::size_t lost() const noexcept { return lost_; }
     std::size_t values_most() const noexcept { return values_most_; }
 
@@ -147,7 +147,7 @@ private:
         const std::string context = told.there ? C::context(told.owned.cell()) : std::string();
         const std::string value = kind == RecordKind::put ? new_value() : std::string();
         WriteStamp stamp = stamp_of(replica);
-        if (has_deadlines<C> && now_us_ % 2 == 0) stamp.deadline = now_us_ % 3;
+        if (HasDeadlines<C> && now_us_ % 2 == 0) stamp.deadline = now_us_ % 3;
         const Cell there = replica.now.owned.cell();
         const Cell* const present = C::needs_current_value && replica.now.there ? &there : nullptr;
         std::string scratch, other_room;
@@ -161,7 +161,7 @@ private:
         if (told.there && !C::covers(*left, told.owned.cell())) return "a write does not cover its context";
         if (present != nullptr && !C::covers(*left, there)) return "a write does not cover the current cell";
         sample(*left);
-        if constexpr (expires_without_leader<C>)
+        if constexpr (ExpiresWithoutLeader<C>)
             if (const Deadline first = C::deadline(*left); first != no_deadline)
                 sample(C::expired(*left, first, other_room));
         if (const std::string other = value + "'"; random_.one_in(4))
@@ -196,8 +196,7 @@ private:
         const Message message = std::move(sent_.back());
         sent_.pop_back();
         Replica& replica = replicas_[message.to];
-        if constexpr (requires(const Cell& cell) { C::drops_incoming(cell, cell); })
-            if (replica.now.there && C::drops_incoming(replica.now.owned.cell(), message.copy.owned.cell())) ++lost_;
+        lost_ += C::total_order && replica.now.there && !C::covers(message.copy.owned.cell(), replica.now.owned.cell());
         return merge_into(replica, message.copy);
     }
 
@@ -266,7 +265,7 @@ private:
 
     WriteStamp stamp_of(Replica& replica) {
         std::uint64_t time = replica.sequence;
-        if constexpr (requires { typename C::Clock; }) time = replica.clock->now(wall_us(replica));
+        if constexpr (!C::needs_current_value) time = replica.clock->now(wall_us(replica));
         return {.node = {number_of(replica)}, .incarnation = replica.incarnation, .time = time};
     }
 

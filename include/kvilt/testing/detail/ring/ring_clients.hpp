@@ -149,7 +149,7 @@ private:
             operation.value = ValueId{client + 1} * 1'000 + left_[client][at];
             call->value = std::to_string(operation.value) + ' ';
             call->value.resize(std::max(call->value.size(), options_.value_bytes), '.');
-            if constexpr (has_deadlines<C>)
+            if constexpr (HasDeadlines<C>)
                 if (via != nullptr && to_us(options_.ttl_max) != 0 && random.below(2) == 0) {
                     call->deadline = to_us(via->clock().wall_time()) + random.below(to_us(options_.ttl_max));
                     operation.expires = true;
