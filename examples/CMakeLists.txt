@@ -26,6 +26,9 @@ add_custom_target(examples)
 # Each entry has the form name=file=definition, so that one source file can be built for several stores.
 file(GLOB sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} *.cpp
     applications/*.cpp basics/*.cpp extending/*.cpp operations/*.cpp replication/*.cpp tutorial/*.cpp)
+if(KVILT_BUILD_TESTS AND KVILT_INSTALL AND KVILT_TESTS_TOGETHER) # the test package_extending builds and runs these
+    list(FILTER sources EXCLUDE REGEX "^extending/")
+endif()
 set(programs)
 foreach(source IN LISTS sources)
     cmake_path(GET source STEM name)

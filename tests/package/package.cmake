@@ -36,6 +36,15 @@ foreach(use installed components compiled fetched)
     list(APPEND package_tests package_${use})
 endforeach()
 
+add_test(NAME package_extending
+    COMMAND ${CMAKE_CTEST_COMMAND}
+        --build-and-test ${CMAKE_CURRENT_SOURCE_DIR}/package/extending ${package_dir}/extending
+        --build-generator ${CMAKE_GENERATOR}
+        --build-options -D CMAKE_CXX_COMPILER=${CMAKE_CXX_COMPILER} -D CMAKE_PREFIX_PATH=${prefix}
+        --test-command ${CMAKE_CTEST_COMMAND} --output-on-failure --no-tests=error)
+set_tests_properties(package_extending PROPERTIES FIXTURES_REQUIRED package)
+list(APPEND package_tests package_extending)
+
 find_program(KVILT_CONAN conan)
 mark_as_advanced(KVILT_CONAN)
 if(KVILT_CONAN)

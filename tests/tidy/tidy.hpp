@@ -3,6 +3,7 @@
 #pragma once
 
 #include <algorithm>
+#include <cctype>
 #include <cstddef>
 #include <initializer_list>
 #include <map>
@@ -449,6 +450,20 @@ inline Violations check_no_private_header(Text path, Text text) {
     for (std::size_t i = 0; i < lines.size(); ++i)
         if (lines[i].contains("<kvilt/detail/") && !(path.starts_with("include/") && lines[i].starts_with("#include")))
             violations.push_back(at(path, i + 1, "asks users to include a header under detail/"));
+    return violations;
+}
+
+// Custom policies must be writable with public names alone. Comments may use the word.
+inline Violations check_no_private_name(Text path, Text text) {
+    Violations violations;
+    const auto is_letter = [](char c) { return c == '_' || std::isalnum(static_cast<unsigned char>(c)) != 0; };
+    const std::vector<Text> lines = lines_of(text);
+    for (std::size_t i = 0; i < lines.size(); ++i) {
+        const std::string code = " " + std::string(without_comment(lines[i])) + " ";
+        for (std::size_t found = code.find("detail"); found != Text::npos; found = code.find("detail", found + 1))
+            if (!is_letter(code[found - 1]) && !is_letter(code[found + Text("detail").size()]))
+                violations.push_back(at(path, i + 1, "names `detail`, which is private"));
+    }
     return violations;
 }
 

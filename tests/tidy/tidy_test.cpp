@@ -290,6 +290,12 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(tidy::check_no_private_header("include/a.hpp", "\"Include <kvilt/detail/a/b.hpp>.\"").size() == 1);
     }
 
+    TEST_CASE("a private name is flagged") {
+        CHECK(tidy::check_no_private_name("a.hpp", "int details, my_detail; // in detail").empty());
+        CHECK(tidy::check_no_private_name("a.hpp", "detail::round_up(a, b);").size() == 1);
+        CHECK(tidy::check_no_private_name("a.hpp", "namespace placement = kvilt::partition::detail;").size() == 1);
+    }
+
     TEST_CASE("links are extracted from a page") {
         CHECK(tidy::links_of("[a](b/c.md) and [d](https://e) and [f](g.md#h), [](auto a) {}") ==
               std::vector<std::string>{"b/c.md", "g.md"});
@@ -492,6 +498,14 @@ TEST_SUITE("the repository follows the rules") {
             if (!example && !page && !file.is_header()) return tidy::Violations{};
             ++checked;
             return tidy::check_no_private_header(file.path, file.text);
+        });
+    }
+
+    TEST_CASE("the examples of extensions name nothing private") {
+        expect_none([](const File& file, std::size_t& checked) {
+            if (!file.path.starts_with("examples/extending/")) return tidy::Violations{};
+            ++checked;
+            return tidy::check_no_private_name(file.path, file.text);
         });
     }
 

@@ -1,0 +1,26 @@
+# Builds and runs every program in examples/extending/ against the installed package, in its header-only form.
+cmake_minimum_required(VERSION 3.25)
+project(extending LANGUAGES CXX)
+find_package(kvilt REQUIRED)
+enable_testing()
+
+# The programs are compiled as one unit, which needs these three names.
+include(../../together.cmake)
+set(kvilt_for_examples kvilt::kvilt)
+add_library(kvilt_warnings INTERFACE)
+add_custom_target(examples)
+if(NOT MSVC)
+    target_compile_options(kvilt_warnings INTERFACE -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Werror)
+endif()
+
+set(folder ../../../examples/extending)
+include_directories(${folder} ${folder}/..)
+file(GLOB sources RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} ${folder}/*.cpp)
+set(programs)
+foreach(source IN LISTS sources)
+    cmake_path(GET source STEM name)
+    list(APPEND programs ${name}=${source}=)
+    file(MAKE_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR}/run/${name})
+    add_test(NAME ${name} COMMAND example_${name} WORKING_DIRECTORY run/${name})
+endforeach()
+kvilt_programs_together(example_ ${programs})
