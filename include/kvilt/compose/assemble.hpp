@@ -68,7 +68,9 @@ struct Slots<Defaults<Ds...>, Ps...> {
 ///
 /// `<kvilt/store.hpp>` specializes it for policies, and `<kvilt/remote/store.hpp>` for remote engines.
 template <class... Ps>
-struct Assembled;
+struct Assembled {
+    static_assert((is_policy<Ps, true>() && ...)); // names the member that is missing
+};
 
 } // namespace kvilt::inline KVILT_ABI::compose::detail
 

@@ -32,7 +32,7 @@ struct ChosenPolicy {
 ///
 /// Each policy must satisfy the concept of its slot. Whether the policies are compatible with each other is checked
 /// separately, by `detail::Rules`.
-template <detail::CheckedMemTable M, detail::CheckedLog L, ext::TablePolicy T, detail::CheckedPartition P,
+template <detail::CheckedMemTable M, detail::CheckedLog L, detail::CheckedTable T, detail::CheckedPartition P,
           detail::CheckedReplication R, detail::CheckedConflict C>
 struct Composition {
     /// The memtable policy.
