@@ -113,7 +113,7 @@ public:
     // ---- reading
 
     Deadline now() const { return driver_.now(); }
-    std::chrono::microseconds time_until(Deadline deadline) const { return conflict::Expiring::ttl(deadline, now()); }
+    std::chrono::microseconds time_until(Deadline deadline) const { return kvilt::detail::ttl_until(deadline, now()); }
 
     static constexpr bool offers(ConsistencyLevel level) noexcept {
         return !ReadsStale<D> || (level != ConsistencyLevel::two && level != ConsistencyLevel::all);
@@ -150,8 +150,8 @@ public:
     Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const {
         RemainingTtl left;
         KVILT_TRY(read(key, at, [&](const Record& record) {
-            left = conflict::Expiring::ttl(DeadlineStamp::read(record.cell),
-                                           at.snapshot != nullptr ? at.snapshot->now : now());
+            left = kvilt::detail::ttl_until(DeadlineStamp::read(record.cell),
+                                            at.snapshot != nullptr ? at.snapshot->now : now());
         }));
         return left;
     }
