@@ -5,7 +5,10 @@
 
 #include <kvilt/detail/core/platform.hpp>
 
+#include <concepts>
 #include <cstdint>
+#include <expected>
+#include <iosfwd>
 #include <string>
 #include <system_error>
 #include <type_traits>
@@ -100,6 +103,12 @@ constexpr const char* name_of(Errc code) noexcept {
 /// same category object, so their codes compare equal. Thread-safe, and usable before and after `main()`.
 KVILT_DECL std::error_code make_error_code(Errc code) noexcept;
 
+/// Writes name_of() the code to `stream`.
+template <class Traits>
+std::basic_ostream<char, Traits>& operator<<(std::basic_ostream<char, Traits>& stream, Errc code) {
+    return stream << name_of(code);
+}
+
 /// Describes a failed operation. Compare it directly with a code: `result.error() == Errc::full`.
 struct Error {
     /// The kind of error.
@@ -117,6 +126,16 @@ struct Error {
 
     /// Returns the message without the operation and the code, for embedding in another error.
     KVILT_DECL std::string reason() const;
+
+    /// Converts to a failed Result or Answer, so that a function can pass an error on: `return found.error();`
+    ///
+    /// A result whose value can itself hold an Error needs `std::unexpected(error)` to fail.
+    template <class R>
+        requires std::same_as<typename R::error_type, Error> &&
+                 (!std::is_constructible_v<typename R::value_type, Error>)
+    operator R() const { // NOLINT: intentionally implicit
+        return R(std::unexpected<Error>(*this));
+    }
 
     /// Returns true if `error` has the code `wanted`.
     friend bool operator==(const Error& error, Errc wanted) noexcept { return error.code == wanted; }
