@@ -86,10 +86,14 @@ struct Text {
     constexpr explicit Text(std::string_view text) noexcept { text.copy(chars, size); }
 };
 
+// Always false. clang prints the arguments of a failed condition in the error itself.
+template <class Struct, Text member, class Type>
+inline constexpr bool can_be_stored = false;
+
 // Instantiated when a field cannot be stored, so that the diagnostic names the struct, the field and its type.
 template <class Struct, Text member, class Type>
 struct MemberWithoutCodec {
-    static_assert(sizeof(Type*) == 0,
+    static_assert(can_be_stored<Struct, member, Type>,
                   "kvilt: this field of the struct has a type that cannot be stored. Use std::array instead of a C "
                   "array, and give an enum an underlying type, as in enum State : int. For any other type, write a "
                   "codec, or list the remaining fields with BOOST_HANA_ADAPT_STRUCT so that only they are stored. "

@@ -14,10 +14,12 @@
 
 #include <cstddef>
 #include <string_view>
+#include <type_traits>
 
 #define KVILT_CHECK_REFLECTION(...)                                                                                    \
-    static_assert(__VA_ARGS__, "kvilt: this compiler spells names in an unknown way, so it would store a different "   \
-                               "schema than other compilers do. Use g++, clang or a supported version of MSVC.")
+    static_assert(std::bool_constant<(__VA_ARGS__)>::value,                                                            \
+                  "kvilt: this compiler spells names in an unknown way, so it would store a different "                \
+                  "schema than other compilers do. Use g++, clang or a supported version of MSVC.")
 
 namespace kvilt::inline KVILT_ABI::detail::reflection {
 
