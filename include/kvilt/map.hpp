@@ -54,6 +54,7 @@ template <class S>
 ///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
 template <class S>
 [[nodiscard]] Answer<bool> drop_map(S& store, std::string_view name) {
+    static_cast<void>(detail::collections::CanHoldCollections<S>());
     static_assert(detail::collections::Has<S, Capability::ordered_keys>,
                   "kvilt: drop_map() needs ordered keys to find a map's entries, and this store is unordered. Erase "
                   "them one by one, or use memtable::Art or remote::Etcd.");

@@ -9,6 +9,7 @@
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/conflict/overwrite.hpp>
 #include <kvilt/core/path.hpp>
+#include <kvilt/detail/core/misuse.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/front/composed_backend.hpp>
@@ -136,6 +137,17 @@ public:
         KVILT_TRY_ASSIGN(backend, make(options, directory, environment));
         return Store(Owner(std::move(backend)));
     }
+
+    /// @cond
+    explicit Store(...) // kvilt: call open(directory).value()
+        requires on_disk
+    = delete;
+    template <class T>
+    Store(const Result<T>&) = delete; // kvilt: open() returns a Result, so add .value()
+    KVILT_REFUSE(static auto open(KVILT_ANY_ARGUMENTS),
+                 "a store with a log or SSTables is opened with open(directory, options), and a store in memory with "
+                 "open(options). The options can be omitted.")
+    /// @endcond
 
     // ---- replication
 

@@ -67,6 +67,7 @@ template <class S>
 ///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
 template <class S>
 [[nodiscard]] Answer<bool> drop_table(S& store, std::string_view name) {
+    static_cast<void>(detail::collections::CanHoldCollections<S>());
     static_assert(detail::collections::Has<S, Capability::ordered_keys>,
                   "kvilt: drop_table() needs ordered keys to find a table's rows, and this store is unordered. Erase "
                   "them one by one, or use memtable::Art or remote::Etcd.");

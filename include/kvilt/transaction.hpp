@@ -7,6 +7,7 @@
 #include <kvilt/core/codec.hpp>
 #include <kvilt/detail/backend/work_timer.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/core/misuse.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/front/collection_access.hpp>
 #include <kvilt/detail/txn/transaction_outcome.hpp>
@@ -45,6 +46,7 @@ namespace detail {
 template <class S>
 struct CanHoldTransactions {
 private:
+    using CheckedBackend = collections::BackendOf<S>; // refuses anything but a store
     static constexpr bool claims = Provides<S, Capability::transactions>;
     static constexpr bool is_nested = collections::is_transaction<S>;
     static constexpr bool is_cache = collections::Has<S, Capability::evicting>;
@@ -200,6 +202,15 @@ public:
     Result<void> erase(KeyView key, const EraseOptions& options = {}) {
         return Writes<Transaction>::erase(key, options);
     }
+
+    /// @cond
+    KVILT_MISUSE(in, "in() takes one map or table, and needs a transaction that is not const, as in [&](auto& t).")
+    KVILT_MISUSE(put, "put() needs a transaction that is not const, and takes a key, a value of a named type and then "
+                      "any options. To write to a map, call t.in(map).put(key, value).")
+    KVILT_MISUSED_OPTIONS(detail::AnyArgument, detail::AnyArgument)
+    KVILT_MISUSE(erase, "erase() needs a transaction that is not const, and takes one key. To erase from a map, call "
+                        "t.in(map).erase(key).")
+    /// @endcond
 
 private:
     friend struct detail::BackendAccess;
@@ -382,6 +393,11 @@ auto transact(S&, Function&&, const TransactionOptions& = {}) {
                             "and any error above: with auto& t, write t.in(table).template by<...>(...).");
     return Result<void>();
 }
+
+/// @cond
+KVILT_REFUSE(auto transact(detail::AnyArgument),
+             "transact() takes a store and a function, as in kvilt::transact(store, [&](auto& t) { ... }).")
+/// @endcond
 
 } // namespace kvilt::inline KVILT_ABI
 

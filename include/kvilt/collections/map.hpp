@@ -14,6 +14,7 @@
 #include <kvilt/detail/collections/row_changes.hpp>
 #include <kvilt/detail/collections/rows.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
+#include <kvilt/detail/core/misuse.hpp>
 
 #include <initializer_list>
 #include <optional>
@@ -63,7 +64,10 @@ namespace kvilt::inline KVILT_ABI {
 /// @tparam S The store type, which open() deduces. The default is the type-erased Database; naming a concrete store
 ///     type avoids the virtual calls.
 template <class Key, class Value, class S = Database>
-class Map : detail::NeedsKeyCodec<Key>, detail::NeedsValueCodec<Value>, public detail::collections::Rows<Value, S> {
+class Map : detail::collections::NeedsPlainTypes<Key, Value>,
+            detail::NeedsKeyCodec<Key>,
+            detail::NeedsValueCodec<Value>,
+            public detail::collections::Rows<Value, S> {
     using Rows = detail::collections::Rows<Value, S>;
     using Definition = detail::collections::Definition;
     using RowKey = detail::collections::RowKey;
@@ -106,7 +110,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
     ///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
-    template <class Store, class... Functions>
+    template <detail::collections::IsStore Store, class... Functions>
     [[nodiscard]] static Result<Map<Key, Value, Store>> open(Store& store, std::string_view name,
                                                              const Functions&... functions) {
         return open_or_create(store, name, true, functions...);
@@ -521,6 +525,28 @@ public:
         return detail::collections::visit_rows<Key, Value>(commit, {collection_->rows(), 0, collection_.get()}, visit);
     }
 
+    /// @cond
+    explicit Map(...) = delete; // kvilt: call open(store, name).value(), or use a std::optional until then
+    template <class T>
+    Map(const Result<T>&) = delete; // kvilt: open() returns a Result, so add .value()
+    KVILT_REFUSE(static auto open(KVILT_ANY_ARGUMENTS),
+                 "open() takes a store and the name of the map, as in open(store, \"name\"). If the store is in a "
+                 "Result or behind a pointer, pass *store. A transaction or a snapshot uses a collection that is "
+                 "already open, through in().")
+    KVILT_MISUSE(
+        put, "put() needs a map that is not const, and takes a key, a value of the map's value type and then any "
+             "options, as in put(key, value, {.expires_in = 10s}). In a transaction, call t.in(map).put(key, value).")
+    KVILT_MISUSED_OPTIONS(detail::AnyArgument, detail::AnyArgument)
+    KVILT_MISUSE(erase, "erase() needs a map that is not const, and takes one key or a query, as in "
+                        "erase(map.query().range(first, end)).")
+    KVILT_MISUSE(get, "get() takes one key and returns the value, as in get(key).value(), which is a std::optional. In "
+                      "a transaction or a snapshot, call t.in(map).get(key).")
+    KVILT_MISUSE(scan, "scan() reads everything and takes no arguments. To select keys, call query().range(first, end) "
+                       "or query().prefix(text).")
+    KVILT_MISUSE(count, "count() counts everything and takes no arguments. Call contains(key), or count() of a query.")
+    KVILT_MISUSE(at, "at() takes a consistency level, such as kvilt::level::one. To look up a key, call get(key).")
+    /// @endcond
+
 private:
     template <class, class, class>
     friend class Map;
@@ -686,6 +712,10 @@ public:
     Result<void> erase(const K& key) {
         return map_.erase_in_batch(batch_, [&] { return map_.row_of(key); });
     }
+
+    /// @cond
+    KVILT_MISUSE(put, "put() takes a key, a value of the map's value type and then any options.")
+    /// @endcond
 
 private:
     Batch& batch_;

@@ -308,8 +308,13 @@ public:
         using Iterator = typename Entries<>::template BasicIterator<std::shared_ptr<Entries<>>>;
         return Iterator(std::make_shared<Entries<>>(cursor(rows_max_).value(), direction()));
     }
-    /// Returns the sentinel that marks the end of the results.
-    std::default_sentinel_t end() const noexcept { return {}; }
+    /// Returns the iterator that marks the end of the results.
+    auto end() const noexcept { return decltype(begin())(); }
+
+    /// @cond
+    template <class T>
+    operator std::vector<T>() const = delete; // kvilt: call page().value().rows, or use begin() and end()
+    /// @endcond
 
     /// Runs the query and calls `visit(key, value)` for each map entry, or `visit(row)` for each table row.
     ///

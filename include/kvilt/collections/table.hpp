@@ -13,6 +13,7 @@
 #include <kvilt/detail/collections/schema/rename_and_drop.hpp>
 #include <kvilt/detail/collections/table_arguments.hpp>
 #include <kvilt/detail/collections/table_source.hpp>
+#include <kvilt/detail/core/misuse.hpp>
 
 #include <concepts>
 #include <initializer_list>
@@ -117,7 +118,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
     ///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
-    template <class Store, class... Functions>
+    template <detail::collections::IsStore Store, class... Functions>
     [[nodiscard]] static Result<TableOf<Store>> open(Store& store, std::string_view name,
                                                      const Functions&... functions) {
         return open_or_create(store, name, true, functions...);
@@ -656,6 +657,26 @@ public:
         return rows;
     }
 
+    /// @cond
+    explicit Table(...) = delete; // kvilt: call open(store, name).value(), or use a std::optional until then
+    template <class T>
+    Table(const Result<T>&) = delete; // kvilt: open() returns a Result, so add .value()
+    KVILT_REFUSE(static auto open(KVILT_ANY_ARGUMENTS),
+                 "open() takes a store and the name of the table, as in open(store, \"name\"). If the store is in a "
+                 "Result or behind a pointer, pass *store. A transaction or a snapshot uses a collection that is "
+                 "already open, through in().")
+    KVILT_MISUSE(put, "put() needs a table that is not const, and takes one row, which contains its key, and then any "
+                      "options, as in put(row, {.sync = true}). In a transaction, call t.in(table).put(row).")
+    KVILT_MISUSED_OPTIONS(detail::AnyArgument)
+    KVILT_MISUSE(erase, "erase() needs a table that is not const, and takes either a value for each field of the "
+                        "primary key, or a query.")
+    KVILT_MISUSE(by, "by() takes the indexed fields as template arguments, as in by<&Order::status>(status).")
+    KVILT_MISUSE(scan, "scan() reads everything and takes no arguments. To select keys, call query().range(first, end) "
+                       "or query().prefix(text).")
+    KVILT_MISUSE(count, "count() counts everything and takes no arguments. Call contains(key), or count() of a query.")
+    KVILT_MISUSE(at, "at() takes a consistency level, such as kvilt::level::one. To look up a key, call get(key).")
+    /// @endcond
+
 private:
     template <class, class, class...>
     friend class Table;
@@ -940,6 +961,10 @@ public:
     Result<void> erase(Argument<partition> first, Argument<sort>... rest) {
         return table_.erase_in_batch(batch_, [&] { return table_.find_key(first, rest...); });
     }
+
+    /// @cond
+    KVILT_MISUSE(put, "put() takes one row, which contains its key, and then any options.")
+    /// @endcond
 
 private:
     Batch& batch_;

@@ -8,6 +8,7 @@
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
+#include <kvilt/detail/core/misuse.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/core/schema_check.hpp>
@@ -204,6 +205,13 @@ public:
             return add_oversized(record);
         append(record);
     }
+
+    /// @cond
+    KVILT_MISUSE(put, "a batch's own put() takes only a key and a value. Call batch.in(map).put(key, value) for a map.")
+    KVILT_REFUSE(auto put(detail::AnyArgument, detail::AnyArgument, const detail::AnyWriteOptions&) volatile,
+                 "a batch's own put() takes no options. Call batch.in(store).put(key, value, {.expires_in = 10s}) for "
+                 "a TTL, and pass .sync to apply().")
+    /// @endcond
 
 private:
     void add_own(const ext::Record& record) {

@@ -67,6 +67,9 @@ concept IsString = BytesLike<T> && (!std::is_class_v<T> || std::same_as<T, std::
                                     std::same_as<T, TerminatedKey>);
 
 template <class T>
+concept IsStringView = IsString<T> && (!std::is_class_v<T> || std::same_as<T, Bytes>);
+
+template <class T>
 concept HasTerminator = KeyCodec<T>::is_terminated();
 
 template <class Codec, class T>
@@ -121,6 +124,14 @@ struct NeedsValueCodec {
 template <class T>
     requires requires { typename ValueCodec<T>::Refusal; }
 struct NeedsValueCodec<T> : ValueCodec<T>::Refusal {};
+
+// Instantiated by reads whose result outlives the stored bytes.
+template <class T>
+struct NeedsOwnBytes {
+    static_assert(!IsStringView<T>,
+                  "kvilt: a string view or a character pointer does not own its bytes, so it would dangle after this "
+                  "read. Read a std::string, or call view(key, function) to avoid the copy.");
+};
 
 // Instantiated for each user-defined codec that a map or table uses. The name is all that tells two codecs apart.
 template <class Codec>

@@ -145,12 +145,12 @@ public:
     /// default for a missing key, but would actually turn errors into 0. To supply a default for a missing key, write
     /// `.value().value_or(0)`.
     template <class U = T>
-    T value_or(U&& fallback) const& {
+    auto value_or(U&& fallback) const& {
         return Answer(*this).value_or(std::forward<U>(fallback));
     }
     /// Moves the value out of a temporary, or returns `fallback` if the operation failed.
     template <class U = T>
-    T value_or(U&& fallback) && {
+    auto value_or(U&& fallback) && { // deduced, so that the assertion precedes any error about the result's type
         using Given = std::remove_cvref_t<U>;
         static_assert(!is_optional || std::same_as<Given, T> || std::same_as<Given, std::nullopt_t>,
                       "kvilt: value_or() on this result replaces an error, not a missing value. Write "

@@ -98,4 +98,19 @@ concept ThreadsTag = requires {
 
 } // namespace kvilt::inline KVILT_ABI::ext
 
+namespace kvilt::inline KVILT_ABI::detail {
+
+template <class T>
+consteval bool refuse_as_threads() {
+    static_assert(ext::ThreadsTag<T>,
+                  "kvilt: the argument of a memtable is kvilt::threads::One or kvilt::threads::Many.");
+    return false;
+}
+
+// ThreadsTag for the arguments that users write, which reports a mistake in one sentence.
+template <class T>
+concept CheckedThreads = ext::ThreadsTag<T> || detail::refuse_as_threads<T>();
+
+} // namespace kvilt::inline KVILT_ABI::detail
+
 #include <kvilt/detail/core/restore_macros.def>

@@ -6,6 +6,7 @@
 
 #include <kvilt/core/path.hpp>
 #include <kvilt/database/options.hpp>
+#include <kvilt/detail/core/misuse.hpp>
 #include <kvilt/detail/database/backend_adapter.hpp>
 #include <kvilt/detail/database/erased_backend.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
@@ -144,6 +145,14 @@ public:
     [[nodiscard]] static Result<Database> open(const Path& directory, const DatabaseOptions& options = {}) {
         return open_with(directory, options, Libraries::codecs);
     }
+
+    /// @cond
+    explicit Database(...) = delete; // kvilt: call Database::open(directory).value()
+    template <class T>
+    Database(const Result<T>&) = delete; // kvilt: open() returns a Result, so add .value()
+    KVILT_REFUSE(static auto open(...),
+                 "Database::open() takes a directory and then any options, as in open(directory, {.read_only = true}).")
+    /// @endcond
 
 private:
     // A template only so that files that never call open() do not compile the engine.

@@ -16,6 +16,19 @@ namespace kvilt::inline KVILT_ABI {
 struct Environment;
 struct Event;
 
+namespace detail {
+
+// A placeholder for the name that LevelDB and RocksDB give to DatabaseOptions::create.
+struct MisnamedCreate {
+    MisnamedCreate() = default;
+    template <class Flag>
+    constexpr MisnamedCreate(const Flag&) { // NOLINT: must convert implicitly from a bool
+        static_assert(sizeof(Flag) == 0, "kvilt: this option is called create, and is true by default.");
+    }
+};
+
+} // namespace detail
+
 /// Options for Database::open().
 struct DatabaseOptions {
     /// If true, every write is durable against power loss, as if it had `{.sync = true}`.
@@ -65,6 +78,9 @@ struct DatabaseOptions {
     bool read_only = false;
     /// If true, creates the store if it does not exist. Ignored if `read_only` is set.
     bool create = true;
+    /// @cond
+    detail::MisnamedCreate create_if_missing{};
+    /// @endcond
     /// If true, opening fails with Errc::exists if the store already exists. The check and the creation are atomic.
     bool error_if_exists = false;
     /// How long to wait for another store to release the directory lock. By default, opening fails immediately.

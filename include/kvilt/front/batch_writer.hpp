@@ -43,6 +43,10 @@ Result<void> check_options_in_batch(const Options& options) {
 /// applying the batch fails with the same error, so it is safe to ignore the individual results.
 template <class S>
 class BatchWriter {
+    static_assert(
+        requires { typename S::PutOptions; },
+        "kvilt: the argument of batch.in() must be a kvilt::Map, a kvilt::Table or a store.");
+
 public:
     /// Creates a writer that adds to `batch` on behalf of `store`.
     BatchWriter(Batch& batch, S& store) noexcept : batch_(batch), store_(store) {}

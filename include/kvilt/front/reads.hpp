@@ -7,6 +7,7 @@
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/consistency_level.hpp>
 #include <kvilt/detail/backend/operations.hpp>
+#include <kvilt/detail/core/misuse.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
 #include <kvilt/front/cursor.hpp>
 #include <kvilt/front/scan_range.hpp>
@@ -146,6 +147,7 @@ public:
     /// Errc::history_unavailable.
     template <class Value = std::string, class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<std::optional<Value>> get(KeyView key, Level level = {}) const {
+        static_cast<void>(detail::NeedsOwnBytes<Value>());
         KVILT_TRY(check_readable(key));
         return detail::read_value<Value>(backend(), key, read_at(level));
     }
@@ -198,6 +200,7 @@ public:
     template <class Value = std::string, class Keys = std::initializer_list<KeyView>, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<std::vector<std::optional<Value>>> get_many(const Keys& keys, Level level = {}) const {
+        static_cast<void>(detail::NeedsOwnBytes<Value>());
         std::vector<std::optional<Value>> values(std::size(keys));
         std::optional<Error> error;
         const auto decode = [&](std::size_t n, Bytes bytes) {
@@ -342,6 +345,15 @@ public:
         if constexpr (ext::Provides<Derived, Capability::snapshots>)
             return Snapshot<B>(detail::BackendAccess::ref(self()));
     }
+
+    /// @cond
+    KVILT_MISUSE(get, "get() takes a key and returns the value, as in get<int>(key).value(), which is a std::optional. "
+                      "To read from a snapshot, call its own get().")
+    KVILT_MISUSE(scan, "scan() takes a range of keys, such as kvilt::prefix(text) or kvilt::range(first, end), and "
+                       "optionally a visitor.")
+    void begin() const = delete; // kvilt: loop over scan(), or call kvilt::begin_transaction(store)
+    void end() const = delete;
+    /// @endcond
 
 protected:
     /// Returns the snapshot to read from. This default returns null, which selects the latest state.

@@ -16,6 +16,7 @@
 #include <tuple>
 #include <type_traits>
 #include <utility>
+#include <vector>
 
 namespace kvilt::inline KVILT_ABI {
 
@@ -97,6 +98,10 @@ LeasedCursor(const std::shared_ptr<Lifetime>&, Make make) -> LeasedCursor<declty
 
 template <class Visitor, class... Arguments>
 [[KVILT_ALWAYS_INLINE]] inline bool wants_more(Visitor& visit, Arguments&&... arguments) {
+    static_assert(
+        requires { visit(std::forward<Arguments>(arguments)...); },
+        "kvilt: this visitor has the wrong parameters. It receives the key and the value as two arguments, or one row "
+        "of a table, so take them by value or by const reference.");
     if constexpr (std::is_void_v<decltype(visit(std::forward<Arguments>(arguments)...))>)
         return visit(std::forward<Arguments>(arguments)...), true;
     else
@@ -193,12 +198,16 @@ public:
     public:
         /// Marks the iterator as single-pass.
         using iterator_concept = std::input_iterator_tag;
+        /// Marks the iterator as single-pass for containers and for the algorithms outside `std::ranges`.
+        using iterator_category = std::input_iterator_tag;
         /// A key-value pair, or just the value if `Key` is `void`.
         using value_type = std::conditional_t<std::is_void_v<Key>, Value, std::pair<Key, Value>>;
+        /// The result of dereferencing, which is a decoded copy.
+        using reference = value_type;
         /// The difference type that `std::input_iterator` requires.
         using difference_type = std::ptrdiff_t;
 
-        /// Creates an iterator that belongs to no range. It can only be assigned to or destroyed.
+        /// Creates an iterator that marks the end of any range.
         BasicIterator() = default;
         /// Starts iterating over `range`. Throws in the same cases as ScanRange::begin().
         explicit BasicIterator(Pointer range) : range_(std::move(range)) {
@@ -231,6 +240,8 @@ public:
         void operator++(int) { ++*this; }
         /// Returns true once the iterator has passed the last element.
         friend bool operator==(const BasicIterator& iterator, std::default_sentinel_t) { return iterator.done(); }
+        /// Returns true if both iterators are at the end, or neither is.
+        friend bool operator==(const BasicIterator& a, const BasicIterator& b) { return a.done() == b.done(); }
 
     private:
         static value_type decoded_in_place(const Cursor& cursor) {
@@ -242,7 +253,7 @@ public:
             status.value();
             return entry;
         }
-        bool done() const { return range_->done_; }
+        bool done() const { return range_ == nullptr || range_->done_; }
 
         Pointer range_ = nullptr;
     };
@@ -256,8 +267,13 @@ public:
     ///
     /// @throws Exception In the cases where for_each() returns an error.
     Iterator begin() { return Iterator(this); }
-    /// Returns the sentinel that marks the end of the range.
-    std::default_sentinel_t end() const noexcept { return {}; }
+    /// Returns the iterator that marks the end of the range.
+    Iterator end() const noexcept { return {}; }
+
+    /// @cond
+    template <class T>
+    operator std::vector<T>() const = delete; // kvilt: construct the vector from begin() and end()
+    /// @endcond
 
     /// Calls `visit(key, value)` for each element, or `visit(value)` if `Key` is `void`.
     ///

@@ -7,6 +7,7 @@
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/codec.hpp>
 #include <kvilt/detail/backend/operations.hpp>
+#include <kvilt/detail/core/misuse.hpp>
 #include <kvilt/detail/core/range_batch.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
 #include <kvilt/detail/front/merging_update.hpp>
@@ -207,6 +208,7 @@ public:
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
     ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
     template <class AnyBatch = Batch>
+        requires std::is_class_v<AnyBatch>
     [[nodiscard]] Result<void> apply(const AnyBatch& batch, const WriteOptions& options = {}) {
         constexpr bool commits = std::derived_from<AnyBatch, Batch>
                                      ? ext::Provides<Derived, Capability::batches>
@@ -266,6 +268,18 @@ public:
         KVILT_TRY(detail::BackendAccess::check(self()));
         if constexpr (syncs) return backend().sync();
     }
+
+    /// @cond
+    KVILT_MISUSE(put, "put() needs a store that is not const, and takes a key, a value of a named type and then any "
+                      "options, as in put(key, value, {.sync = true}) or put(key, value, {.expires_in = 10s}).")
+    KVILT_MISUSED_OPTIONS(detail::AnyArgument, detail::AnyArgument)
+    KVILT_MISUSE(erase, "erase() needs a store that is not const, and takes one key and then any options, as in "
+                        "erase(key, {.sync = true}). For several keys, call erase_range(kvilt::range(first, end)).")
+    KVILT_REFUSE(auto apply(const WriteOptions&, const Batch&) const volatile,
+                 "apply() takes the batch first, as in apply(batch, {.sync = true}).")
+    KVILT_REFUSE(auto apply(const Batch*, const WriteOptions& = {}) const volatile,
+                 "apply() takes the batch itself, not a pointer to it.")
+    /// @endcond
 
 private:
     [[KVILT_ALWAYS_INLINE]] Derived& self() noexcept { return static_cast<Derived&>(*this); }

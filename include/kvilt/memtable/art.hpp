@@ -18,7 +18,7 @@ namespace kvilt::inline KVILT_ABI::memtable {
 /// Source: Leis, Kemper and Neumann, "The Adaptive Radix Tree: ARTful Indexing for Main-Memory Databases", 2013.
 ///
 /// @tparam Tag `threads::One`, or `threads::Many` to let any thread call the store.
-template <ext::ThreadsTag Tag = threads::One>
+template <kvilt::detail::CheckedThreads Tag = threads::One>
 struct Art {
     /// The threading model of the store: `threads::One` or `threads::Many`.
     using Threads = Tag;

@@ -18,7 +18,7 @@ namespace kvilt::inline KVILT_ABI::memtable {
 /// Because a cache drops records, it cannot be combined with a durable log or with SSTables.
 ///
 /// @tparam Tag `threads::One`, or `threads::Many` to let any thread call the store.
-template <ext::ThreadsTag Tag = threads::One>
+template <kvilt::detail::CheckedThreads Tag = threads::One>
 struct Cache {
     /// The threading model of the store: `threads::One` or `threads::Many`.
     using Threads = Tag;

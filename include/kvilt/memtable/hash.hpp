@@ -15,7 +15,7 @@ namespace kvilt::inline KVILT_ABI::memtable {
 /// bytes per key. In a store with SSTables, the keys are sorted when the memtable is flushed.
 ///
 /// @tparam Tag `threads::One`, or `threads::Many` to let any thread call the store.
-template <ext::ThreadsTag Tag = threads::One>
+template <kvilt::detail::CheckedThreads Tag = threads::One>
 struct Hash {
     /// The threading model of the store: `threads::One` or `threads::Many`.
     using Threads = Tag;

@@ -22,7 +22,7 @@ namespace kvilt::inline KVILT_ABI::memtable {
 /// Source: William Pugh, "Skip Lists: A Probabilistic Alternative to Balanced Trees", CACM 33(6), 1990.
 ///
 /// @tparam Tag `threads::One`, or `threads::Many` to let any thread call the store.
-template <ext::ThreadsTag Tag = threads::One>
+template <kvilt::detail::CheckedThreads Tag = threads::One>
 struct SkipList {
     /// The threading model of the store: `threads::One` or `threads::Many`.
     using Threads = Tag;
@@ -50,7 +50,7 @@ struct SkipList {
 ///
 /// An unlinked node keeps its links. A reader positioned on it can therefore continue to the nodes that followed it,
 /// and never misses a key that stays in the list.
-template <ext::ThreadsTag Tag>
+template <kvilt::detail::CheckedThreads Tag>
 class SkipList<Tag>::Index {
     static constexpr std::size_t height_max = 12; // enough for 4^12 keys
 
@@ -196,7 +196,7 @@ private:
 };
 
 /// A bidirectional cursor. It must not outlive the reader's epoch pin.
-template <ext::ThreadsTag Tag>
+template <kvilt::detail::CheckedThreads Tag>
 class SkipList<Tag>::Index::Cursor {
 public:
     /// Creates an unpositioned cursor. `index` must outlive it.

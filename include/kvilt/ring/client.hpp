@@ -179,6 +179,7 @@ public:
     /// @retval Errc::closed The store has been closed.
     template <class Value = std::string>
     [[nodiscard]] Answer<Fetched<Value>> fetch(KeyView key, const ReadOptions& options = {}) const {
+        static_cast<void>(detail::NeedsOwnBytes<Value>());
         Fetched<Value> fetched;
         Result<void> result;
         const auto add = [&](Bytes bytes) {

@@ -356,7 +356,7 @@ void stress(const typename Store::Options& options, std::size_t writes = 1'500) 
     campaign::for_each_seed([&](std::uint64_t seed) {
         const kvilt::TemporaryDirectory directory;
         auto opened = [&] {
-            if constexpr (requires { Store::open(directory.path(), options); })
+            if constexpr (!std::constructible_from<Store, const typename Store::Options&>)
                 return Store::open(directory / "store", options);
             else
                 return Store::open(options);

@@ -117,9 +117,9 @@ std::optional<T> convert_key(const Argument& argument) {
     } else if constexpr (Float<T> && std::is_arithmetic_v<Argument>) {
         return static_cast<T>(argument);
     } else {
-        static_assert(
-            std::convertible_to<const Argument&, T> && requires { T{argument}; }, // T{argument} rejects narrowing
-            "kvilt: this argument cannot be converted to the key type.");
+        // T{argument} rejects narrowing.
+        constexpr bool converts = std::convertible_to<const Argument&, T> && requires { T{argument}; };
+        static_assert(converts, "kvilt: this argument cannot be converted to the key type.");
         if constexpr (Time<T> && Time<Argument>) {
             if constexpr (std::integral<CountOf<T>>) { // one tick of the argument is then a whole number of T's ticks
                 constexpr auto ticks = std::ratio_divide<typename Argument::period, typename T::period>::num;
@@ -127,7 +127,10 @@ std::optional<T> convert_key(const Argument& argument) {
                 if (detail::product_overflows(codec::count_of(argument), ticks, count)) return std::nullopt;
             }
         }
-        return T{argument};
+        if constexpr (converts)
+            return T{argument};
+        else
+            return std::nullopt;
     }
 }
 

@@ -84,6 +84,7 @@ concept HoldsCrdts = requires(Bytes item) { BackendOf<S>::Ring::Conflict::insert
 // Instantiated first, so that its message is the first compiler error.
 template <class S>
 struct CanHoldCollections {
+    using CheckedBackend = BackendOf<S>; // refuses anything but a store
     static_assert(!HoldsCrdts<S>,
                   "kvilt: every value in a store with conflict::Crdt is a counter or a set, so it cannot hold maps or "
                   "tables: use kvilt::Counters or kvilt::Sets, or conflict::VectorClock with a merge function.");
@@ -93,6 +94,16 @@ struct CanHoldCollections {
     static_assert(!Has<S, Trait::type_erased> || Has<S, Capability::conditional_writes>,
                   "kvilt: maps and tables need a BasicDatabase with Capability::conditional_writes or "
                   "Capability::transactions.");
+};
+
+// The first base class of Map, so that these messages are the first compiler errors.
+template <class Key, class Value>
+struct NeedsPlainTypes {
+    template <class T>
+    static constexpr bool is_plain = std::is_object_v<T> && !std::is_const_v<T> && !IsStringView<T>;
+    static_assert(is_plain<Key> && is_plain<Value>,
+                  "kvilt: a map returns copies of its keys and values, so their types cannot be const, void, "
+                  "references or views. Use std::string for text, and bool as the value of a set.");
 };
 
 // Returns `all`, after checking that the store can run a query across all shards.

@@ -42,6 +42,9 @@ public:
     // Not inlined, because it releases four shared_ptrs, and that code would be repeated for every t.in(map).
     [[KVILT_NOINLINE]] ~Rows() = default;
 
+    void begin() const = delete; // kvilt: loop over scan() or a query
+    void end() const = delete;
+
 protected:
     // The return types are deduced, so that these assertions are the first errors that the compiler reports.
     auto check() const {

@@ -97,6 +97,13 @@ inline constexpr bool is_transaction = false;
 template <class S>
 inline constexpr bool is_transaction<Transaction<S>> = true;
 
+// Tells a store from a Result or a pointer that holds one, and from its collections, snapshots and transactions.
+template <class S>
+concept IsStore = !is_transaction<S> && requires {
+    S::template has<Capability::durable>;
+    typename S::WriteResult;
+};
+
 } // namespace detail::collections
 
 } // namespace kvilt::inline KVILT_ABI

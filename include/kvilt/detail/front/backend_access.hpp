@@ -26,6 +26,10 @@ struct BackendAccess {
     }
     template <class S>
     [[KVILT_ALWAYS_INLINE]] static auto& backend(S& store) {
+        static_assert(
+            requires { sizeof(S::backend_); },
+            "kvilt: a store is needed here, such as a kvilt::Database, and not a map, a table or a directory. If the "
+            "store is in a Result or behind a pointer, pass *store.");
         return *store.backend_;
     }
     template <class S>
