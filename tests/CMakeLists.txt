@@ -386,16 +386,20 @@ foreach(source IN LISTS sources)
     endforeach()
 endforeach()
 
-# Test the checker itself, on a source that compiles and on one that fails with the wrong diagnostic.
+# Test the checker itself, on a source that compiles, one with the wrong diagnostic, and one that has it too late.
 set(planted_dir ${CMAKE_CURRENT_BINARY_DIR}/planted)
 file(CONFIGURE OUTPUT ${planted_dir}/accepted.cpp CONTENT "// expect: these words\nint main() {}\n")
 file(CONFIGURE OUTPUT ${planted_dir}/misnamed.cpp CONTENT "// expect: these words\nstatic_assert(false, \"b\");\n")
+file(CONFIGURE OUTPUT ${planted_dir}/late.cpp
+    CONTENT "// expect: these words\nstatic_assert(false, \"b\"); static_assert(false, \"these words\");\n")
 kvilt_compile_fail(check_sees_acceptance ${CMAKE_CXX_COMPILER} ${planted_dir}/accepted.cpp)
 kvilt_compile_fail(check_sees_another_reason ${CMAKE_CXX_COMPILER} ${planted_dir}/misnamed.cpp)
+kvilt_compile_fail(check_sees_an_earlier_error ${CMAKE_CXX_COMPILER} ${planted_dir}/late.cpp)
 cmake_path(GET CMAKE_CXX_COMPILER FILENAME compiler_name)
 set_tests_properties(compile_fail_check_sees_acceptance_${compiler_name}
     PROPERTIES PASS_REGULAR_EXPRESSION "The file compiled, but should")
 set_tests_properties(compile_fail_check_sees_another_reason_${compiler_name}
+    compile_fail_check_sees_an_earlier_error_${compiler_name}
     PROPERTIES PASS_REGULAR_EXPRESSION "Compilation failed, but without")
 
 # Each call must be refused unless the front end claims its capability. See conformance/claims.hpp.
