@@ -1,0 +1,6 @@
+// expect: call Database::open(directory).value()
+#include <kvilt/kvilt.hpp>
+
+#include "../types.hpp"
+
+void attempt() { Database db("d"); }

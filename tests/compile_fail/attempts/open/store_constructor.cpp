@@ -1,0 +1,6 @@
+// expect: call open(directory).value()
+#include <kvilt/kvilt.hpp>
+
+#include "../types.hpp"
+
+void attempt() { kvilt::DefaultStore s("d"); }

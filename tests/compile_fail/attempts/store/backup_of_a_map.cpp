@@ -1,0 +1,7 @@
+// expect: a store is needed here
+#include <kvilt/backup.hpp>
+#include <kvilt/kvilt.hpp>
+
+#include "../types.hpp"
+
+void attempt(Stock& m) { kvilt::Backups("b").add(m).value(); }

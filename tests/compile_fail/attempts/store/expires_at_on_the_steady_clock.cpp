@@ -1,0 +1,6 @@
+// expect: A TTL is set with .expires_in
+#include <kvilt/kvilt.hpp>
+
+#include "../types.hpp"
+
+void attempt(Database& db) { db.put("k", "v", {.expires_at = std::chrono::steady_clock::now()}).value(); }

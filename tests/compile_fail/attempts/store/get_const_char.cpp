@@ -1,0 +1,6 @@
+// expect: does not own its bytes
+#include <kvilt/kvilt.hpp>
+
+#include "../types.hpp"
+
+void attempt(Database& db) { auto v = db.get<const char*>("k").value(); }

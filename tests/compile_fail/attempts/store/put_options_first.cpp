@@ -1,0 +1,6 @@
+// expect: put() needs a store that is not const
+#include <kvilt/kvilt.hpp>
+
+#include "../types.hpp"
+
+void attempt(Database& db) { db.put(kvilt::WriteOptions{}, "k", "v").value(); }
