@@ -30,15 +30,17 @@ using Replicated = assemble<Ordered, log::Written, Movable, Quorums, archetypes:
 
 // ---- each member is needed
 
-// Hides `member` of `Base`, and asserts that `holds` is then false for the type `Lacking`.
-#define NEEDS(Base, member, holds)                                                                                     \
+// Hides `member` of `Base` with another declaration, and asserts that `holds` is then false.
+#define HIDE(Base, member, holds, declaration)                                                                         \
     namespace without_##member {                                                                                       \
         struct Lacking : Base {                                                                                        \
             explicit Lacking(const auto&... arguments);                                                                \
-            static void member() = delete;                                                                             \
+            declaration;                                                                                               \
         };                                                                                                             \
         static_assert(holds<Base> && !holds<Lacking>);                                                                 \
     }
+#define NEEDS(Base, member, holds) HIDE(Base, member, holds, static void member() = delete)
+#define NEEDS_TYPE(Base, member, holds) HIDE(Base, member, holds, using member = void)
 
 template <class Chosen>
 struct WithCursor : archetypes::OrderedIndex {
@@ -54,8 +56,8 @@ constexpr bool is_cursor = is_ordered<WithCursor<Cursor>>;
 template <class Map>
 constexpr bool is_map = PartitionPolicy<archetypes::Partition<Map>>;
 
-NEEDS(Ordered, Threads, MemTablePolicy)
-NEEDS(Ordered, Index, MemTablePolicy)
+NEEDS_TYPE(Ordered, Threads, MemTablePolicy)
+NEEDS_TYPE(Ordered, Index, MemTablePolicy)
 NEEDS(archetypes::EvictingIndex, put, is_evicting)
 NEEDS(archetypes::EvictingIndex, find, is_evicting)
 NEEDS(archetypes::EvictingIndex, replace, is_evicting)
@@ -67,7 +69,7 @@ NEEDS(archetypes::EvictingIndex, promote, is_evicting)
 NEEDS(archetypes::EvictingIndex, second_chance, is_evicting)
 NEEDS(archetypes::EvictingIndex, peek, is_evicting)
 NEEDS(archetypes::EvictingIndex, bytes_needed, is_evicting)
-NEEDS(archetypes::OrderedIndex, Cursor, is_ordered)
+NEEDS_TYPE(archetypes::OrderedIndex, Cursor, is_ordered)
 NEEDS(archetypes::OrderedIndex::Cursor, seek, is_cursor)
 NEEDS(archetypes::OrderedIndex::Cursor, seek_before, is_cursor)
 NEEDS(archetypes::OrderedIndex::Cursor, seek_first, is_cursor)
@@ -77,7 +79,7 @@ NEEDS(archetypes::OrderedIndex::Cursor, previous, is_cursor)
 NEEDS(archetypes::OrderedIndex::Cursor, valid, is_cursor)
 NEEDS(archetypes::OrderedIndex::Cursor, record, is_cursor)
 
-NEEDS(InOrder, Map, PartitionPolicy)
+NEEDS_TYPE(InOrder, Map, PartitionPolicy)
 NEEDS(archetypes::MovableMap, ordered, is_map)
 NEEDS(archetypes::MovableMap, shard_of, is_map)
 NEEDS(archetypes::MovableMap, shards, is_map)
@@ -113,7 +115,9 @@ NEEDS(conflict::VectorClock<>, last_deadline, ConflictPolicy)
 NEEDS(conflict::VectorClock<>, pruned, ConflictPolicy)
 NEEDS(conflict::Expiring, system_clock, ConflictPolicy)
 
+#undef NEEDS_TYPE
 #undef NEEDS
+#undef HIDE
 
 template <class Base, Capability... provided>
 struct Providing : Base {
@@ -229,4 +233,10 @@ TEST_CASE("a store checks the options that it reads, even if their policy does n
     using Composition = Replicated::Composition;
     CHECK(Composition::validate({.memtable = {.bytes_max = 0}}).error() == Errc::invalid_option);
     CHECK(Composition::validate({.partition = {.nodes = {{}, {}, {.capacity = 0}}}}).error() == Errc::invalid_option);
+}
+
+TEST_CASE("a read spreads the tombstone of an expired value as far as an erase, even if its plan has no write-back") {
+    const ReadPlan plan = Quorums::read_plan(ConsistencyLevel::standard, {}).value();
+    REQUIRE(plan.write_back_needed == 0);
+    CHECK(kvilt::detail::ring::tombstones_needed<Quorums>(plan, {}) == 2);
 }
