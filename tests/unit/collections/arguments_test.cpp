@@ -37,7 +37,7 @@ private:
     [[maybe_unused]] int hidden_ = 0;
 };
 
-struct Event {
+struct Alarm {
     std::optional<std::uint8_t> hour;
 };
 
@@ -79,7 +79,7 @@ TEST_CASE("integers nested in composite or chrono types do not wrap around") {
     CHECK(count_of(times.query().range(sys_seconds::min(), sys_seconds::max())) == 1);
     CHECK(!times.put(sys_seconds::max(), 0));
 
-    auto events = Table<Event, PrimaryKey<&Event::hour>>::open(store, "events").value();
+    auto events = Table<Alarm, PrimaryKey<&Alarm::hour>>::open(store, "events").value();
     events.put({}).value();
     events.put({255}).value();
     CHECK(!events.contains(-1).value());
