@@ -479,6 +479,14 @@ if(Python3_Interpreter_FOUND AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_
     set_tests_properties(compile_cost PROPERTIES LABELS house TIMEOUT 600 COST 100) # start the longest test first
 endif()
 
+# The size of the public API, and the checked-in list of its stable names.
+find_program(KVILT_DOXYGEN doxygen)
+if(Python3_Interpreter_FOUND AND KVILT_DOXYGEN)
+    add_test(NAME stable_names
+        COMMAND Python3::Interpreter -B ${CMAKE_SOURCE_DIR}/docs/site/surface.py ${KVILT_DOXYGEN})
+    set_tests_properties(stable_names PROPERTIES LABELS house)
+endif()
+
 # Formatting differs between versions of clang-format, so only version 19 is used.
 find_program(KVILT_CLANG_FORMAT clang-format-19)
 mark_as_advanced(KVILT_CLANG_FORMAT)

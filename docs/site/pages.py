@@ -18,7 +18,7 @@ DOCS = ROOT / "docs"
 LINK = re.compile(r"^```.*?^```$|(?:(?<=\]\()|(?<=\]: ))(?P<path>[\w./+-]+)(?=[)#\n])", re.MULTILINE | re.DOTALL)
 LANGUAGES = {".cpp": "cpp", ".hpp": "cpp", ".ipp": "cpp", ".def": "cpp", ".py": "python", ".cmake": "cmake",
              ".json": "json", ".yml": "yaml"}
-ASSETS = (".svg", ".png", ".css", ".csv")
+ASSETS = (".svg", ".png", ".css", ".csv", ".txt")
 
 sources = set()  # the files and folders that get a generated page
 
