@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/env/os/target.hpp>
+#include <kvilt/version.hpp>
 
 #ifdef KVILT_WINDOWS
 #include <kvilt/detail/env/windows/clock.hpp>

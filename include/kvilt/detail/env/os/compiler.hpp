@@ -5,6 +5,8 @@
 // KVILT_WITHOUT_BUILTINS selects the standard forms on any compiler, so that they can be tested.
 #pragma once
 
+#include <kvilt/version.hpp>
+
 #if defined(__SIZEOF_POINTER__) ? __SIZEOF_POINTER__ < 8 : !defined(_WIN64)
 #error "kvilt needs a 64-bit system, because it maps whole files into memory"
 #elif __BYTE_ORDER__ != __ORDER_LITTLE_ENDIAN__

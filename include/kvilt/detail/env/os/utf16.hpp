@@ -2,6 +2,8 @@
 // encoded like a character, as in WTF-8 (https://simonsapin.github.io/wtf-8/).
 #pragma once
 
+#include <kvilt/version.hpp>
+
 #include <cstddef>
 #include <cstdint>
 #include <string>
