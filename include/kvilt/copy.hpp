@@ -125,7 +125,7 @@ template <class A, class B>
 template <class From, class To>
 class LiveCopy {
     using Feed = typename decltype(subscribe(std::declval<From&>()))::value_type;
-    static constexpr bool knows_more = !ext::Provides<From, ext::Trait::remote>; // true if Feed provides has_more()
+    static constexpr bool knows_more = !detail::collections::Has<From, ext::Trait::remote>; // Feed has has_more()
 
 public:
     /// Prepares to copy `from` to `to`. Nothing is copied until the first call to catch_up() or finish().
