@@ -101,6 +101,7 @@ nav:
           - Performance tuning: guides/tuning.md
           - Moving data: guides/moving_data.md
           - Corruption and salvage: guides/salvage.md
+          - Upgrading from older releases: guides/older_releases.md
       - Replication:
           - Transactions on replicated disks: guides/mirrored.md
           - Operating a ring: guides/replication.md
