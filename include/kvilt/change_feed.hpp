@@ -96,8 +96,7 @@ private:
 /// @param store A Database with DatabaseOptions::change_feed, or a store whose log policy is log::WithHistory.
 /// @param position A saved Commit::position() or ChangeFeed::position(), or empty to start from the current state.
 /// @retval Errc::history_unavailable The store has discarded some of the changes after `position`, or was restored from
-/// a backup that
-///     does not include them. Use copy_and_subscribe() to start over.
+///     a backup that does not include them. Use copy_and_subscribe() to start over.
 /// @retval Errc::invalid_argument `position` is malformed, or came from a store with a different number of shards; or
 ///     `store` is a secondary, or a Database that wraps a store without log::WithHistory.
 /// @retval Errc::invalid_option The store's change feed is off.
@@ -130,8 +129,7 @@ template <class S>
 /// `Result<void>` whose error aborts the copy and is returned.
 ///
 /// @retval Errc::history_unavailable The changes made during the copy are not in the store's history, for example
-/// because they
-///     include a bulk load. Start over.
+///     because they include a bulk load. Start over.
 /// @retval Errc::invalid_argument `store` is a secondary, or a Database that wraps a store without log::WithHistory.
 /// @retval Errc::invalid_option The store's change feed is off.
 /// @retval Errc::read_only The log could not be synced because an earlier write failed.
@@ -204,8 +202,7 @@ template <class S, class = typename detail::CanSubscribe<S>::Feed>
 /// Repeating the last commit does nothing. Only one thread at a time may apply commits to a replica.
 ///
 /// @retval Errc::history_unavailable The commit does not follow the replica's position, or something else has written
-/// to the replica.
-///     Such writes are not detected if `copy` is remote. Nothing is written.
+///     to the replica. Such writes are not detected if `copy` is remote. Nothing is written.
 /// @retval Errc::exists The commit is the first of an initial copy or of its store, and the replica is not empty.
 /// @retval Errc::incompatible The commit has TTLs or range deletions, and the replica does not support them.
 /// @retval Errc::invalid_argument `position_key` is reserved for maps and tables, or the commit is too large.

@@ -137,8 +137,7 @@ public:
     /// over, so that the source does not discard changes that have yet to be copied.
     ///
     /// @retval Errc::history_unavailable The source has discarded the needed history, or has committed a bulk load.
-    /// Start again with an
-    ///     empty target.
+    ///     Start again with an empty target.
     /// @retval other The errors of copy(): Errc::exists, Errc::incompatible, Errc::invalid_argument, Errc::corruption,
     ///     Errc::closed, Errc::read_only, Errc::full, Errc::io, Errc::unavailable, Errc::outcome_unknown.
     [[nodiscard]] Result<CopyProgress> catch_up() {

@@ -18,7 +18,7 @@ namespace kvilt::inline KVILT_ABI {
 /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
 /// @retval Errc::closed The store is closed.
 /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
-/// Errc::history_unavailable.
+///     Errc::history_unavailable.
 template <class S>
 [[nodiscard]] Answer<std::vector<std::string>> table_names(S& store) {
     static_cast<void>(detail::collections::CanHoldCollections<S>());
@@ -43,7 +43,7 @@ template <class S>
 ///
 /// @retval Errc::not_found The store has no table called `from`.
 /// @retval Errc::exists The store already has a collection called `to`.
-/// @retval Errc::incompatible The store is Redis or a DualStore, which cannot change two keys atomically.
+/// @retval Errc::incompatible The store cannot change two keys atomically, like Redis or a leaderless ring.
 /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
 /// @retval Errc::closed The store is closed.
 /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,

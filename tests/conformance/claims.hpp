@@ -2,9 +2,9 @@
 //
 // 1. If it is claimed, the calls compile: compile_claimed_calls() instantiates them for each front end.
 // 2. If it is not, they are refused. A refusal is a static_assert in a function's body, which `requires` cannot see.
-// But
-//    all front ends share one definition of each call, so it suffices to show that this definition obeys the claim. The
-//    tests compile_fail_unclaimed_* make each call on a Claiming whose backend could serve it, and expect a refusal.
+//    But all front ends share one definition of each call, so it suffices to show that this definition obeys the claim.
+//    The tests compile_fail_unclaimed_* make each call on a Claiming whose backend could serve it, and expect a
+//    refusal.
 // 3. fetch() is not shared, and is refused by a constraint, so it is probed directly.
 #pragma once
 

@@ -430,7 +430,7 @@ public:
     ///
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
-    /// Errc::history_unavailable.
+    ///     Errc::history_unavailable.
     template <class K = BracedKey>
     [[nodiscard]] Answer<bool> contains(const K& key) const {
         KVILT_TRY(this->check());
@@ -442,7 +442,7 @@ public:
     /// @return The time until the entry expires, `forever` if it has no TTL, or an empty optional if the key is absent.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
-    /// Errc::history_unavailable.
+    ///     Errc::history_unavailable.
     template <class K = BracedKey>
     [[nodiscard]] Answer<ext::RemainingTtl> ttl(const K& key) const {
         KVILT_TRY(this->check());
@@ -511,9 +511,8 @@ public:
     ///
     /// @retval Errc::invalid_argument The commit erased a range, but `visit` does not accept an ErasedRows.
     /// @retval Errc::history_unavailable The commit dropped or renamed the map and `visit` does not accept that event,
-    /// the rename
-    ///     happened before this handle was opened, or a row has an old schema that this program can no longer convert.
-    ///     Reopen the map and copy the store again.
+    ///     the rename happened before this handle was opened, or a row has an old schema that this program can no
+    ///     longer convert. Reopen the map and copy the store again.
     /// @retval Errc::not_found Another collection has replaced the dropped map, or the map was dropped or renamed
     ///     between its open() and the start of the subscription. Reopen the map, and visit the commit again.
     /// @retval Errc::closed The store is closed.

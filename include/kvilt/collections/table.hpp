@@ -491,7 +491,7 @@ public:
     ///
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
-    /// Errc::history_unavailable.
+    ///     Errc::history_unavailable.
     [[nodiscard]] Answer<bool> contains(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(this->check());
         return this->has_row(find_key(first, rest...));
@@ -502,7 +502,7 @@ public:
     /// @return The time until the row expires, `forever` if it has no TTL, or an empty optional if it is absent.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
-    /// Errc::history_unavailable.
+    ///     Errc::history_unavailable.
     [[nodiscard]] Answer<ext::RemainingTtl> ttl(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(this->check());
         return this->ttl_of(find_key(first, rest...));
@@ -616,8 +616,7 @@ public:
     ///
     /// @retval Errc::invalid_argument The commit erased a range, but `visit` does not accept an ErasedRows.
     /// @retval Errc::history_unavailable The table was dropped or renamed (see Map::visit_changes()), or a row has an
-    /// old schema that
-    ///     this program can no longer convert. Reopen the table and copy the store again.
+    ///     old schema that this program can no longer convert. Reopen the table and copy the store again.
     /// @retval Errc::not_found The table's name now refers to another collection, or to none. Reopen the table.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,

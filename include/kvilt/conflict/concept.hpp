@@ -211,8 +211,7 @@ consteval bool is_conflict_policy() {
 ///
 /// - `constexpr bool total_order`, which is true if any two cells have a clear winner, so that there are no siblings.
 /// - `constexpr std::size_t stamp_bytes`, the minimum size of a stamp. If it is 0, a single engine or a leader orders
-/// the
-///   writes, and the policy decides nothing: see conflict::Overwrite and conflict::Expiring.
+///   the writes, and the policy decides nothing: see conflict::Overwrite and conflict::Expiring.
 ///
 /// **Policies with stamps** run on rings without a leader. A leader never calls them, and accepts only a policy that
 /// `needs` `Capability::leader`, which it treats as conflict::Version. They have a `format` and these members:
@@ -227,8 +226,7 @@ consteval bool is_conflict_policy() {
 ///   result may point into `a`, `b` or `scratch`, which is overwritten. The arguments must be well formed and must not
 ///   point into `scratch`.
 /// - `bool covers(const Cell& a, const Cell& b)` returns whether `join(a, b)` equals `a`. Sessions remember only
-/// stamps,
-///   and pass `b` with an empty value, so values may only break ties between equal stamps.
+///   stamps, and pass `b` with an empty value, so values may only break ties between equal stamps.
 /// - `std::size_t values(const Cell&)` returns 0 for a tombstone and more than 1 if there are siblings. A policy that
 ///   keeps siblings must either provide `Capability::siblings` or define
 ///   `Bytes merged(const Cell&, std::string& scratch)` to combine them for readers.
@@ -236,8 +234,7 @@ consteval bool is_conflict_policy() {
 /// - `std::string context(const Cell&)` returns the context that a client passes to a write that replaces this cell. It
 ///   is empty if the policy has a total order and does not need the current value.
 /// - `bool well_formed(const Cell&)` validates a cell that was read from disk or received from another node. It
-/// receives
-///   any bytes, and rejects every kind but `RecordKind::put`.
+///   receives any bytes, and rejects every kind but `RecordKind::put`.
 /// - `std::uint64_t time(const Cell&)` returns the latest WriteStamp::time in the cell, which the clocks of the nodes
 ///   observe. With `needs_current_value`, it returns 0.
 ///

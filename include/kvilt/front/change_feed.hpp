@@ -58,8 +58,7 @@ public:
     /// store.
     ///
     /// @retval Errc::history_unavailable The next changes have been discarded or are damaged, or were made by a bulk
-    /// load. Use
-    ///     copy_and_subscribe() to start over.
+    ///     load. Use copy_and_subscribe() to start over.
     /// @retval Errc::read_only The log could not be synced because an earlier write failed.
     /// @retval Errc::io The log could not be read or synced.
     /// @retval Errc::full The disk filled up while the log was being synced.
@@ -88,8 +87,7 @@ public:
     ///
     /// @return The commit, or an empty optional if the wait timed out.
     /// @retval other The same codes as next(): Errc::history_unavailable, Errc::read_only, Errc::io, Errc::full,
-    /// Errc::not_found,
-    ///     Errc::closed.
+    ///     Errc::not_found, Errc::closed.
     [[nodiscard]] Answer<std::optional<Commit>> next(Duration wait_at_most) {
         static_assert(ext::Provides<Backend, Capability::threads_many>,
                       "kvilt: this store is single-threaded, so no commit can arrive while next() "

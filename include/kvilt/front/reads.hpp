@@ -144,7 +144,7 @@ public:
     /// @retval Errc::invalid_argument The key is reserved for maps and tables, or the consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
-    /// Errc::history_unavailable.
+    ///     Errc::history_unavailable.
     template <class Value = std::string, class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<std::optional<Value>> get(KeyView key, Level level = {}) const {
         static_cast<void>(detail::NeedsOwnBytes<Value>());
@@ -157,7 +157,7 @@ public:
     /// @retval Errc::invalid_argument The key is reserved for maps and tables, or the consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
-    /// Errc::history_unavailable.
+    ///     Errc::history_unavailable.
     template <class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<bool> contains(KeyView key, Level level = {}) const {
         KVILT_TRY(check_readable(key));
@@ -176,7 +176,7 @@ public:
     /// @retval Errc::invalid_argument The key is reserved for maps and tables, or the consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
-    /// Errc::history_unavailable.
+    ///     Errc::history_unavailable.
     template <class Use, class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard, KVILT_ALWAYS_INLINE]] Answer<bool> view(KeyView key, Use&& use, Level level = {}) const {
         KVILT_TRY(check_readable(key));
@@ -196,7 +196,7 @@ public:
     /// @retval Errc::invalid_argument A key is reserved for maps and tables, or the consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
-    /// Errc::history_unavailable.
+    ///     Errc::history_unavailable.
     template <class Value = std::string, class Keys = std::initializer_list<KeyView>, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<std::vector<std::optional<Value>>> get_many(const Keys& keys, Level level = {}) const {
@@ -224,7 +224,7 @@ public:
     /// @retval Errc::invalid_argument A key is reserved for maps and tables, or the consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
-    /// Errc::history_unavailable.
+    ///     Errc::history_unavailable.
     template <class Keys = std::initializer_list<KeyView>, class Use, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Result<void> view_many(const Keys& keys, Use&& use, Level level = {}) const {
@@ -253,7 +253,7 @@ public:
     /// @retval Errc::invalid_argument The key is reserved for maps and tables, or the consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
-    /// Errc::history_unavailable.
+    ///     Errc::history_unavailable.
     template <class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Answer<ext::RemainingTtl> ttl(KeyView key, Level level = {}) const {
         constexpr bool expires = ext::Provides<Self, Capability::expires>;
@@ -300,7 +300,7 @@ public:
     /// @retval Errc::invalid_argument The consistency level is unsupported.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
-    /// Errc::history_unavailable.
+    ///     Errc::history_unavailable.
     template <class Key = Bytes, class Value = Bytes, class Visitor, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
         requires(!detail::ReadLevel<std::remove_cvref_t<Visitor>>)

@@ -285,7 +285,7 @@ public:
     /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values.
     /// @retval Errc::closed The store is closed, or the scan's transaction has ended.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
-    /// Errc::history_unavailable.
+    ///     Errc::history_unavailable.
     template <class Visitor>
     Result<void> for_each(Visitor&& visit) {
         if (std::exchange(begun_, true)) return detail::scan_has_begun();

@@ -41,8 +41,7 @@ namespace kvilt::inline KVILT_ABI {
 /// - Errc::invalid_option: `sync` was requested, but the store has no write-ahead log (WAL) to sync.
 /// - Errc::unavailable: too few replicas, or no server, could be reached. Nothing was written.
 /// - Errc::outcome_unknown: replicas or a server did not respond in time. The write may have been applied, or may still
-/// be
-///   applied later, even after a read has missed it. Retry only a conditional write that cannot succeed twice.
+///   be applied later, even after a read has missed it. Retry only a conditional write that cannot succeed twice.
 ///
 /// If writing or syncing the WAL fails with Errc::io or Errc::full, the store becomes read-only, and the write may or
 /// may not be present after the store is reopened.

@@ -118,9 +118,8 @@ consteval bool is_partition_policy() {
 /// **Optional members of `Map`**
 ///
 /// - `std::vector<double> shard_sizes() const` lets nodes join and leave a ring. It returns the expected fraction of
-/// all
-///   keys in each shard, or an empty vector if the shards are equal. The map never sees the new nodes: it decides the
-///   initial placement only, after which the ring moves whole shards and records where they are.
+///   all keys in each shard, or an empty vector if the shards are equal. The map never sees the new nodes: it decides
+///   the initial placement only, after which the ring moves whole shards and records where they are.
 /// - `static Bytes partition_key(Bytes key)` returns the part of a key that alone determines its shard. On a ring with
 ///   leaders, a batch or transaction can then use all keys that have this part in common.
 ///

@@ -15,7 +15,7 @@ namespace kvilt::inline KVILT_ABI::remote::ext {
 
 /// The client of a storage system that runs on other machines. `RemoteStore<E>` is the store for the engine `E`.
 ///
-/// If the system has ordered keys, snapshots and conditional commits, a ext::Driver is much less work.
+/// If the system has ordered keys, snapshots and conditional commits, an ext::Driver is much less work.
 ///
 /// An engine defines a `name`, a default-constructible `Options` type, and a client class `Backend` that satisfies
 /// kvilt::ext::Backend and is safe to call from any thread. `Backend::open(options)` connects to the servers, and

@@ -49,8 +49,7 @@ public:
     /// Without a wait, an empty optional means that the feed has delivered every commit made before this call.
     ///
     /// @retval Errc::history_unavailable The server has discarded the next changes, or was restored from a backup or
-    /// replaced. Use
-    ///     copy_and_subscribe() to start over.
+    ///     replaced. Use copy_and_subscribe() to start over.
     /// @retval Errc::unavailable No server could be reached in time.
     /// @retval Errc::io The server rejected the request.
     /// @retval Errc::closed The store is closed.
@@ -129,8 +128,7 @@ Result<CommitLink> link_after(D& driver, typename D::Snapshot& start) {
 /// contents at `position` match what the subscriber has seen.
 ///
 /// @retval Errc::history_unavailable The server has discarded the changes after `position` or was restored from a
-/// backup, or `position`
-///     came from a different cluster. Use copy_and_subscribe() to start over.
+///     backup, or `position` came from a different cluster. Use copy_and_subscribe() to start over.
 /// @retval Errc::invalid_argument `position` is malformed.
 /// @retval Errc::unavailable No server could be reached in time.
 /// @retval Errc::io The server rejected the request.

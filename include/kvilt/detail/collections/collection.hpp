@@ -48,10 +48,9 @@ class SchemaHistory;
 //   2. A program records its schema in the entry before it writes a row, and rows are tagged with their schema (strings
 //      and user-encoded values have no tag). A reader that finds an unknown tag reloads the entry.
 //   3. A write carries the schema check of the Definition that it was prepared for. If the entry has changed, the write
-//   fails
-//      with Errc::conflict, and Collection::write() retries it with the new Definition. etcd compares the entry inside
-//      the transaction; local engines compare an in-memory generation (CollectionsInUse). Redis and leaderless rings
-//      have no schema checks, but they have no indexes or upgrades either.
+//      fails with Errc::conflict, and Collection::write() retries it with the new Definition. etcd compares the entry
+//      inside the transaction; local engines compare an in-memory generation (CollectionsInUse). Redis and leaderless
+//      rings have no schema checks, but they have no indexes or upgrades either.
 //   4. A thread that reads a newer entry raises the in-memory generation before it writes a row for that entry.
 //   5. A write preserves the fields and maintains the indexes that the program does not declare. If it cannot, it fails
 //      with Errc::incompatible.

@@ -38,8 +38,7 @@ struct Primary {
 //   2. Every call, cursor, snapshot and transaction shares ownership of the generation in which it started.
 //   3. The identity and the open collections belong to this object, so maps and tables outlive the generations.
 //   4. If the catalogue differs, the schema checks are broken under the same lock as the swap. A query that reads the
-//   new
-//      generation therefore checks again that its index exists.
+//      new generation therefore checks again that its index exists.
 class SecondaryBackend final : public detail::AnyOwner {
 public:
     struct Start {

@@ -211,8 +211,7 @@ struct Unmapped : L {
 /// system calls, including calls made during recovery. Regardless of which unsynced changes survive:
 ///
 /// - Recovery finds a prefix of the commits that includes every synced commit. If `L` provides Trait::survives_process,
-/// it
-///   finds all commits after a process crash.
+///   it finds all commits after a process crash.
 /// - A recovery that is interrupted and restarted finds the same commits.
 /// - Writes made after recovery are not lost.
 ///

@@ -19,8 +19,7 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 //      over at any time.
 //   3. Another program cancels the upgrade only if the upgrade is in its way and the lease has lapsed.
 //   4. Safety depends on no clock. Cancelling changes the entry, which breaks the schema check of an upgrader that was
-//   only
-//      slow. A wrong clock can merely delay a cancellation, or make an upgrade start over.
+//      only slow. A wrong clock can merely delay a cancellation, or make an upgrade start over.
 struct UpgradeLease {
     static constexpr std::uint64_t duration_us_max = 640'000'000;
 

@@ -7,8 +7,7 @@
 //
 // 1. The supervisor never waits for a disk, an engine or the request gate, so it keeps working while they are stuck.
 // 2. It quarantines a disk only if that disk is an outlier or its node is being stopped. If all disks stall together,
-// as on
-//    a shared device, crashing their nodes would gain nothing.
+//    as on a shared device, crashing their nodes would gain nothing.
 #pragma once
 
 #include <kvilt/detail/env/in_process_network.hpp>
