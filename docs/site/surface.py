@@ -93,7 +93,16 @@ def entities(directory):
                     yield f"{name}::{value.findtext('name')}", "enumerator", entity(name, member)[2], value.get("id")
 
 
+def using_declarations():
+    """Yields the names that a header brings into namespace kvilt, which Doxygen omits."""
+    for header in reached_by("kvilt.hpp"):
+        text = "" if header.startswith("detail/") else (INCLUDE / header).read_text(encoding="utf-8")
+        for name in re.findall(r"^using \w+::(\w+);", text, re.MULTILINE):
+            yield f"kvilt::{name}", "function", header
+
+
 def stable_entities(found):
+    yield from using_declarations()
     for name, kind, header, _ in found:
         parts = name.split("::")
         if not is_stable(name) or header.startswith("testing/") or parts[-1].startswith("~"):
