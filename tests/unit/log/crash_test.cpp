@@ -17,7 +17,7 @@ TEST_CASE_TEMPLATE("after a crash at any point the log holds a prefix that inclu
     const std::uint64_t chosen = from_environment("KVILT_SEED", 0);
     const std::uint64_t first = chosen == 0 ? 1 : chosen;
     for (std::uint64_t seed = first; seed < first + (chosen == 0 ? 2 : 1); ++seed) {
-        const std::uint64_t every = std::min<std::uint64_t>(crash_every(), 32); // some logs make only few calls
+        const std::uint64_t every = std::min<std::uint64_t>(crash_every(), 12); // some logs make only few calls
         laws::LogCrashTester<L> crashes(seed, 40, every);
         CHECK(crashes.run() == "");
         CHECK(crashes.crashes() != 0);
