@@ -131,7 +131,7 @@ public:
         for (const CallKind kind : {CallKind::write, CallKind::sync})
             for (std::uint64_t call = 1; call == 1 || (has_failed_ && violation_.empty()); ++call)
                 run({.steps = steps_}, kind, call);
-        for (const std::uint64_t call : {0U, 1U, 3U}) { // the first two writes may be those of the file header
+        for (const std::uint64_t call : {0U, 1U, 3U}) { // the file header may take the first two writes
             run({.steps = 1500, .only_appends = true}, CallKind::write, call);
             run({.steps = 100, .only_appends = true, .large_bytes = 300_KiB}, CallKind::write, call);
         }

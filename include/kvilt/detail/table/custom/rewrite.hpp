@@ -12,7 +12,7 @@
 
 namespace kvilt::inline KVILT_ABI::table::detail {
 
-// What the jobs of one engine share.
+// State shared by the flush and merge jobs of one engine.
 template <class Policy>
 struct RewriteContext {
     typename Policy::Options options;
