@@ -25,6 +25,18 @@
 #include <span>
 #include <string>
 
+namespace kvilt::inline KVILT_ABI::detail {
+
+// A front end, which is recognized by its `has<>`, hides the traits of its backend and so would deny all of them.
+template <class B>
+struct DeclaresTraits : std::true_type {
+    static_assert(
+        !requires { B::template has<Capability::scans>; },
+        "kvilt: only a backend has an ext::Trait, and this is a front end. Ask its backend, or test a Capability.");
+};
+
+} // namespace kvilt::inline KVILT_ABI::detail
+
 namespace kvilt::inline KVILT_ABI::ext {
 
 // ---- reads
@@ -51,9 +63,11 @@ using RemainingTtl = std::optional<std::chrono::microseconds>;
 
 // ---- capabilities
 
-/// Satisfied if `B::provides` contains all of `wanted`. Only a backend has Trait values; a front end never does.
+/// Satisfied if `B::provides` contains all of `wanted`. Only a backend has Trait values, so asking a front end for
+/// one is a compile-time error.
 template <class B, auto... wanted>
-concept Provides = B::provides.has(Capabilities{wanted...});
+concept Provides = ((std::same_as<decltype(wanted), Capability> && ...) || detail::DeclaresTraits<B>::value) &&
+                   B::provides.has(Capabilities{wanted...});
 
 /// Satisfied by write options that can set a TTL.
 template <class Options>
