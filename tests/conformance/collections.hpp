@@ -121,8 +121,8 @@ void test_tables(Suite& suite) {
             names.put(n, std::to_string(n)).value();
             orders.put({"ann", n, 100 * n}).value();
         }
-        names.erase(8).value();
-        orders.erase("ann", 8).value();
+        erase_from(f.store, names, 8);
+        erase_from(f.store, orders, "ann", 8);
         const auto bound_names = f.in(names);
         const auto bound_orders = f.in(orders);
         CHECK(bound_names.get(7).value() == "7");
@@ -170,7 +170,7 @@ void test_tables(Suite& suite) {
 
 template <class Suite>
 void test_transactions(Suite& suite) {
-    suite.test(covers<transact, scan, Needs::threads>, "transactions lose no money, and see none that is on its way",
+    suite.test(covers<transact, collections, scan, Needs::threads>, "transactions lose no money, and see all of it",
                [](auto& store) {
                    auto accounts = kvilt::Map<int, int>::open(store, "accounts").value();
                    for (int n = 0; n < 5; ++n) accounts.put(n, 100).value();

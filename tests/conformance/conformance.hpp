@@ -10,9 +10,9 @@
 
 namespace conformance {
 
-// Checks the front end's claims, runs all tests of the operations that it offers, and checks its row of the table.
+// Checks the front end's claims, and runs all tests of the operations that it offers.
 template <class F>
-void test_all(Suite<F> suite) {
+void test_operations(Suite<F>& suite) {
     static_assert(claims_compile<typename F::FrontEnd>);
     test_bytes(suite);
     test_reads(suite);
@@ -26,6 +26,12 @@ void test_all(Suite<F> suite) {
     test_tables(suite);
     test_transactions(suite);
     test_options(suite);
+}
+
+// Like test_operations(), and also checks the front end's row of the table.
+template <class F>
+void test_all(Suite<F> suite) {
+    test_operations(suite);
     CHECK(suite.row().compare_with(backend_page()) == "");
 }
 

@@ -31,7 +31,7 @@ struct Fixture {
             declared.has(kvilt::ext::Trait::partition_commits));
     static constexpr bool writes = true;
     static constexpr bool is_store = false; // it can be moved and closed, and sees time pass
-    static constexpr bool holds_collections = true;
+    static constexpr bool holds_collections = !provides.has(Capability::evicting);
     static constexpr bool thread_safe = provides.has(kvilt::Capability::threads_many);
 
     explicit Fixture(const Open<S>& open) : store(open()) {}

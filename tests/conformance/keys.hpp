@@ -28,7 +28,7 @@ void test_bytes(Suite& suite) {
         CHECK(store.get("key").value() == "two");
         CHECK(!store.get("ke").value());
         CHECK(!store.get("key ").value());
-        store.erase("key").value();
+        erase_key(store, "key");
         CHECK(!store.get("key").value());
         store.erase("key").value(); // succeeds
     });
@@ -41,7 +41,7 @@ void test_bytes(Suite& suite) {
         for (const std::string& key : keys) store.put(key, key + bytes).value();
         const auto values = store.get_many(keys).value();
         for (std::size_t n = 0; n < keys.size(); ++n) REQUIRE(values[n] == keys[n] + bytes);
-        for (const std::string& key : keys) store.erase(key).value();
+        for (const std::string& key : keys) erase_key(store, key);
         CHECK(!store.get("}").value());
     });
     suite.test(covers<put>, "an empty value is not absence, and a key may be empty", [](auto& store) {
@@ -49,7 +49,7 @@ void test_bytes(Suite& suite) {
         CHECK(store.get("key").value() == "");
         store.put("", "value").value();
         CHECK(store.get("").value() == "value");
-        store.erase("").value();
+        erase_key(store, "");
         CHECK(!store.get("").value());
     });
     suite.test(covers<put>, "a value may have a mebibyte, and a key all that is allowed", [&](auto& store) {
@@ -92,7 +92,7 @@ void test_reads(Suite& suite) {
     suite.test_read(covers<get>, "a key is contained if it has a value, even an empty one", [](auto& store, auto& f) {
         store.put("empty", "").value();
         store.put("erased", "1").value();
-        store.erase("erased").value();
+        erase_key(store, "erased");
         const auto& reader = f.reader();
         CHECK(reader.contains("empty").value());
         CHECK(!reader.contains("erased").value());
@@ -154,7 +154,7 @@ void test_reads(Suite& suite) {
             for (std::int64_t turn = static_cast<std::int64_t>(thread); turn < 40; turn += 2) {
                 while (store.template get<std::int64_t>("turn").value() != turn) {
                 }
-                store.put("turn", turn + 1).value();
+                overwrite(store, "turn", turn + 1);
             }
         });
         CHECK(store.template get<std::int64_t>("turn").value() == 40);
@@ -269,7 +269,7 @@ void test_expiry(Suite& suite) {
         store.put("long", "1", {.expires_in = 1h}).value();
         store.put("short", "2", {.expires_in = 50ms}).value();
         store.put("stays", "3", {.expires_in = 50ms}).value();
-        store.put("stays", "4").value();
+        overwrite(store, "stays", "4");
         CHECK(store.get("long").value() == "1");
         CHECK(gone(store, "short"));
         CHECK(!store.ttl("short").value());

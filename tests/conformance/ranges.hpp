@@ -76,7 +76,7 @@ void test_scans(Suite& suite) {
     suite.test_read(covers<scan>, "the cursor of a scan obeys the cursor laws", [](auto& store, auto& f) {
         const auto open = [&](const kvilt::Range& range) { return f.reader().scan(range).release(); };
         const auto write = [&](kvilt::Bytes key, std::optional<kvilt::Bytes> value) {
-            value ? overwrite(store, key, *value) : static_cast<void>(store.erase(key).value());
+            value ? overwrite(store, key, *value) : erase_key(store, key);
         };
         CHECK(kvilt::testing::laws::check_cursor(open, write, {.cursors = 8, .snapshot = Suite::has(snapshot)}) == "");
     });
@@ -125,7 +125,7 @@ void test_cursors(Suite& suite) {
                    CHECK(store.approximate_size(some).value() >= 20 * 100);
                    CHECK(store.approximate_size(some).value() < store.approximate_size().value() / 2);
                    CHECK(store.approximate_size(kvilt::prefix("other")).value() == 0);
-                   store.erase(numbered(30)).value();
+                   erase_key(store, numbered(30));
                    store.compact(some).value();
                    CHECK(keys_of(store.scan(kvilt::all())).size() == 99);
                });

@@ -139,20 +139,38 @@ template <class FrontEnd, auto... wanted>
 inline constexpr bool provides =
     kvilt::ext::Provides<kvilt::detail::BackendIn<std::remove_cvref_t<FrontEnd>>, wanted...>;
 
+// Whether a write to an existing key fails without a context, as with conflict::Version.
+template <class FrontEnd>
+inline constexpr bool checks_versions = provides<FrontEnd, Capability::replicated, Capability::leader> &&
+                                        !provides<FrontEnd, Capability::conditional_writes>;
+
 // Replaces the value of a key that may have one. With vector clocks, a put without a context would add a sibling.
 template <class FrontEnd, class Value>
 void overwrite(FrontEnd& store, kvilt::Bytes key, const Value& value) {
-    if constexpr (provides<FrontEnd, Capability::siblings>)
+    if constexpr (provides<FrontEnd, Capability::siblings> || checks_versions<FrontEnd>)
         store.put(key, value, {.context = store.fetch(key).value().context}).value();
     else
         store.put(key, value).value();
 }
 template <class FrontEnd, class Value>
 void overwrite(FrontEnd& store, kvilt::Bytes key, const Value& value, std::chrono::milliseconds ttl) {
-    if constexpr (provides<FrontEnd, Capability::siblings>)
+    if constexpr (provides<FrontEnd, Capability::siblings> || checks_versions<FrontEnd>)
         store.put(key, value, {.expires_in = ttl, .context = store.fetch(key).value().context}).value();
     else
         store.put(key, value, {.expires_in = ttl}).value();
+}
+
+// Erases a key that may have a value, from a store or from one of its collections.
+template <class Store, class Target, class... Key>
+void erase_from(const Store&, Target& target, const Key&... key) {
+    if constexpr (checks_versions<Store>)
+        target.erase(key..., {.context = target.fetch(key...).value().context}).value();
+    else
+        target.erase(key...).value();
+}
+template <class FrontEnd>
+void erase_key(FrontEnd& store, kvilt::Bytes key) {
+    erase_from(store, store, key);
 }
 
 // Calls run(n) for each n below `count`, all at the same time. Throws what one of them throws.
