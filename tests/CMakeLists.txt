@@ -506,7 +506,7 @@ if(Python3_Interpreter_FOUND)
     set_tests_properties(conanfile_syntax vcpkg_syntax benchmark_report PROPERTIES LABELS house)
 
     # Read the golden stores with an independent implementation that shares no code with kvilt.
-    file(GLOB stores CONFIGURE_DEPENDS golden/*/*.txt)
+    file(GLOB stores CONFIGURE_DEPENDS golden/*/*.txt golden/*/custom/*.txt)
     foreach(expected IN LISTS stores)
         cmake_path(REMOVE_EXTENSION expected OUTPUT_VARIABLE store)
         cmake_path(RELATIVE_PATH store BASE_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/golden OUTPUT_VARIABLE name)

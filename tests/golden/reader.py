@@ -287,6 +287,17 @@ def in_filter(kind, filter_, hash_, place):
     return kind == 0
 
 
+def check_entries(path, entries, table):
+    """Returns the numbers of entries and tombstones, and the lowest and highest sequence number."""
+    order = [(key, -sequence) for key, sequence, *_ in entries]
+    need(order == sorted(set(order)), f"{path} is not sorted")
+    tombstones = sum(kind == TOMBSTONE for _, _, kind, *_ in entries)
+    counts = (len(entries), tombstones, min(e[1] for e in entries), max(e[1] for e in entries))
+    listed = tuple(table[k] for k in "entries tombstones lowest highest first last".split())
+    need((*counts, entries[0][0], entries[-1][0]) == listed, f"{path} does not match its manifest entry")
+    return counts
+
+
 def sstable_entries(directory, table, identity):
     path = directory / f"table-{table['number']:06}"
     data = path.read_bytes()
@@ -325,16 +336,43 @@ def sstable_entries(directory, table, identity):
         for key, sequence, kind, stamp, value, offset in block_entries(body, count, skip, version):
             entries.append((key, sequence, kind, stamp, value))
             places.setdefault(key, start + offset)
-    order = [(key, -sequence) for key, sequence, *_ in entries]
-    need(order == sorted(set(order)), f"{path} is not sorted")
-    tombstones = sum(kind == TOMBSTONE for _, _, kind, *_ in entries)
-    found = (len(entries), tombstones, min(e[1] for e in entries), max(e[1] for e in entries))
-    need(found == struct.unpack_from("<4Q", properties), f"{path}: the properties do not match the entries")
-    found += (len(data), entries[0][0], entries[-1][0])
-    listed = tuple(table[k] for k in "entries tombstones lowest highest bytes first last".split())
-    need(found == listed, f"{path} does not match its manifest entry")
+    counts = check_entries(path, entries, table)
+    need(counts == struct.unpack_from("<4Q", properties), f"{path}: the properties do not match the entries")
     for key, place in places.items():
         need(in_filter(data[foot + 12], filter_, xxh3(key), place), f"{path}: key {key} is missing from the filter")
+    return entries
+
+
+def policy_bytes(path, table, identity):
+    """Returns what a custom table policy wrote, after verifying the pages around it."""
+    data, stream = path.read_bytes(), b""
+    need(len(data) == table["bytes"], f"{path} has the wrong size")
+    number, own_identity = header(data, b"pgd", path)
+    own = (number, own_identity) == (table["number"] & 0xFFFFFFFF, identity)
+    need(own and not any(data[24:40]), f"{path} has the wrong file number or store identity, or a nonzero field")
+    for at in range(0, len(data), 4096):
+        page = data[at : at + 4096]
+        seed = mix(mix(identity, number), at + (at + 4096 >= len(data)))
+        need(len(page) > 8 and u64(page, len(page) - 8) == xxh3(page[:-8], seed), f"{path} has a corrupt page")
+        stream += page[:-8]
+    need(u64(stream, len(stream) - 8) == table["highest"], f"{path} has the wrong highest sequence number")
+    return stream[64:-8]
+
+
+# ---- examples/extending/sorted_file.hpp
+
+
+def sorted_file_entries(directory, table, identity):
+    path = directory / f"table-{table['number']:06}"
+    data, entries, at = policy_bytes(path, table, identity), [], 0
+    while at < u64(data, len(data) - 8):  # the blocks end where the index starts
+        kind, sequence, texts, at = data[at], u64(data, at + 1), [], at + 9
+        for _ in range(3):
+            end = at + 4 + u32(data, at)
+            texts.append(data[at + 4 : end])
+            at = end
+        entries.append((texts[0], sequence, kind, texts[1], texts[2]))
+    check_entries(path, entries, table)
     return entries
 
 
@@ -368,8 +406,9 @@ class Shard:
             if sequence >= newest.get(key, (0,))[0]:
                 newest[key] = (sequence, kind_at(time, kind, stamp), value)
 
+        entries_of = sorted_file_entries if self.manifest.formats["table"] == "sorted_file/1" else sstable_entries
         for table in self.manifest.tables.values():
-            for entry in sstable_entries(self.directory, table, self.manifest.identity):
+            for entry in entries_of(self.directory, table, self.manifest.identity):
                 offer(*entry)
         for kind, records, _ in self.frames:
             for sequence, what, stamp, key, value, _ in records[1:] if kind == PART else records:

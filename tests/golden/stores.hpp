@@ -15,6 +15,7 @@
 
 #include <boost/hana/define_struct.hpp>
 
+#include "files.hpp"
 #include <map>
 #include <string>
 #include <tuple>
@@ -31,35 +32,7 @@ using TreeWithBloom = Store<memtable::Art<>, log::Written, table::Lsm<filter::Bl
 using Bitcask = Store<memtable::Hash<>, log::Written>;
 using Shards = Store<memtable::Art<>, log::Written, table::None, partition::HashMod>;
 
-using Pairs = std::map<std::string, std::string>;
-
-inline constexpr log::Options small_segments{
-    .segment_bytes_min = 4_KiB, .segment_bytes_max = 4_KiB, .spare_bytes_max = 0};
 inline constexpr std::size_t shards = 2;
-
-inline std::string numbered(const char* what, int number) {
-    const std::string digits = std::to_string(number);
-    return what + std::string(digits.size() < 3 ? 3 - digits.size() : 0, '0') + digits;
-}
-
-// Puts and erases in a store and in the pairs that it must then hold.
-template <class S>
-class Both {
-public:
-    Both(S& store, Pairs& pairs) : store_(store), pairs_(pairs) {}
-    void put(const std::string& key, const std::string& value) {
-        store_.put(key, value).value();
-        pairs_[key] = value;
-    }
-    void erase(const std::string& key) {
-        store_.erase(key).value();
-        pairs_.erase(key);
-    }
-
-private:
-    S& store_;
-    Pairs& pairs_;
-};
 
 // Two files of tables, with a Bloom filter and a locator, the younger one with several versions of a key and with
 // tombstones; records, a batch and tombstones in a log that was not closed.
@@ -305,26 +278,5 @@ inline constexpr Golden all_stores[] = {
     {"tree", write_tree},         {"bitcask", write_bitcask}, {"shards", write_shards},
     {"typed", write_typed},       {"maps", write_maps},       {"tables", write_tables},
     {"expiring", write_expiring}, {"erased", write_erased},   {"urls", write_urls}};
-
-// A line for each pair: key, tab, value; what is not printable ASCII, or a backslash or space, as \xNN.
-inline std::string text_of(const Pairs& pairs) {
-    std::string text;
-    const auto add = [&text](Bytes bytes) {
-        for (const char c : bytes) {
-            const auto byte = static_cast<unsigned char>(c);
-            if (byte > 0x20 && byte < 0x7f && c != '\\')
-                text.push_back(c);
-            else
-                text.append({'\\', 'x', "0123456789abcdef"[byte >> 4], "0123456789abcdef"[byte & 15]});
-        }
-    };
-    for (const auto& [key, value] : pairs) {
-        add(key);
-        text.push_back('\t');
-        add(value);
-        text.push_back('\n');
-    }
-    return text;
-}
 
 } // namespace golden

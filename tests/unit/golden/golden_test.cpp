@@ -3,94 +3,19 @@
 #include <doctest/doctest.h>
 
 #include "../../golden/stores.hpp"
-#include <cstdlib>
-#include <filesystem>
-#include <fstream>
-#include <iterator>
 
-namespace fs = std::filesystem;
 using namespace kvilt;
 using namespace kvilt::testing;
-using golden::Pairs;
+using golden::copy_of, golden::Pairs, golden::pairs_of;
 
 namespace {
 
-const fs::path golden_directory = KVILT_GOLDEN_DIR;
 const std::string by_0_1_0 = "v1";   // never change these files
 const std::string by_0_6_0 = "v6";   // only the stores whose format has changed since
 const std::string by_0_9_0 = "v9";   // groups of 16 entries
 const std::string by_0_10_0 = "v10"; // groups of varying lengths
 const std::string by_0_14_0 = "v14"; // no notes in the catalogue, and no copy of it
 const std::string by_today = "present";
-
-const std::string on_purpose =
-    "The bytes that kvilt writes have changed. If that was not meant, mend it. If the format is the same and only what "
-    "is written into it has changed, see the other tests of this file pass first, then write the files anew: run this "
-    "test with KVILT_GOLDEN=write. If the format has changed, raise its version in the source and in its page, keep "
-    "a copy of this folder and its tests, and name the change in CHANGELOG.md.";
-
-using Files = std::map<std::string, std::string>;
-
-std::string read_file(const fs::path& path) {
-    std::ifstream in(path, std::ios::binary);
-    return {std::istreambuf_iterator<char>(in), {}};
-}
-
-Files files_on_disk(const std::string& writer, const std::string& store) {
-    Files files;
-    for (const auto& entry : fs::recursive_directory_iterator(golden_directory / writer / store))
-        if (entry.is_regular_file() && entry.path().filename() != "LOCK")
-            files[fs::relative(entry.path(), golden_directory / writer).generic_string()] = read_file(entry.path());
-    return files;
-}
-
-// Removes the links of records, which are addresses in the process that wrote them.
-std::string without_links(std::string log) {
-    for (std::size_t at = FileHeader::bytes; at + Frame::header_bytes < log.size();) {
-        const std::size_t end = at + Frame::header_bytes + detail::coding::load<std::uint32_t>(log.data() + at + 4);
-        if (detail::coding::load<std::uint32_t>(log.data() + at) == 0) break;
-        for (at += Frame::header_bytes; at < end;) {
-            auto* record = reinterpret_cast<LogRecord*>(log.data() + at);
-            record->set_older(nullptr);
-            at += record->bytes();
-        }
-    }
-    return log;
-}
-
-void add_files(MemoryWorld& world, const std::string& path, Files& files) {
-    const auto contents = world.contents(path);
-    if (contents) {
-        const bool log = path.find("/log-") != std::string::npos;
-        if (!path.ends_with("/LOCK")) files[path] = log ? without_links(*contents) : *contents;
-        return;
-    }
-    const auto names = world.files().list(path).value();
-    for (const std::string& name : names) add_files(world, path + "/" + name, files);
-}
-
-Files files_in(MemoryWorld& world, const std::string& store) {
-    Files files;
-    add_files(world, store, files);
-    return files;
-}
-
-// Returns a world with a copy of a golden store.
-std::unique_ptr<MemoryWorld> copy_of(const std::string& writer, const std::string& store) {
-    auto world = std::make_unique<MemoryWorld>();
-    for (const auto& [path, bytes] : files_on_disk(writer, store)) {
-        world->files().create_directory(fs::path(path).parent_path().generic_string()).value();
-        world->replace(path, bytes).value();
-    }
-    return world;
-}
-
-template <class S>
-Pairs pairs_of(const S& store) {
-    Pairs pairs;
-    for (auto [key, value] : store.scan(all())) pairs.emplace(key, value);
-    return pairs;
-}
 
 Pairs expected(const std::string& store) {
     MemoryWorld world;
@@ -100,38 +25,10 @@ Pairs expected(const std::string& store) {
     return {};
 }
 
-bool writing() {
-    const char* wish = std::getenv("KVILT_GOLDEN");
-    return wish != nullptr && std::string(wish) == "write";
-}
-
 } // namespace
 
 TEST_CASE("the current code writes exactly the bytes of the golden files") {
-    const fs::path present = golden_directory / by_today;
-    for (const golden::Golden& one : golden::all_stores) {
-        MemoryWorld world;
-        const Pairs pairs = one.write(world);
-        Files files = files_in(world, one.name);
-        const std::string text = golden::text_of(pairs);
-        const fs::path text_path = present / (std::string(one.name) + ".txt");
-        if (writing()) {
-            fs::remove_all(present / one.name);
-            for (const auto& [path, bytes] : files) {
-                fs::create_directories((present / path).parent_path());
-                std::ofstream(present / path, std::ios::binary) << bytes;
-            }
-            std::ofstream(text_path, std::ios::binary) << text;
-        }
-        const Files golden_files = files_on_disk(by_today, one.name);
-        for (const auto& [path, bytes] : files) {
-            const auto found = golden_files.find(path);
-            const bool same = found != golden_files.end() && found->second == bytes;
-            CHECK_MESSAGE(same, path, " differs. ", on_purpose);
-        }
-        CHECK_MESSAGE(golden_files.size() == files.size(), "the number of files differs. ", on_purpose);
-        CHECK(read_file(text_path) == text);
-    }
+    for (const golden::Golden& one : golden::all_stores) golden::check_bytes(by_today, one.name, one.write);
 }
 
 TEST_CASE("the golden LSM tree is readable: both filters with versions and tombstones and an unclosed WAL") {
