@@ -149,7 +149,8 @@ Conversion conversion_by(Function function) {
                   "kvilt::Transaction<S>&, where S is the type of the store.");
     static_assert(
         std::is_void_v<Second> || upgrades_atomically<S>,
-        "kvilt: a migration can take a transaction only in a local store with transactions and ordered keys.");
+        "kvilt: a migration can take a transaction only in a local store with transactions and ordered keys, or in "
+        "presets::Mirrored.");
     if constexpr (names_its_type) {
         using Old = typename ArgumentOf<Function>::type;
         using Returned = typename ArgumentOf<Function>::Output;

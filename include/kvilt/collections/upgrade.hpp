@@ -86,7 +86,7 @@ private:
 /// Otherwise it writes each migrated row twice and each new index entry once, in batches of up to 1 MiB. Other threads
 /// can use other collections in the meantime, and wait if they open the same ones.
 ///
-/// The store must be local, and have transactions and ordered keys. It may be sharded.
+/// The store must be presets::Mirrored, or a local store with transactions and ordered keys, which may be sharded.
 ///
 /// @return A `std::tuple` with one Map or Table for each declaration, in the same order.
 /// @retval Errc::incompatible A collection cannot be read with its declared type, a newer program has migrated it, or
@@ -98,13 +98,13 @@ private:
 ///     inside a transaction on `store`.
 /// @retval Errc::closed The store is closed.
 /// @retval other An error that a migration returned, or one of the underlying store (see Writes): Errc::read_only,
-///     Errc::full, Errc::io, Errc::corruption.
+///     Errc::full, Errc::io, Errc::corruption, and on a ring Errc::unavailable and Errc::outcome_unknown.
 template <class S, class... Declarations>
 [[nodiscard]] auto upgrade(S& store, const Declarations&... declarations)
     -> Result<std::tuple<decltype(Declarations::handle(store, std::declval<detail::collections::Opening&>()))...>> {
     static_assert(detail::collections::upgrades_atomically<S>,
-                  "kvilt: upgrade() needs a local store with transactions and ordered keys. In this store, open each "
-                  "map or table with its own open().");
+                  "kvilt: upgrade() needs a local store with transactions and ordered keys, or presets::Mirrored. In "
+                  "this store, open each map or table with its own open().");
     if constexpr (detail::collections::upgrades_atomically<S>) {
         KVILT_TRY_ASSIGN(catalogue, detail::collections::catalogue_of(store));
         auto&& erased = detail::collections::erase_type(detail::BackendAccess::backend(store));
