@@ -103,6 +103,15 @@ def check_other_disks(tool):
     need(output(tool, "export", "dynamodb", *nodes) == expected, "the ring's own directory is needed")
 
 
+def check_mirrored(tool):
+    """Node 2 has missed an overwrite and an erase. tests/golden/write_leader_rings.cpp wrote the ring."""
+    orders = map(json.loads, output(tool, "scan", "mirrored", "orders").splitlines())
+    totals = {row["number"]: row["total"] for row in orders}
+    need(totals == {n: 7 if n == 4 else 100 - n for n in range(12) if n != 7}, f"mirrored has {totals}")
+    for command in "info", "ls", "stats", "verify", "export":
+        output(tool, command, "mirrored")
+
+
 def main():
     tool, golden = map(os.path.abspath, sys.argv[1:3])
     with tempfile.TemporaryDirectory() as scratch:
@@ -120,6 +129,8 @@ def main():
             check_faults(tool, ring, ring != "cassandra")
         check_other_disks(tool)
         check_crdts(tool)
+        shutil.copytree(f"{golden}/v19/rings/mirrored", "mirrored")
+        check_mirrored(tool)
 
 
 if __name__ == "__main__":

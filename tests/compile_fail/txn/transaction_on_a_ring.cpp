@@ -3,8 +3,10 @@
 #include <kvilt/ring/presets.hpp>
 #include <kvilt/transaction.hpp>
 
+#include "../../rings.hpp"
+
 using namespace kvilt;
 
-auto refused(presets::Dynamo& store) {
+auto refused(documented::ReadmeRing& store) {
     return transact(store, [](auto& t) { t.put("a", 1); });
 }

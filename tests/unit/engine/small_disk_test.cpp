@@ -74,7 +74,8 @@ TEST_CASE_TEMPLATE("overwrites continue after another program has taken most of 
     }
 }
 
-TEST_CASE_TEMPLATE("puts resume by themselves after erases on a full disk", S, Database, Tree, TreeShards, ArtLog) {
+TEST_CASE_TEMPLATE("puts resume by themselves after erases on a full disk", S, Database, SharedTree, Tree, TreeShards,
+                   ArtLog) {
     const SmallDisk disk(6);
     if (!disk) return;
     auto store = S::open(disk.store()).value();

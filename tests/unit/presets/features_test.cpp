@@ -5,33 +5,43 @@
 #include <doctest/doctest.h>
 
 #include "../../conformance/features.hpp"
+#include "../../rings.hpp"
+#include "../../stores.hpp"
 
 namespace features_tests {
 
 using namespace kvilt;
 using conformance::features_of;
 
-// Returns the row for an alias of the README, after checking that the README defines it in these words.
-template <class S>
-conformance::Features from_readme(const std::string& name, std::string type) {
+// Whether the README defines the alias `name` in the words of `type`.
+bool readme_defines(const std::string& name, std::string type) {
     std::ifstream file(KVILT_SOURCE_DIR "/README.md");
     std::string readme;
     for (std::string line; std::getline(file, line);) readme += line.substr(0, line.find("//"));
+    for (std::size_t at = 0; (at = readme.find("kvilt::", at)) != std::string::npos;) readme.erase(at, 7);
     std::erase(readme, ' ');
     std::erase(type, ' ');
-    CHECK_MESSAGE(readme.contains("using" + name + "=" + type + ";"), name);
-    return features_of<S>("README: `" + name + "`");
+    return readme.contains("using" + name + "=" + type + ";");
 }
-#define FROM_README(name, ...) from_readme<__VA_ARGS__>(name, #__VA_ARGS__)
+
+TEST_CASE("the tests use the very types that the README shows") {
+#define CHECK_ALIAS(name, Tested, ...) CHECK((std::same_as<Tested, __VA_ARGS__> && readme_defines(name, #__VA_ARGS__)))
+    CHECK_ALIAS("Cache", presets::Memcached, Store<memtable::Cache<>>);
+    for (const char* name : {"Durable", "Bank"})
+        CHECK_ALIAS(name, test_stores::SharedTree, Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>);
+    CHECK_ALIAS("Ring", documented::ReadmeRing,
+                Store<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, partition::Ring<>,
+                      replication::Quorum<3, 2, 2>, conflict::VectorClock<>>);
+#undef CHECK_ALIAS
+}
 
 TEST_CASE("the presets page lists the capabilities of each ready-made store") {
     conformance::check_presets_page({
         features_of<Database>("`Database`"),
         features_of<Store<>>("`Store<>`"),
-        FROM_README("Cache", Store<memtable::Cache<>>),
-        FROM_README("Durable", Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>),
-        FROM_README("Ring", Store<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>,
-                                  partition::Ring<>, replication::Quorum<3, 2, 2>, conflict::VectorClock<>>),
+        features_of<presets::Memcached>("README: `Cache`"),
+        features_of<test_stores::SharedTree>("README: `Durable`"),
+        features_of<documented::ReadmeRing>("README: `Ring`"),
         features_of<presets::SimpleKv>("`SimpleKv`"),
         features_of<presets::Memcached>("`Memcached`"),
         features_of<presets::Bitcask>("`Bitcask`"),
@@ -44,7 +54,6 @@ TEST_CASE("the presets page lists the capabilities of each ready-made store") {
         features_of<presets::RedisCluster>("`RedisCluster`"),
     });
 }
-#undef FROM_README
 
 TEST_CASE("a wrong, missing or leftover row makes the presets page stale") {
     using conformance::with_features;

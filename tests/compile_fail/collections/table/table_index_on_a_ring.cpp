@@ -3,10 +3,12 @@
 #include <kvilt/ring/presets.hpp>
 #include <kvilt/table.hpp>
 
+#include "../../../rings.hpp"
+
 struct Order {
     int user = 0;
     int id = 0;
 };
 using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user>, kvilt::Index<&Order::id>>;
 
-auto refused(kvilt::presets::Cassandra& store) { return Orders::open(store, "orders"); }
+auto refused(documented::ReadmeRing& store) { return Orders::open(store, "orders"); }
