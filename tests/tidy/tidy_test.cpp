@@ -2,6 +2,7 @@
 // repository.
 #include <doctest/doctest.h>
 
+#include "claims_page.hpp"
 #include "guest.hpp"
 #include "include_cycles.hpp"
 #include "lifetimes.hpp"
@@ -296,6 +297,19 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(tidy::check_no_private_name("a.hpp", "namespace placement = kvilt::partition::detail;").size() == 1);
     }
 
+    TEST_CASE("a stale claim, a missing test and a bullet without a row are flagged") {
+        const auto tests = tidy::tests_defined("TEST_CASE(\"a\") {\n    SUBCASE(\"b\") {}\n// TEST_CASE(\"c\")\n");
+        const auto violations = [&](const char* page) {
+            return tidy::check_claims("p.md", page, "Text.\n\n- It is [very\n  fast](x.md) now.\n", tests).size();
+        };
+        CHECK(violations(R"(| "very fast now" | T | "a", "b" |)") == 0);
+        CHECK(violations(R"(| "very fast" | | None: a reason. |)") == 0);
+        CHECK(violations(R"(| "very fast", "small" | T | "a" |)") == 1);
+        CHECK(violations(R"(| "very fast" | T | "a", "c" |)") == 1);
+        CHECK(violations(R"(| "very fast" | T | |)") == 1);
+        CHECK(violations(R"(| "Text" | T | "a" |)") == 1);
+    }
+
     TEST_CASE("links are extracted from a page") {
         CHECK(tidy::links_of("[a](b/c.md) and [d](https://e) and [f](g.md#h), [](auto a) {}") ==
               std::vector<std::string>{"b/c.md", "g.md"});
@@ -584,6 +598,19 @@ TEST_SUITE("the repository follows the rules") {
         const std::size_t code = program.find("#include");
         REQUIRE(code != std::string::npos);
         CHECK(readme.find("```cpp\n" + program.substr(code) + "```\n") != std::string::npos);
+    }
+
+    TEST_CASE("every claim of the README names a test that exists") {
+        std::vector<std::string> tests;
+        for (const File& file : files())
+            if (file.path.starts_with("tests/") && file.is_cpp())
+                for (const std::string& name : tidy::tests_defined(file.text)) tests.push_back(name);
+        const std::string readme = read_file(root / "README.md");
+        expect_none([&](const File& file, std::size_t& checked) {
+            if (file.path != "docs/design/readme_claims.md") return tidy::Violations{};
+            ++checked;
+            return tidy::check_claims(file.path, file.text, readme, tests);
+        });
     }
 
     TEST_CASE("the quick suite uses every preset and every policy that the README lists") {
