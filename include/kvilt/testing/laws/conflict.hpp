@@ -156,7 +156,7 @@ std::string check_later_wins() {
 /// Every triple of samples is joined, so pass at most a few dozen.
 ///
 /// @return An empty string on success; otherwise the violated law.
-template <ConflictPolicy C>
+template <detail::CheckedConflict C>
     requires(C::stamp_bytes != 0)
 std::string check_conflict(const std::vector<detail::OwnedCell>& samples) {
     std::string wrong;
@@ -181,7 +181,7 @@ std::string check_conflict(const std::vector<detail::OwnedCell>& samples) {
 /// policy keeps siblings, that no value is lost or resurrected. A policy without stamps has no laws.
 ///
 /// @return An empty string on success; otherwise the violated law.
-template <ConflictPolicy C>
+template <detail::CheckedConflict C>
     requires(C::stamp_bytes != 0)
 std::string check_conflict(std::uint64_t seed = 1) {
     std::string wrong = detail::check_first_write<C>();

@@ -237,7 +237,7 @@ inline std::string with_seed(std::string wrong, std::uint64_t seed) {
 /// @param key_count The approximate number of distinct keys.
 /// @param changes The number of puts and erases in each phase.
 /// @return An empty string on success; otherwise the violated law and the seed.
-template <MemTablePolicy M>
+template <detail::CheckedMemTable M>
 std::string check_memtable(std::uint64_t seed = 1, std::size_t key_count = 1500, std::size_t changes = 1500) {
     detail::MemTableHarness<M> harness(seed, key_count);
     for (const std::size_t erased : {10U, 10U, 45U, 80U, 45U, 5U, 88U}) {
@@ -259,7 +259,7 @@ std::string check_memtable(std::uint64_t seed = 1, std::size_t key_count = 1500,
 /// inserted before any is erased.
 ///
 /// @return An empty string on success; otherwise the violated law and the seed.
-template <MemTablePolicy M>
+template <detail::CheckedMemTable M>
 std::string check_memtable_memory(std::size_t bytes_max, std::uint64_t seed = 1, std::size_t live = 1000,
                                   std::size_t passing = 100'000) {
     Epochs<typename M::Threads> epochs;

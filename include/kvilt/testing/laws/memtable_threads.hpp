@@ -166,10 +166,14 @@ private:
 /// must see every key that is never erased, and a cursor must return each such key once and in order.
 ///
 /// @return An empty string on success; otherwise the violated law.
-template <MemTablePolicy M>
-    requires M::Threads::many
+template <detail::CheckedMemTable M>
 std::string check_memtable_readers(std::uint64_t seed = 1, std::size_t key_count = 600, std::size_t changes = 50'000) {
-    return detail::with_seed(detail::MemTableReaders<M>(seed, key_count).run(changes), seed);
+    static_assert(M::Threads::many, "kvilt: check_memtable_readers() needs a memtable with threads::Many. For "
+                                    "threads::One, check_memtable() is enough.");
+    if constexpr (M::Threads::many)
+        return detail::with_seed(detail::MemTableReaders<M>(seed, key_count).run(changes), seed);
+    else
+        return {};
 }
 
 } // namespace kvilt::inline KVILT_ABI::testing::laws

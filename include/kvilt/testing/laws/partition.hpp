@@ -198,7 +198,7 @@ inline std::vector<std::string> random_keys(std::uint64_t seed) {
 /// @param seed Seeds the random keys.
 /// @param keys Keys to test in addition to the random ones. Pass keys near your shard boundaries.
 /// @return An empty string on success; otherwise the violated law and the seed.
-template <PartitionPolicy P>
+template <detail::CheckedPartition P>
 std::string check_partition(const typename P::Options& options = {}, std::uint64_t seed = 1,
                             std::vector<std::string> keys = {}) {
     const auto says = [seed](const std::string& law) { return law + " (seed " + std::to_string(seed) + ")"; };

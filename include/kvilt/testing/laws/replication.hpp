@@ -81,7 +81,7 @@ std::string check_level(ConsistencyLevel level, bool offered, const typename R::
 ///
 /// @param options The configuration to test. Call this once for each configuration that changes the plans.
 /// @return An empty string on success; otherwise the violated law and the level.
-template <ReplicationPolicy R>
+template <detail::CheckedReplication R>
     requires(R::kind != ReplicationKind::none)
 std::string check_replication(const typename R::Options& options = {}) {
     using enum ConsistencyLevel;
