@@ -218,7 +218,7 @@ consteval bool is_conflict_policy() {
 ///
 /// - `Result<Cell> write(const Cell* present, Bytes context, const WriteStamp&, RecordKind, Bytes value, std::string&
 ///   scratch)` returns the cell that a put or an erase produces, or `Errc::conflict` to reject the write. The result
-///   may point into `present`, `value` or `scratch`.
+///   may point into `present`, `value` or `scratch`, which is overwritten. A value is any bytes, or empty.
 /// - `constexpr bool needs_current_value` is true if `write()` needs the current cell. It then runs on a replica, under
 ///   that replica's lock, and its result must cover `present`. Otherwise, and for a new key, `present` is null.
 /// - `Cell join(const Cell& a, const Cell& b, std::string& scratch)` merges two cells of the same key. It must be

@@ -171,7 +171,7 @@ namespace kvilt::inline KVILT_ABI::ext {
 ///   head. It returns the previous head, or null. If it throws `std::bad_alloc`, the index must be unchanged.
 /// - `LogRecord* find(Bytes key) const` returns the head for `key`, or null.
 /// - `void replace(LogRecord* head, LogRecord* with)` replaces the current head of a key with another record for that
-///   key. It does not modify the version chain.
+///   key, which is a copy of `head` or the version before it. It does not modify the version chain.
 /// - `void erase(LogRecord* head)` removes the key from the index. It must not throw.
 /// - `std::size_t count() const` returns the number of distinct keys.
 /// - `std::size_t bytes_used() const` returns the memory used by the index, excluding the records.

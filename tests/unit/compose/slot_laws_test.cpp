@@ -75,6 +75,14 @@ struct KeepsKeyViews : archetypes::UnorderedIndex {
     }
     std::map<std::string, Bytes> views{};
 };
+// Harmless if `with` is a copy of `head`, but links a record to itself when a write is rolled back.
+struct RelinksOnReplace : archetypes::UnorderedIndex {
+    using UnorderedIndex::UnorderedIndex;
+    void replace(LogRecord* head, LogRecord* with) {
+        with->set_older(head->older());
+        UnorderedIndex::replace(head, with);
+    }
+};
 struct VisitsTwice : archetypes::UnorderedIndex {
     using UnorderedIndex::UnorderedIndex;
     void for_each(auto&& visit) const { UnorderedIndex::for_each(visit), UnorderedIndex::for_each(visit); }
@@ -103,6 +111,8 @@ enum class Bug {
     forgets_deadline,
     never_erases,
     trusts_sizes,
+    appends_to_scratch,
+    empty_is_erased,
     needs_value
 };
 
@@ -112,6 +122,8 @@ struct Planted : archetypes::Expiring {
     static Result<Cell> write(const Cell* present, Bytes context, WriteStamp by, RecordKind kind, Bytes value,
                               std::string& scratch) {
         if (bug == Bug::forgets_deadline) by.deadline = no_deadline;
+        if (bug == Bug::appends_to_scratch && !scratch.empty()) return Cell{RecordKind::put, scratch, value};
+        if (bug == Bug::empty_is_erased && value.empty()) kind = RecordKind::tombstone;
         return Expiring::write(present, context, by, bug == Bug::never_erases ? RecordKind::put : kind, value, scratch);
     }
     static bool covers(const Cell& a, const Cell& b) {
@@ -178,6 +190,10 @@ TEST_CASE("the laws catch an index that keeps views of freed keys, repeats keys 
     CHECK(index_violation<NeedsNothing, Capability::evicting>().starts_with("bytes_needed() is less than"));
 }
 
+TEST_CASE("the laws catch an index whose replace() breaks a rollback") {
+    CHECK(index_violation<RelinksOnReplace>().starts_with("replace() changes the version chain"));
+}
+
 TEST_CASE("the laws catch stamps that the ring would misread") {
     const auto violation = [](Bug bug) {
         Planted::bug = bug;
@@ -190,6 +206,8 @@ TEST_CASE("the laws catch stamps that the ring would misread") {
     CHECK(violation(Bug::forgets_deadline).starts_with("deadline() does not return WriteStamp::deadline"));
     CHECK(violation(Bug::never_erases).starts_with("an erase does not produce a tombstone"));
     CHECK(violation(Bug::trusts_sizes).starts_with("well_formed() accepts a stamp that is shorter"));
+    CHECK(violation(Bug::appends_to_scratch).starts_with("write() depends on the previous contents of the scratch"));
+    CHECK(violation(Bug::empty_is_erased).starts_with("a put does not store an empty or binary value"));
     CHECK(laws::check_conflict<PrunesValues>().starts_with("pruned() does not keep the values"));
 
     Planted::bug = Bug::needs_value;

@@ -67,9 +67,11 @@ std::string check_cell(const Cell& cell) {
 
 template <ConflictPolicy C>
 std::string check_pair(const Cell& a, const Cell& b) {
-    std::string scratch, other_room, third_room;
+    std::string scratch, other_room, third_room(40, '?');
     const Cell ab = C::join(a, b, scratch);
     if (!same_cell(ab, C::join(b, a, other_room))) return "join is not commutative";
+    if (!same_cell(ab, C::join(a, b, third_room)))
+        return "join() depends on the previous contents of the scratch buffer, which it must overwrite";
     if (!C::well_formed(ab)) return "join() returns a malformed cell";
     if (!lies_in_one(ab.stamp, {a.stamp, b.stamp, scratch}) || !lies_in_one(ab.value, {a.value, b.value, scratch}))
         return "the result of join() points outside its inputs and the scratch buffer";
@@ -116,10 +118,17 @@ std::string check_first_write() {
                         .incarnation = 1,
                         .time = C::needs_current_value ? 7 : 0x7172'7374'f5f6'f7f8U,
                         .deadline = HasDeadlines<C> ? 1'000 : no_deadline};
-    std::string scratch;
+    std::string scratch, used(40, '?');
     const Result<Cell> put = C::write(nullptr, {}, by, RecordKind::put, "value", scratch);
     if (!put || !C::well_formed(*put) || values_of<C>(*put) != std::vector<std::string>{"value"})
         return "the first put of a key does not store its value";
+    if (const Result<Cell> again = C::write(nullptr, {}, by, RecordKind::put, "value", used);
+        !again || !same_cell(*again, *put))
+        return "write() depends on the previous contents of the scratch buffer, which it must overwrite";
+    for (const Bytes value : {Bytes(), Bytes("\0", 1), Bytes("\xff\0\x80", 3)})
+        if (const Result<Cell> other = C::write(nullptr, {}, by, RecordKind::put, value, used);
+            !other || !C::well_formed(*other) || values_of<C>(*other) != std::vector{std::string(value)})
+            return "a put does not store an empty or binary value, such as those of maps and tables";
     if (C::time(*put) != (C::needs_current_value ? 0 : by.time))
         return "time() must return WriteStamp::time, or 0 with needs_current_value";
     if (C::total_order && !C::needs_current_value && !C::context(*put).empty())

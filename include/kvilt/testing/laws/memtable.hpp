@@ -47,8 +47,10 @@ public:
                 former_heads_.push_back(at->second.back());
                 chains_.erase(at);
                 untouched_.erase(key);
-            } else {
+            } else if (choice % 2 == 0) {
                 replace(at->second);
+            } else if (!put_and_roll_back(at->second.back())) {
+                return "replace() changes the version chain";
             }
             if (random_.one_in(64)) epochs_.collect();
         }
@@ -130,6 +132,16 @@ private:
         with->set_older(chain.back()->older());
         index_.replace(chain.back(), with);
         former_heads_.push_back(std::exchange(chain.back(), with));
+    }
+
+    // The engine undoes a failed write by making the previous record the head again.
+    bool put_and_roll_back(LogRecord* head) {
+        const LogRecord* const older = head->older();
+        LogRecord* const record = arena_.record(head->key());
+        index_.put(record);
+        index_.replace(record, head);
+        former_heads_.push_back(record);
+        return head->older() == older;
     }
 
     // Interleaves the lookups of several keys, which finish at different times.
