@@ -61,8 +61,9 @@ std::string describe() {
 ///     log.sync_interval = 10ms
 ///     log.segment_bytes_max = 64 MiB
 ///
-/// The options of a custom policy are included if they are a plain struct or a Boost.Hana Struct. Values that cannot be
-/// printed appear as `?`, and the event hook is omitted. The output is meant for humans, and its format may change.
+/// The options of a custom policy are included if they are a plain struct without a base class, or a Boost.Hana Struct.
+/// Values that cannot be printed appear as `?`, and the event hook is omitted. The output is meant for humans, and its
+/// format may change.
 template <class S>
 std::string describe(const typename S::Options& options) {
     std::string text;
@@ -72,7 +73,7 @@ std::string describe(const typename S::Options& options) {
     boost::hana::for_each(S::policies, [&](auto chosen) {
         using P = typename decltype(chosen)::type;
         const std::string slot(name_of(P::slot));
-        if constexpr (detail::codec::StructWithMembers<typename P::Options>)
+        if constexpr (detail::codec::InspectableStruct<typename P::Options>)
             detail::for_each_field(options.*chosen.options, [&](std::string_view name, const auto& value) {
                 line(slot + "." + std::string(name), value);
             });

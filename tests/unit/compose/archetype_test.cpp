@@ -235,6 +235,13 @@ TEST_CASE("a store checks the options that it reads, even if their policy does n
     CHECK(Composition::validate({.partition = {.nodes = {{}, {}, {.capacity = 0}}}}).error() == Errc::invalid_option);
 }
 
+TEST_CASE("describe() accepts options that derive from other options") {
+    struct Options : memtable::Options {
+        std::size_t reserved = 0;
+    };
+    CHECK(compose::detail::option_text("memtable", Options()) == "?");
+}
+
 TEST_CASE("a read spreads the tombstone of an expired value as far as an erase, even if its plan has no write-back") {
     const ReadPlan plan = Quorums::read_plan(ConsistencyLevel::standard, {}).value();
     REQUIRE(plan.write_back_needed == 0);

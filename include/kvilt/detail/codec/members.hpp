@@ -37,6 +37,18 @@ concept OversizedStruct = UndescribedStruct<T> && !PlainStruct<T>;
 template <class T>
 concept StructWithMembers = std::default_initializable<T> && (DescribedStruct<T> || PlainStruct<T>);
 
+template <class T>
+struct AnyBaseOf {
+    template <class Base>
+        requires(std::is_base_of_v<Base, T> && !std::same_as<Base, T>)
+    operator Base() const;
+};
+
+// Excludes aggregates with a base class, for which a structured binding is usually a hard error. For code that can do
+// without the fields.
+template <class T>
+concept InspectableStruct = StructWithMembers<T> && (DescribedStruct<T> || !requires { T{AnyBaseOf<T>()}; });
+
 // Calls visit(field) for each field of a const or non-const object.
 template <class T, class Visitor>
 constexpr void for_each_member(T& object, Visitor visit) {

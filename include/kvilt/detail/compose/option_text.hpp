@@ -88,7 +88,7 @@ std::string option_text(std::string_view name, const T& value) {
     } else if constexpr (requires { value.begin() != value.end(); }) {
         for (const auto& element : value) add(option_text(name, element));
         return "[" + parts + "]";
-    } else if constexpr (codec::StructWithMembers<T>) {
+    } else if constexpr (codec::InspectableStruct<T>) {
         for_each_field(value, [&](std::string_view field, const auto& part) {
             add(std::string(field) + " = " + option_text(field, part));
         });
