@@ -134,6 +134,8 @@ struct Composition {
         if constexpr (requires { options.replication.slow_disks.validate(); })
             KVILT_TRY(options.replication.slow_disks.validate());
         KVILT_TRY(detail::check_nodes<P>(options.partition, R::replication_factor));
+        if constexpr (!detail::BuiltInMap<typename P::Map>)
+            KVILT_TRY(detail::check_custom_map<P>(options.partition, R::replication_factor));
         if constexpr (detail::sites_of<R> > 1)
             KVILT_TRY(
                 R::check_sites(options.replication, typename P::Map(options.partition, R::replication_factor).nodes()));

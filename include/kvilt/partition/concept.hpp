@@ -7,8 +7,11 @@
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/node_id.hpp>
 #include <kvilt/core/policy.hpp>
+#include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/partition/topology.hpp>
 
+#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -118,12 +121,16 @@ consteval bool is_partition_policy() {
 /// **Optional members of `Map`**
 ///
 /// - `std::vector<double> shard_sizes() const` lets nodes join and leave a ring. It returns the expected fraction of
-///   all keys in each shard, or an empty vector if the shards are equal. The map never sees the new nodes: it decides
-///   the initial placement only, after which the ring moves whole shards and records where they are.
+///   all keys in each shard, or an empty vector if the shards are equal. The fractions add up to 1. The map never sees
+///   the new nodes: it decides the initial placement only, after which the ring moves whole shards and records where
+///   they are.
 /// - `static Bytes partition_key(Bytes key)` returns the part of a key that alone determines its shard. On a ring with
 ///   leaders, a batch or transaction can then use all keys that have this part in common.
 ///
 /// Only partition::Range can split shards, and only partition::Slots can change the replication factor.
+///
+/// Opening a store fails with `Errc::invalid_option` if the map names shards or nodes that do not exist, or if its
+/// `shard_sizes()` are invalid. If `shard_of()` returns a shard that does not exist later on, the process aborts.
 ///
 /// To test a policy, use the checks in `<kvilt/testing/laws/partition.hpp>`. docs/policies/partition.md has a complete
 /// example.
@@ -164,6 +171,69 @@ Result<void> check_nodes(const typename P::Options& options, std::size_t replica
     if (count >= replication_factor) return {};
     return refuse(std::to_string(replication_factor) + " replicas of each key need as many nodes, but there are " +
                   std::to_string(count) + ": add nodes, or leave .nodes out");
+}
+
+// The built-in maps are known to obey the laws, so they do not pay for the checks below.
+template <class Map>
+concept BuiltInMap = std::same_as<typename Map::BuiltIn, Map>;
+
+// Returns the law that shard_sizes() breaks, or null.
+template <class Map>
+const char* shard_sizes_violation(const Map& map) {
+    if constexpr (requires { map.shard_sizes(); }) {
+        const std::vector<double> sizes = map.shard_sizes();
+        if (sizes.empty()) return nullptr;
+        if (sizes.size() != map.shards()) return "shard_sizes() is neither empty nor has one size for each shard";
+        double sum = 0;
+        for (const double size : sizes) sum += size < 0 ? 2 : size;
+        if (!(sum > 0.99 && sum < 1.01)) return "shard_sizes() are not fractions that add up to 1";
+    }
+    return nullptr;
+}
+
+// Checks the numbers that a store uses as indexes. Returns the law that is broken, or null.
+template <class Map>
+const char* bounds_violation(const Map& map, std::size_t replication_factor) {
+    const std::size_t nodes = map.nodes().size();
+    if (map.shards() == 0) return "the map has no shards";
+    if (nodes < replication_factor) return "there are fewer nodes than replicas";
+    for (const Bytes key : {Bytes(), map_catalogue_key})
+        if (map.shard_of(key) >= map.shards())
+            return "the empty key, or a key that starts with 0xFF, is placed in a shard that does not exist";
+    std::vector<NodeId> order;
+    for (ShardId shard = 0; shard < map.shards(); ++shard) {
+        if (map.owner(shard).number >= nodes) return "a shard is owned by a node that does not exist";
+        if (replication_factor == 1) continue;
+        map.preference_list(shard, order);
+        bool valid = order.size() >= replication_factor && order.size() <= nodes;
+        for (auto node = order.begin(); valid && node != order.end(); ++node)
+            valid = node->number < nodes && (static_cast<std::size_t>(node - order.begin()) >= replication_factor ||
+                                             std::find(order.begin(), node, *node) == node);
+        if (!valid) return "the preference list of a shard does not contain every node once";
+    }
+    return detail::shard_sizes_violation(map);
+}
+
+/// Checks that the map that a custom policy builds from `options` is safe to use.
+///
+/// @retval Errc::invalid_option The map breaks a law of PartitionPolicy.
+template <PartitionPolicy P>
+Result<void> check_custom_map(const typename P::Options& options, std::size_t replication_factor) {
+    const char* const law = detail::bounds_violation(typename P::Map(options, replication_factor), replication_factor);
+    if (law == nullptr) return {};
+    return failure(Errc::invalid_option, "open",
+                   std::string(P::name) + ": " + law + "; test the policy with testing::laws::check_partition()");
+}
+
+// Returns the shard of a stored key. No check of a custom map can try every key, and the callers index arrays with the
+// result. Choosing another shard instead would lose the key once the map has been corrected.
+template <class Map>
+[[KVILT_ALWAYS_INLINE]] inline ShardId shard_of_key(const Map& map, Bytes key) {
+    const ShardId shard = map.shard_of(placed_part(key));
+    if constexpr (!BuiltInMap<Map>)
+        if (shard >= map.shards())
+            assertion_failed("shard_of(key) < shards() in a custom partition policy", __FILE__, __LINE__);
+    return shard;
 }
 
 } // namespace detail

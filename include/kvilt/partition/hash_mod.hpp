@@ -53,6 +53,8 @@ struct HashMod {
     /// Maps keys to shards by hash, and shards to nodes in round-robin order.
     class Map {
     public:
+        /// Exempts this class, but not those that derive from it, from the checks of custom maps.
+        using BuiltIn = Map;
         /// Hashing does not preserve key order.
         static constexpr bool ordered = false;
 

@@ -55,6 +55,8 @@ struct Range {
     /// Maps keys to shards by searching the split points.
     class Map {
     public:
+        /// Exempts this class, but not those that derive from it, from the checks of custom maps.
+        using BuiltIn = Map;
         /// The shards defined by the options are numbered in key order.
         static constexpr bool ordered = true;
 

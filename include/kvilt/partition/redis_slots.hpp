@@ -80,6 +80,8 @@ struct RedisSlots {
     /// Maps keys to Redis hash slots, and ranges of slots to nodes.
     class Map {
     public:
+        /// Exempts this class, but not those that derive from it, from the checks of custom maps.
+        using BuiltIn = Map;
         /// Hashing does not preserve key order.
         static constexpr bool ordered = false;
 

@@ -103,6 +103,8 @@ struct Ring {
     /// The hash ring. Each point defines one shard, which covers the hashes since the previous point.
     class Map {
     public:
+        /// Exempts this class, but not those that derive from it, from the checks of custom maps.
+        using BuiltIn = Map;
         /// Hashing does not preserve key order.
         static constexpr bool ordered = false;
 

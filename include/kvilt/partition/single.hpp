@@ -40,6 +40,8 @@ struct Single {
     /// Maps every key to shard 0, which node 0 owns.
     class Map {
     public:
+        /// Exempts this class, but not those that derive from it, from the checks of custom maps.
+        using BuiltIn = Map;
         /// A single shard trivially preserves key order.
         static constexpr bool ordered = true;
 

@@ -50,6 +50,8 @@ struct Slots {
     /// Maps keys to slots by hash, and slots to nodes through a table.
     class Map {
     public:
+        /// Exempts this class, but not those that derive from it, from the checks of custom maps.
+        using BuiltIn = Map;
         /// Hashing does not preserve key order.
         static constexpr bool ordered = false;
 

@@ -235,6 +235,16 @@ TEST_CASE("a store checks the options that it reads, even if their policy does n
     CHECK(Composition::validate({.partition = {.nodes = {{}, {}, {.capacity = 0}}}}).error() == Errc::invalid_option);
 }
 
+TEST_CASE("a store checks the map of a custom partition policy") {
+    struct Empty : archetypes::MovableMap {
+        using MovableMap::MovableMap;
+        std::size_t shards() const { return 0; }
+    };
+    using Composition =
+        compose::Composition<Ordered, log::None, table::None, archetypes::Partition<Empty>, Quorums, Stamped>;
+    CHECK(Composition::validate({}).error().message().contains("archetype: the map has no shards"));
+}
+
 TEST_CASE("describe() accepts options that derive from other options") {
     struct Options : memtable::Options {
         std::size_t reserved = 0;

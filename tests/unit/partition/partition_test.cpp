@@ -61,6 +61,10 @@ std::string violation_of(const CorrectPolicy::Options& options = {.nodes = 3}) {
 struct CorrectMap : CorrectPolicy::Map {
     using CorrectPolicy::Map::Map;
 };
+struct NoShards : CorrectMap {
+    using CorrectMap::CorrectMap;
+    std::size_t shards() const { return 0; }
+};
 struct OwnerOutOfRange : CorrectMap {
     using CorrectMap::CorrectMap;
     NodeId owner(ShardId) const { return NodeId{3}; }
@@ -231,6 +235,24 @@ TEST_CASE("the laws catch a map that misuses its options, or misreports its layo
     CHECK(violation_of<SizesOfOne<4>>().starts_with("shard_sizes() are not fractions"));
     CHECK(violation_of<SplitsPartitions>().starts_with("a key is in another shard than its partition_key()"));
     CHECK(violation_of<ForgetsRows>().starts_with("a key is placed in a shard that does not exist"));
+}
+
+TEST_CASE("a custom map that would make a store index out of bounds is refused") {
+    static_assert(kvilt::detail::BuiltInMap<CorrectPolicy::Map> && !kvilt::detail::BuiltInMap<CorrectMap>);
+    const auto refused = []<class Map>(std::type_identity<Map>, const CorrectPolicy::Options& options = {.nodes = 3}) {
+        const auto valid = kvilt::detail::check_custom_map<BrokenPolicy<Map>>(options, 3);
+        return valid ? "" : valid.error().message();
+    };
+    using std::type_identity;
+    CHECK(refused(type_identity<CorrectMap>()) == "");
+    CHECK(refused(type_identity<NoShards>()).contains("the map has no shards"));
+    CHECK(refused(type_identity<TooFewNodes>(), {.shards = 1}).contains("fewer nodes than replicas"));
+    CHECK(refused(type_identity<ForgetsRows>()).contains("a shard that does not exist"));
+    CHECK(refused(type_identity<OwnerOutOfRange>()).contains("a node that does not exist"));
+    CHECK(refused(type_identity<NodeTwice>()).contains("every node once"));
+    CHECK(refused(type_identity<NodeMissing>()).contains("every node once"));
+    CHECK(refused(type_identity<SizesOfOne<1>>()).contains("one size for each shard"));
+    CHECK(refused(type_identity<SizesOfOne<4>>()).contains("add up to 1"));
 }
 
 TEST_CASE("replica placement prefers new sites then new racks then the fewest replicas") {

@@ -189,7 +189,7 @@ public:
     }
 
     std::size_t shard_count() const noexcept { return shards_.size(); }
-    std::size_t shard_index(Bytes key) const { return map_.owner(map_.shard_of(placed_part(key))).number; }
+    std::size_t shard_index(Bytes key) const { return map_.owner(detail::shard_of_key(map_, key)).number; }
     ShardCursor shard_cursor(std::size_t shard, Range range, ReadAt<ReadPoint> at) const {
         return shards_[shard]->cursor(std::move(range), in_shard(at, shard), KeySpace::all);
     }

@@ -117,7 +117,7 @@ public:
 
     const Map& map() const noexcept { return map_; }
     std::size_t shards() const noexcept { return map_.shards(); } // a constant for most partition policies
-    ShardId shard_of(Bytes key) const { return map_.shard_of(placed_part(key)); }
+    ShardId shard_of(Bytes key) const { return detail::shard_of_key(map_, key); }
 
     // Returns the prefix number of the shard's stored keys.
     ShardId stored_number(ShardId shard) const noexcept { return stored_shards_.number(shard); }
