@@ -126,6 +126,16 @@ struct LayoutWithoutNodes : CorrectMap {
     using CorrectMap::CorrectMap;
     std::string layout() const { return std::to_string(shards()); }
 };
+struct LayoutWithoutShards : CorrectMap {
+    using CorrectMap::CorrectMap;
+    std::string layout() const { return partition::Topology(nodes(), 1, 1).layout(); }
+};
+struct LayoutWithoutSplits : partition::Range {
+    struct Map : Range::Map {
+        using Range::Map::Map;
+        std::string layout() const { return std::to_string(shards()) + partition::Topology(nodes(), 1, 1).layout(); }
+    };
+};
 struct LayoutWithDirectory : CorrectMap {
     using CorrectMap::CorrectMap;
     std::string layout() const { return CorrectMap::layout() + nodes()[NodeId{0}].directory; }
@@ -217,7 +227,8 @@ TEST_CASE("the laws catch wrong owners as well as wrong orders and replicas") {
     CHECK(violation_of<OwnerNotFirst>().starts_with("the preference list of a shard does not begin with its owner"));
     CHECK(violation_of<NodeTwice>().starts_with("the preference list of a shard does not contain every node once"));
     CHECK(violation_of<NodeMissing>().starts_with("the preference list of a shard does not contain every node once"));
-    CHECK(violation_of<AppendsToOrder>().starts_with("a shard's preference list is not deterministic"));
+    CHECK(violation_of<AppendsToOrder>().starts_with("preference_list() appends to its argument"));
+    CHECK(violation_of<IgnoresSites>().contains("too few racks, with three nodes in two racks"));
     CHECK(violation_of<Unstable>().starts_with("identical options produce different layouts"));
     CHECK(violation_of<IgnoresSites>({.nodes = spread_out()})
               .starts_with("the replicas of a shard are on too few sites"));
@@ -229,6 +240,9 @@ TEST_CASE("the laws catch wrong owners as well as wrong orders and replicas") {
 TEST_CASE("the laws catch a map that misuses its options, or misreports its layout, sizes or partition keys") {
     CHECK(violation_of<IgnoresNodes>().starts_with("nodes() differs from options.nodes"));
     CHECK(violation_of<LayoutWithoutNodes>().starts_with("other nodes change the placement, but not the layout"));
+    CHECK(violation_of<LayoutWithoutShards>().starts_with("other options change the placement, but not the layout"));
+    CHECK(laws::check_partition<LayoutWithoutSplits>({.splits = {"b", "c"}}, seed(), {"b"})
+              .starts_with("other options change the placement, but not the layout"));
     CHECK(violation_of<LayoutWithDirectory>().starts_with("the layout depends on a node's directory"));
     CHECK(violation_of<KeepsOptions>({.shards = 7}).starts_with("the map keeps a reference to its options"));
     CHECK(violation_of<SizesOfOne<1>>().starts_with("shard_sizes() is neither empty nor"));

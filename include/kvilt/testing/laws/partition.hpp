@@ -4,12 +4,13 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/detail/codec/members.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/partition/concept.hpp>
 #include <kvilt/testing/detail/namespaces.hpp>
 
 #include <algorithm>
-#include <numeric>
+#include <limits>
 #include <set>
 #include <string>
 #include <utility>
@@ -18,6 +19,35 @@
 namespace kvilt::inline KVILT_ABI::testing::laws {
 
 namespace detail {
+
+template <class T>
+inline constexpr bool is_vector = false;
+template <class T>
+inline constexpr bool is_vector<std::vector<T>> = !std::same_as<T, bool>;
+
+// Makes one small change to `value` at a time, calls test(), and undoes the change. Skips types that it does not know.
+template <class T>
+void for_each_variation(T& value, const auto& test) {
+    [[maybe_unused]] const auto test_with = [&](auto other) {
+        std::swap(value, other);
+        test();
+        std::swap(value, other);
+    };
+    if constexpr (std::is_const_v<T>) {
+        return;
+    } else if constexpr (std::same_as<T, bool>) {
+        test_with(!value);
+    } else if constexpr (std::is_arithmetic_v<T>) {
+        test_with(static_cast<T>(value < std::numeric_limits<T>::max() ? value + 1 : value - 1));
+    } else if constexpr (std::same_as<T, std::string>) {
+        test_with(value + "~");
+    } else if constexpr (is_vector<T>) {
+        if (value.size() > 1) test_with(T(value.rbegin(), value.rend()));
+        if (!value.empty()) detail::for_each_variation(value.front(), test);
+    } else if constexpr (kvilt::detail::codec::InspectableStruct<T>) {
+        kvilt::detail::codec::for_each_member(value, [&](auto& field) { detail::for_each_variation(field, test); });
+    }
+}
 
 // Checks a policy's partition map and compares it with a second map built from the same options. Each function returns
 // the violated law, or an empty string.
@@ -31,12 +61,24 @@ public:
         if (std::string violation = check_schema(); !violation.empty()) return violation;
         if (std::string violation = check_keys(sorted_keys); !violation.empty()) return violation;
         if (std::string violation = check_shards(seed); !violation.empty()) return violation;
-        if (std::string violation = check_sizes(); !violation.empty()) return violation;
-        if (copies_ == 2 || map_.nodes().size() == 1) // it builds several maps, so once is enough
+        if (const char* const violation = detail::shard_sizes_violation(map_)) return violation;
+        if (copies_ == 2 || map_.nodes().size() == 1) { // these build several maps, so once is enough
             if (std::string violation = check_layout(); !violation.empty()) return violation;
+            if (!layout_covers_options(sorted_keys)) return "other options change the placement, but not the layout";
+        }
         options_ = {};
         const bool is_unchanged = check_schema().empty() && check_keys(sorted_keys).empty();
         return is_unchanged ? "" : "the map keeps a reference to its options";
+    }
+
+    // Checks every shard if there are only a few, and a random sample otherwise.
+    std::string check_shards(std::uint64_t seed) const {
+        constexpr std::size_t tried = 256;
+        for (std::size_t n = 0; n < std::min(tried, map_.shards()); ++n) {
+            const std::size_t shard = map_.shards() <= tried ? n : mix(seed, n) % (map_.shards() - 1);
+            if (std::string violation = check_shard(static_cast<ShardId>(shard)); !violation.empty()) return violation;
+        }
+        return {};
     }
 
 private:
@@ -76,18 +118,6 @@ private:
         return {};
     }
 
-    std::string check_sizes() const {
-        if constexpr (requires { map_.shard_sizes(); }) {
-            const std::vector<double> sizes = map_.shard_sizes();
-            if (sizes.empty()) return {};
-            if (sizes.size() != map_.shards()) return "shard_sizes() is neither empty nor has one size for each shard";
-            const double sum = std::accumulate(sizes.begin(), sizes.end(), 0.0);
-            if (*std::min_element(sizes.begin(), sizes.end()) < 0 || !(sum > 0.99 && sum < 1.01))
-                return "shard_sizes() are not fractions that add up to 1";
-        }
-        return {};
-    }
-
     // Varies the nodes. The layout must change if the placement does, but not because of a directory.
     std::string check_layout() const {
         enum Change { directory, count, capacity, rack };
@@ -108,6 +138,20 @@ private:
         return {};
     }
 
+    // Varies the other options. With the same layout, a store would open and then look for keys in the wrong place.
+    bool layout_covers_options(const std::vector<std::string>& keys) const {
+        typename P::Options options = options_;
+        bool covers = true;
+        detail::for_each_variation(options, [&] {
+            if (!covers || !P::validate(options)) return;
+            const Map other(options, copies_);
+            if (other.layout() != map_.layout()) return;
+            const auto stays = [&](const std::string& key) { return other.shard_of(key) == map_.shard_of(key); };
+            covers = places_alike(other) && std::all_of(keys.begin(), keys.end(), stays);
+        });
+        return covers;
+    }
+
     bool places_alike(const Map& other) const {
         bool alike = other.shards() == map_.shards();
         std::vector<NodeId> order, other_order;
@@ -117,16 +161,6 @@ private:
             alike = order == other_order;
         }
         return alike;
-    }
-
-    // Checks every shard if there are only a few, and a random sample otherwise.
-    std::string check_shards(std::uint64_t seed) const {
-        constexpr std::size_t tried = 256;
-        for (std::size_t n = 0; n < std::min(tried, map_.shards()); ++n) {
-            const std::size_t shard = map_.shards() <= tried ? n : mix(seed, n) % (map_.shards() - 1);
-            if (std::string violation = check_shard(static_cast<ShardId>(shard)); !violation.empty()) return violation;
-        }
-        return {};
     }
 
     std::string check_shard(ShardId shard) const {
@@ -141,6 +175,7 @@ private:
         map_.preference_list(shard, order);
         std::vector<NodeId> other;
         twin_.preference_list(shard, other);
+        if (order.size() > other.size()) return "preference_list() appends to its argument instead of replacing it";
         if (order != other) return "a shard's preference list is not deterministic";
         if (order.empty() || order.front() != owner)
             return "the preference list of a shard does not begin with its owner";
@@ -194,6 +229,9 @@ inline std::vector<std::string> random_keys(std::uint64_t seed) {
 
 /// Checks the partition policy `P` with a replication factor of 1, and also with 2 and 3 if there are enough nodes.
 ///
+/// It also tries other nodes, and small changes to the numbers, strings and vectors in `options` that `P::validate()`
+/// accepts. The layout must change whenever the placement does. Options with a base class are not varied.
+///
 /// @param options The configuration to test.
 /// @param seed Seeds the random keys.
 /// @param keys Keys to test in addition to the random ones. Pass keys near your shard boundaries.
@@ -212,7 +250,11 @@ std::string check_partition(const typename P::Options& options = {}, std::uint64
         const std::string violation = detail::PartitionHarness<P>(options, copies).check(keys, seed);
         if (!violation.empty()) return says(violation);
     }
-    return {};
+    typename P::Options in_racks = options;
+    in_racks.nodes = NodeList{{.rack = "a"}, {.rack = "a"}, {.rack = "b"}};
+    if (!P::validate(in_racks)) return {};
+    const std::string violation = detail::PartitionHarness<P>(in_racks, 2).check_shards(seed);
+    return violation.empty() ? violation : says(violation + ", with three nodes in two racks");
 }
 
 } // namespace kvilt::inline KVILT_ABI::testing::laws
