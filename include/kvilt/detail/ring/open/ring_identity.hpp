@@ -100,9 +100,8 @@ public:
     Result<void> load(NodeId node, engine::Engine<P>& engine, const std::string& directory) {
         own_generations_[node.number] = 0;
         std::optional<RingRecord> stored;
-        KVILT_TRY_ASSIGN(there, NodeMetadata<P>(engine).view(name, [&](Bytes encoded) {
-            stored = RingRecord::decode(encoded, initial_nodes_);
-        }));
+        KVILT_TRY_ASSIGN(
+            there, NodeMetadata<P>(engine).view(name, [&](Bytes encoded) { stored = RingRecord::decode(encoded, 1); }));
         if (!there) return {};
         return adopt(node, stored, directory);
     }
@@ -111,7 +110,7 @@ public:
     Result<void> load_salvaged(NodeId node, Bytes encoded, const std::string& directory) {
         own_generations_[node.number] = 0;
         if (encoded.empty()) return {};
-        auto stored = RingRecord::decode(encoded, initial_nodes_);
+        auto stored = RingRecord::decode(encoded, 1);
         return adopt(node, stored, directory);
     }
 
@@ -203,6 +202,11 @@ private:
                                std::to_string(node.number) +
                                ": mount the disks at their original paths, and list the directories in the order used "
                                "when the ring was created");
+        if (stored->generations.size() < initial_nodes_) // a custom partition layout may omit the nodes
+            return failure(Errc::incompatible, "open node",
+                           directory + " belongs to a ring of " + std::to_string(stored->generations.size()) +
+                               " nodes, but the options give " + std::to_string(initial_nodes_) +
+                               ": restore the original .nodes, and add nodes with join() while the store is open");
         if (replication_factor_can_change_) current_.copies = stored->copies;
         if (stored->copies != current_.copies) return refuse_copies(directory, stored->copies, current_.copies);
         if (stored->moves_weighted_shards) set_moves_weighted_shards();
