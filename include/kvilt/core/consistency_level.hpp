@@ -64,6 +64,8 @@ template <ConsistencyLevel L>
 struct Tag {
     /// The level that this tag selects.
     static constexpr ConsistencyLevel value = L;
+    /// Lets the tag stand in an option, as in `{.level = level::one}`. That level is checked at run time.
+    constexpr operator ConsistencyLevel() const noexcept { return L; }
 };
 
 /// Waits for any one replica.

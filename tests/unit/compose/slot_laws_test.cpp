@@ -18,6 +18,8 @@ namespace {
 
 // ---- replication
 
+static_assert(ReadOptions{.level = level::one}.level == ConsistencyLevel::one);
+
 using Linearizable = replication::Quorum<3, 2, 2, QuorumMode::linearizable>;
 using Change = void (*)(WritePlan&, ReadPlan&);
 
