@@ -120,7 +120,7 @@ namespace ext {
 ///    File::sync() must not overlap, because the operating system reports an error to only one of them.
 /// 4. Every error of the file must be returned. After a failed `flush()`, the writer must still hold the bytes, because
 ///    the call may be repeated. A failed `append()` or `sync()` makes the store read-only until it is resumed, and the
-///    library then writes the segment to a new file.
+///    library then writes the segment to a new file. An exception from these three members counts as an error.
 ///
 /// Test a policy with testing::laws::check_log() and testing::laws::check_log_crashes(). docs/policies/log.md walks
 /// through an example.

@@ -264,7 +264,8 @@ namespace kvilt::inline KVILT_ABI::ext {
 ///
 /// A cursor must return exactly the records that were added, including their kinds and stamps, and must pass on the
 /// errors of TableInput::read(). After an error or beyond an end, its next call is a seek. The arguments of the
-/// constructors and of `open()` outlive the new object, but the bytes of an added record do not outlive the call.
+/// constructors and of `open()` outlive the new object, but the bytes of an added record do not outlive the call. An
+/// exception counts as an error: the Error of a kvilt::Exception, or else Errc::io.
 ///
 /// The store does the rest: it names, checksums, syncs, verifies, backs up and deletes the files, and decides which
 /// records snapshots, range tombstones and TTLs still need. TableExtensions lists the optional members. Bulk loads and

@@ -4,6 +4,8 @@
 
 #include <doctest/doctest.h>
 
+#include <cerrno>
+
 namespace {
 
 using namespace kvilt;
@@ -19,7 +21,8 @@ enum class WriterBug {
     forgets_after_error,
     overflows,
     reorders_large_frame,
-    holds_back
+    holds_back,
+    throws_errors
 };
 WriterBug writer_bug = WriterBug::none;
 
@@ -49,6 +52,7 @@ public:
 protected:
     Result<void> write() {
         const auto written = held_.empty() ? Result<void>() : file_.write_at(offset_, held_);
+        if (writer_bug == WriterBug::throws_errors) written.value();
         if (written || writer_bug == WriterBug::hides_write_error || writer_bug == WriterBug::forgets_after_error)
             offset_ += std::exchange(held_, {}).size();
         return writer_bug == WriterBug::hides_write_error ? Result<void>() : written;
@@ -99,6 +103,20 @@ TEST_CASE("the log laws accept a correct writer and find each bug in one that bu
         CHECK_MESSAGE(violation_with<PlantedBuffering>(bug).ends_with(" failed"), static_cast<int>(bug));
     for (const WriterBug bug : {overflows, reorders_large_frame})
         CHECK_MESSAGE(violation_with<PlantedBuffering>(bug).ends_with("a long run of appends"), static_cast<int>(bug));
+}
+
+TEST_CASE("an exception from a log policy keeps its cause") {
+    writer_bug = WriterBug::throws_errors;
+    MemoryWorld world;
+    world.files().create_directory("log").value();
+    using Log = kvilt::detail::LogOf<PlantedBuffering>;
+    const auto wal = Log::open({.environment = world.environment(), .directory = "log", .identity = 7}, {}).value();
+    wal->finish_recovery(wal->scan({}).value()).value();
+    wal->rotate(0).value();
+    world.inject({.kind = CallKind::write, .call = 1, .os_code = EIO});
+    const Error error = wal->sync().error();
+    CHECK(error == Errc::io);
+    CHECK(error.os_code == EIO);
 }
 
 TEST_CASE("the log laws check the writer of a policy that maps its files") {

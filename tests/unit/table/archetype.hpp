@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -16,13 +17,18 @@ using namespace kvilt::ext;
 
 enum class Without { nothing, add, finish, open, seek, seek_last, next, previous, record };
 
+// Lets tests plant bugs without compiling another store. The hooks may also throw.
+inline std::function<void(Record&)> before_write;
+inline std::function<void()> after_move;
+
 // The file is a list of records, which the reader loads whole.
 struct Contents {
     struct Head {
         std::uint64_t kind, sequence, key, stamp, value;
     };
 
-    static void write(TableOutput& to, const Record& record) {
+    static void write(TableOutput& to, Record record) {
+        if (before_write) before_write(record);
         const auto& [kind, stamp, value] = record.cell;
         const Head head{std::uint64_t(kind), record.sequence, record.key.size(), stamp.size(), value.size()};
         for (const Bytes part : {Bytes(reinterpret_cast<const char*>(&head), sizeof head), record.key, stamp, value})
@@ -107,7 +113,11 @@ struct Archetype {
         }
 
     private:
-        Result<void> move_to(std::size_t at) { return at_ = at, Result<void>(); }
+        Result<void> move_to(std::size_t at) {
+            at_ = at;
+            if (after_move) after_move();
+            return {};
+        }
 
         const Contents& contents_;
         std::size_t at_ = 0;

@@ -15,6 +15,7 @@
 #include "../../../examples/extending/sorted_file.hpp"
 #include "../../from_environment.hpp"
 #include "archetype.hpp"
+#include <stdexcept>
 
 namespace {
 
@@ -208,6 +209,34 @@ TEST_CASE("a sharded store with a custom table policy supports every call, TTLs 
     Database database = std::move(store);
     CHECK(database.get(key_of(1000)).value() == "lasting");
     CHECK(BulkLoad(database).commit().error() == Errc::invalid_argument);
+}
+
+TEST_CASE("a scan does not continue past an exception from a table policy") {
+    MemoryWorld world;
+    Single store = Single::open("/store", {}, world.environment()).value();
+    fill(store, 10);
+    auto cursor = store.cursor(all());
+    CHECK(cursor.next().value());
+    after_move = [] { throw std::bad_alloc(); };
+    CHECK(cursor.next().error() == Errc::io);
+    after_move = [] { Result<void>(failure(Errc::corruption, "read")).value(); };
+    CHECK(store.get(key_of(1)).error() == Errc::corruption);
+    after_move = {};
+    CHECK_FALSE(cursor.next().has_value());
+    CHECK(store.get(key_of(1)).value() == value_of(1));
+}
+
+TEST_CASE("an exception from a table policy in a background flush is reported") {
+    MemoryWorld world;
+    const Sharded::Options options{.memtable = {.bytes_max = 64_KiB}, .partition = {.shards = 1}};
+    Sharded store = Sharded::open("/store", options, world.environment()).value();
+    before_write = [](Record&) { throw std::runtime_error("no codec"); };
+    for (int n = 0; n < 400; ++n) CHECK(store.put(key_of(n), value_of(n)).has_value());
+    world.run_pending();
+    before_write = {};
+    CHECK(store.stats().last_error.contains("no codec"));
+    store.flush().value();
+    CHECK(store.stats().sstable_entries == 400);
 }
 
 TEST_CASE("a ring with a custom table policy repairs damaged nodes") {

@@ -107,7 +107,8 @@ struct LogSegment {
         if (capacity - at < Frame::header_bytes) return;
         char* const frame = memory.data() + at;
         seal_frame(frame, identity, {number, at}, synced, FrameKind::records, 0);
-        if (memory.appends() && writer.flush()) static_cast<void>(file->write_at(at, {frame, Frame::header_bytes}));
+        if (memory.appends() && without_throwing([this] { return writer.flush(); }))
+            static_cast<void>(file->write_at(at, {frame, Frame::header_bytes}));
     }
 
     // Rewrites recovered bytes so that the next sync covers them. After a failed sync, they may exist only as clean

@@ -2,9 +2,8 @@
 // docs/formats/log.md
 #pragma once
 
+#include <kvilt/detail/core/call_policy.hpp>
 #include <kvilt/detail/core/containers/pages.hpp>
-#include <kvilt/detail/core/exceptions.hpp>
-#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/log/concept.hpp>
 
@@ -43,7 +42,7 @@ find_unused_files(const LogContext& context, const std::vector<std::string>& nam
 template <class Write>
 Result<void> without_throwing(Write write) noexcept {
     KVILT_TRY_BLOCK { return write(); }
-    KVILT_CATCH(...) { return failure(Errc::full, "write log", {}, os::no_memory); }
+    KVILT_CATCH(...) { return caught_error("write log", Errc::full); }
 }
 
 // The suffix of a temporary file that will replace a segment's file.

@@ -1,6 +1,7 @@
 // An open file of a custom table policy, and a cursor over it.
 #pragma once
 
+#include <kvilt/detail/core/call_policy.hpp>
 #include <kvilt/detail/table/erased_files.hpp>
 #include <kvilt/detail/table/table_files.hpp>
 #include <kvilt/table/file_access.hpp>
@@ -38,7 +39,8 @@ public:
             pages->header.number != static_cast<std::uint32_t>(listed.number))
             return sstable::PagedFile::corruption(path, "the header or the size does not match the manifest");
         auto opened = std::make_shared<CustomFile>(directory.context(), listed, std::move(*file), std::move(*pages));
-        KVILT_TRY_ASSIGN(reader, Policy::Reader::open(std::as_const(opened->input_), options));
+        const auto open_reader = [&] { return Policy::Reader::open(std::as_const(opened->input_), options); };
+        KVILT_TRY_ASSIGN(reader, detail::call_policy("open SSTable", open_reader));
         opened->reader_ = std::move(reader);
         return opened;
     }
@@ -64,6 +66,32 @@ public:
 
     Result<bool> find(Bytes key, Sequence at, CustomFound& found) const {
         if (listed_.sequence_lowest > at || !may_contain(key)) return false;
+        return detail::call_policy("read SSTable", [&] { return look_up(key, at, found); });
+    }
+
+    Result<std::uint64_t> approximate_size(const Range& range) const {
+        if (listed_.key_last < range.from || !range.before_end(listed_.key_first)) return 0;
+        if (range.from <= listed_.key_first && range.before_end(listed_.key_last)) return listed_.bytes;
+        return detail::call_policy("read SSTable", [&] { return measure(range); });
+    }
+
+    // An unreadable range counts as empty. The read or merge that needs it reports the error.
+    std::uint64_t covered_bytes(const RangeTombstone& one) const {
+        if (!detail::may_cover(one, listed_)) return 0;
+        return approximate_size({one.from, one.to.empty() ? std::nullopt : std::optional(one.to)}).value_or(0);
+    }
+
+    // Whether the tombstones call for a rewrite, by the rule of pick_erased(). Each is measured only once.
+    bool is_erased_enough(const RangeTombstones& erased) {
+        for (const RangeTombstone& one : erased.elements())
+            if (one.sequence > measured_until_) covered_bytes_ += covered_bytes(one);
+        measured_until_ = std::max(measured_until_, erased.newest());
+        return detail::any_may_cover(erased, listed_) &&
+               (erased.elements().size() > range_tombstones_max || covered_bytes_ >= listed_.bytes / 4);
+    }
+
+private:
+    Result<bool> look_up(Bytes key, Sequence at, CustomFound& found) const {
         if constexpr (extensions.find) {
             KVILT_TRY_ASSIGN(record, reader().find(key, at, found.buffer));
             if (record) found.record = *record;
@@ -83,9 +111,7 @@ public:
         }
     }
 
-    Result<std::uint64_t> approximate_size(const Range& range) const {
-        if (listed_.key_last < range.from || !range.before_end(listed_.key_first)) return 0;
-        if (range.from <= listed_.key_first && range.before_end(listed_.key_last)) return listed_.bytes;
+    Result<std::uint64_t> measure(const Range& range) const {
         if constexpr (extensions.approximate_size) {
             KVILT_TRY_ASSIGN(bytes, reader().approximate_size(range));
             return std::min(bytes, listed_.bytes);
@@ -100,22 +126,6 @@ public:
         }
     }
 
-    // An unreadable range counts as empty. The read or merge that needs it reports the error.
-    std::uint64_t covered_bytes(const RangeTombstone& one) const {
-        if (!detail::may_cover(one, listed_)) return 0;
-        return approximate_size({one.from, one.to.empty() ? std::nullopt : std::optional(one.to)}).value_or(0);
-    }
-
-    // Whether the tombstones call for a rewrite, by the rule of pick_erased(). Each is measured only once.
-    bool is_erased_enough(const RangeTombstones& erased) {
-        for (const RangeTombstone& one : erased.elements())
-            if (one.sequence > measured_until_) covered_bytes_ += covered_bytes(one);
-        measured_until_ = std::max(measured_until_, erased.newest());
-        return detail::any_may_cover(erased, listed_) &&
-               (erased.elements().size() > range_tombstones_max || covered_bytes_ >= listed_.bytes / 4);
-    }
-
-private:
     TableContext context_;
     TableFile listed_;
     std::unique_ptr<File> file_;
@@ -136,24 +146,33 @@ template <class Policy>
 class CustomCursor {
 public:
     CustomCursor() = default; // never used
-    explicit CustomCursor(const CustomFile<Policy>& file) : cursor_(new typename Policy::Cursor(file.reader())) {}
+    explicit CustomCursor(const CustomFile<Policy>& file) : reader_(&file.reader()) {}
     template <class Tables, class Version>
     CustomCursor(const Tables&, const Version& version, std::size_t run) : CustomCursor(*version.open_files()[run]) {}
 
-    void seek(Bytes key) { load(cursor_->seek(key)); }
+    void seek(Bytes key) {
+        move([&] { return cursor_->seek(key); });
+    }
     void seek_index(Bytes) noexcept {}
     void seek_block(Bytes) noexcept {}
     void seek_entry(Bytes key) { seek(key); }
     void seek_first() { seek(""); }
-    void next() { load(cursor_->next()); }
+    void next() {
+        move([&] { return cursor_->next(); });
+    }
 
     void seek_before(Bytes key) {
-        Result<void> moved = cursor_->seek(key);
-        if (moved) moved = current() != nullptr ? cursor_->previous() : cursor_->seek_last();
-        load(std::move(moved));
+        move([&]() -> Result<void> {
+            KVILT_TRY(cursor_->seek(key));
+            return current() != nullptr ? cursor_->previous() : cursor_->seek_last();
+        });
     }
-    void seek_last() { load(cursor_->seek_last()); }
-    void previous() { load(cursor_->previous()); }
+    void seek_last() {
+        move([&] { return cursor_->seek_last(); });
+    }
+    void previous() {
+        move([&] { return cursor_->previous(); });
+    }
 
     const Record* peek_next(bool) const noexcept { return nullptr; }
     bool valid() const noexcept { return valid_; }
@@ -163,18 +182,29 @@ public:
 private:
     const Record* current() const { return std::as_const(*cursor_).record(); }
 
-    void load(Result<void> moved) {
-        status_ = std::move(moved);
-        valid_ = status_ && current() != nullptr;
-        if (!valid_) return;
-        record_ = *current();
+    // An exception fails the cursor. If the caller could repeat the step instead, it might skip records.
+    template <class Step>
+    void move(Step step) {
+        valid_ = false;
+        status_ = detail::call_policy("read SSTable", [&]() -> Result<void> {
+            if (cursor_ == nullptr) cursor_ = std::make_unique<typename Policy::Cursor>(*reader_);
+            KVILT_TRY(step());
+            if (const Record* const record = current()) load(*record);
+            return {};
+        });
+    }
+
+    void load(const Record& record) {
+        record_ = record;
         turn_ = 1 - turn_;
         record_.key = keys_[turn_].assign(record_.key);
         // Scan::verify_current() computes the address before the stamp, which must therefore not be null.
         if (record_.cell.stamp.empty()) record_.cell.stamp = Bytes(" ").substr(1);
+        valid_ = true;
     }
 
-    std::unique_ptr<typename Policy::Cursor> cursor_{};
+    const typename Policy::Reader* reader_ = nullptr;
+    std::unique_ptr<typename Policy::Cursor> cursor_{}; // created by the first seek
     std::string keys_[2]{};
     std::size_t turn_ = 0;
     Record record_{};

@@ -48,13 +48,13 @@ public:
         listed.sequence_lowest = std::min(listed.sequence_lowest, record.sequence);
         listed.sequence_highest = std::max(listed.sequence_highest, record.sequence);
         listed.key_last = record.key;
-        KVILT_TRY(writer_->add(record));
+        KVILT_TRY(detail::call_policy("write SSTable", [&] { return writer_->add(record); }));
         return output_->status();
     }
 
     // Makes the file durable and opens it. It is obsolete until a Version includes it. Requires at least one record.
     Result<std::shared_ptr<CustomFile<Policy>>> finish() {
-        KVILT_TRY(writer_->finish());
+        KVILT_TRY(detail::call_policy("write SSTable", [&] { return writer_->finish(); }));
         KVILT_TRY_ASSIGN(bytes, output_->finish(listed.sequence_highest));
         listed.bytes = bytes;
         KVILT_TRY(file_->sync());
@@ -80,8 +80,10 @@ private:
         listed.key_first = key;
         output_.emplace(*file_, FileHeader{.number = static_cast<std::uint32_t>(listed.number),
                                            .identity = directory.context().identity});
-        writer_.emplace(*output_, std::as_const(context_.options));
-        return {};
+        return detail::call_policy("write SSTable", [&] {
+            writer_.emplace(*output_, std::as_const(context_.options));
+            return Result<void>();
+        });
     }
 
     RewriteContext<Policy>& context_;
