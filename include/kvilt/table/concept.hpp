@@ -268,8 +268,8 @@ namespace kvilt::inline KVILT_ABI::ext {
 /// exception counts as an error: the Error of a kvilt::Exception, or else Errc::io.
 ///
 /// The store does the rest: it names, checksums, syncs, verifies, backs up and deletes the files, and decides which
-/// records snapshots, range tombstones and TTLs still need. TableExtensions lists the optional members. Bulk loads and
-/// salvage() need table::Lsm.
+/// records snapshots, range tombstones and TTLs still need. It reads each new file back, and fails the flush or merge
+/// if a record differs. TableExtensions lists the optional members. Bulk loads and salvage() need table::Lsm.
 ///
 /// Test a policy with testing::laws::check_table(). docs/policies/table.md has an example.
 template <class T>

@@ -176,8 +176,8 @@ TEST_CASE("the archetype of a table policy satisfies the laws, with and without 
 TEST_CASE("the laws find the bugs of a custom table policy") {
     const auto finds = [](Bug bug, const char* law) { return broken_law<Planted>({{500}, bug}, 1, 16).contains(law); };
     CHECK(broken_law<Planted>({{500}, Bug::none}, 1, 16) == "");
-    CHECK(finds(Bug::drops_stamps, "find() does not return"));
-    CHECK(finds(Bug::skips_a_record, "does not read back"));
+    CHECK(finds(Bug::drops_stamps, "their contents differ"));
+    CHECK(finds(Bug::skips_a_record, "their number differs"));
     CHECK(finds(Bug::ignores_errors, "a cursor ignores a read error"));
     CHECK(finds(Bug::estimates_nothing, "approximate_size()"));
     CHECK(finds(Bug::finds_nothing, "find() misses a key"));
@@ -209,6 +209,25 @@ TEST_CASE("a sharded store with a custom table policy supports every call, TTLs 
     Database database = std::move(store);
     CHECK(database.get(key_of(1000)).value() == "lasting");
     CHECK(BulkLoad(database).commit().error() == Errc::invalid_argument);
+}
+
+TEST_CASE("a flush keeps the WAL and the old file if the table policy changes a record") {
+    MemoryWorld world;
+    Single store = Single::open("/store", {}, world.environment()).value();
+    fill(store, 10);
+    const std::vector<std::string> before = tables_in(world, "/store");
+    store.put("new", "a rare value").value();
+    before_write = [](Record& record) {
+        if (record.key == "new") record.cell.value.remove_suffix(1);
+    };
+    const Result<void> flushed = store.flush();
+    before_write = {};
+    CHECK((!flushed && flushed.error() == Errc::io));
+    CHECK(tables_in(world, "/store") == before);
+    const auto after = world.kill();
+    CHECK(Single::open("/store", {}, after->environment()).value().get("new").value() == "a rare value");
+    store.flush().value();
+    CHECK(store.get("new").value() == "a rare value");
 }
 
 TEST_CASE("a scan does not continue past an exception from a table policy") {

@@ -28,6 +28,13 @@ struct NoRecords {
     Result<void> status() const { return {}; }
 };
 
+// Extends a checksum over a series of records.
+inline std::uint64_t digest_after(std::uint64_t digest, const Record& record) noexcept {
+    digest ^= record.sequence << 8 | static_cast<std::uint8_t>(record.cell.kind);
+    for (const Bytes part : {record.key, record.cell.stamp, record.cell.value}) digest = checksum64(part, digest);
+    return digest;
+}
+
 // Writes one file through the policy's Writer, and deletes it unless finish() succeeds.
 template <class Policy>
 class CustomWriter {
@@ -48,6 +55,7 @@ public:
         listed.sequence_lowest = std::min(listed.sequence_lowest, record.sequence);
         listed.sequence_highest = std::max(listed.sequence_highest, record.sequence);
         listed.key_last = record.key;
+        digest = detail::digest_after(digest, record);
         KVILT_TRY(detail::call_policy("write SSTable", [&] { return writer_->add(record); }));
         return output_->status();
     }
@@ -68,6 +76,7 @@ public:
     }
 
     TableFile listed{.sequence_lowest = sequence_max};
+    std::uint64_t digest = 0; // of the added records
 
 private:
     Result<void> start(Bytes key) {
@@ -98,6 +107,8 @@ private:
 // 2. The output takes the run number of its newest input, and with it that input's place among the files.
 // 3. A job fails if the policy's cursors return records out of order, or another number of them than was written.
 //    Otherwise, a faulty policy would lose the records for good.
+// 4. For the same reason, the output is read back before it replaces the inputs and the WAL. A mismatch is not
+//    Errc::corruption, because the store's files are intact and need no repair.
 template <class Policy, class Retention, class Source>
 class Rewrite {
 public:
@@ -121,9 +132,19 @@ public:
     }
 
     Result<bool> step(std::size_t bytes_budget) {
-        KVILT_TRY_ASSIGN(done, advance(bytes_budget, [this](const Record& kept) { return writer_.add(kept); }));
-        if (done) KVILT_TRY(finish());
-        return done;
+        if (output_ == nullptr) {
+            KVILT_TRY_ASSIGN(done, advance(bytes_budget, [this](const Record& kept) { return writer_.add(kept); }));
+            if (!done) return false;
+        }
+        if (writer_.listed.entries != 0) {
+            auto done = read_back(bytes_budget);
+            if (!done && done.error() == Errc::corruption) return misread(Errc::io, done.error().reason());
+            if (!done || !*done) return done;
+            edit_.added.push_back(output_->listed());
+            context_.pending = output_;
+        }
+        for (std::size_t at = begin_; at < end_; ++at) edit_.removed.push_back(files_[at]->listed().number);
+        return true;
     }
 
     // Instead of step(): returns the share of the input that the job would drop.
@@ -164,7 +185,7 @@ private:
         KVILT_TRY(source_.status());
         std::uint64_t written = 0;
         for (std::size_t at = begin_; at < end_; ++at) written += files_[at]->listed().entries;
-        if (file_records_ != written) return misread();
+        if (file_records_ != written) return misread(Errc::corruption, "their number differs");
         return true;
     }
 
@@ -172,7 +193,7 @@ private:
     Result<void> consume(const Record& record, Emit& emit) {
         if (record.key < last_key_ || (record.key == last_key_ && record.sequence >= last_sequence_)) {
             KVILT_TRY(source_.status()); // corruption of the WAL can reorder keys
-            return misread();
+            return misread(Errc::corruption, "they are out of order");
         }
         last_key_ = record.key;
         last_sequence_ = record.sequence;
@@ -193,23 +214,39 @@ private:
         return false;
     }
 
-    Result<void> finish() {
-        for (std::size_t at = begin_; at < end_; ++at) edit_.removed.push_back(files_[at]->listed().number);
+    Result<void> open_output() {
         TableFile& listed = writer_.listed;
-        if (listed.entries == 0) return {};
         listed.run = begin_ == end_ ? listed.number : files_[begin_]->listed().run;
         if (erased_ != nullptr) listed.erased_until = erased_->newest();
         if constexpr (Retention::expires) listed.deadlines = retention_.take_deadlines();
         KVILT_TRY_ASSIGN(file, writer_.finish());
-        edit_.added.push_back(file->listed());
-        context_.pending = std::move(file);
+        output_ = std::move(file);
+        output_cursor_ = CustomCursor<Policy>(*output_);
+        output_cursor_.seek_first();
         return {};
     }
 
-    std::unexpected<Error> misread() const {
-        return failure(Errc::corruption, "merge SSTables",
+    // Returns true once the whole output has been compared with the records that were added to it.
+    Result<bool> read_back(std::size_t bytes_budget) {
+        if (output_ == nullptr) KVILT_TRY(open_output());
+        const std::uint64_t written = writer_.listed.entries;
+        for (std::size_t bytes = 0; output_cursor_.valid() && output_records_ <= written; output_cursor_.next()) {
+            if (is_sliced_ && bytes >= bytes_budget) return false;
+            bytes += LogRecord::bytes_for(output_cursor_.record());
+            output_digest_ = detail::digest_after(output_digest_, output_cursor_.record());
+            ++output_records_;
+        }
+        KVILT_TRY(output_cursor_.status());
+        if (output_records_ != written) return misread(Errc::io, "their number differs");
+        if (output_digest_ != writer_.digest) return misread(Errc::io, "their contents differ");
+        return true;
+    }
+
+    std::unexpected<Error> misread(Errc code, const std::string& how) const {
+        return failure(code, "write SSTable",
                        std::string(Policy::name) + " does not read back the records that it wrote to " +
-                           context_.directory.context().directory + ": test it with testing::laws::check_table()");
+                           context_.directory.context().directory + " (" + how +
+                           "): test it with testing::laws::check_table()");
     }
 
     RewriteContext<Policy>& context_;
@@ -230,6 +267,10 @@ private:
     Sequence last_sequence_ = sequence_max + 1;
     std::uint64_t input_bytes_ = 0;
     std::uint64_t file_records_ = 0;
+    std::shared_ptr<CustomFile<Policy>> output_{}; // set once it is complete
+    CustomCursor<Policy> output_cursor_{};
+    std::uint64_t output_records_ = 0; // read back so far
+    std::uint64_t output_digest_ = 0;
     TableEdit edit_{};
 };
 
