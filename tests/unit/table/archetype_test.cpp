@@ -51,7 +51,18 @@ static_assert(are_refused<Declaring<Archetype<>, true, false, false>, Declaring<
 
 // ---- the laws
 
-enum class Bug { none, drops_stamps, skips_a_record, ignores_errors, estimates_nothing, finds_nothing };
+enum class Bug {
+    none,
+    drops_stamps,
+    skips_a_record,
+    ignores_errors,
+    estimates_nothing,
+    finds_nothing,
+    narrows_sequences,
+    cuts_at_zero,
+    shares_a_buffer,
+    seeks_only_forwards
+};
 
 // SortedFile with the bug that its options select.
 struct Planted : SortedFile {
@@ -64,6 +75,8 @@ struct Planted : SortedFile {
         Writer(TableOutput& output, const Options& options) : sorted_file::Writer(output, options), bug(options.bug) {}
         Result<void> add(Record record) {
             if (bug == Bug::drops_stamps) record.cell.stamp = {};
+            if (bug == Bug::narrows_sequences) record.sequence = static_cast<std::uint32_t>(record.sequence);
+            if (bug == Bug::cuts_at_zero) record.cell.value = record.cell.value.substr(0, record.cell.value.find('\0'));
             if (bug == Bug::skips_a_record && ++added == 2) return {};
             return sorted_file::Writer::add(record);
         }
@@ -85,16 +98,27 @@ struct Planted : SortedFile {
                 records.clear();
                 KVILT_TRY(real->read_block(block, buffer, records));
                 for (const Record& record : records)
-                    if (record.key == key && record.sequence <= at) return std::optional(record);
+                    if (record.key == key && record.sequence <= at) return std::optional(found(record));
                 if (records.back().key > key) break;
             }
             return std::optional<Record>();
         }
+        Record found(Record record) const {
+            if (bug != Bug::shares_a_buffer) return record;
+            std::ranges::copy(record.cell.value, shared.begin());
+            record.cell.value = Bytes(shared).substr(0, record.cell.value.size());
+            return record;
+        }
         std::unique_ptr<sorted_file::Reader> real;
         Bug bug;
+        mutable std::string shared = std::string(70'000, ' ');
     };
     struct Cursor : sorted_file::Cursor {
         explicit Cursor(const Reader& reader) : sorted_file::Cursor(*reader.real), bug(reader.bug) {}
+        Result<void> seek(Bytes key) {
+            const bool stays = bug == Bug::seeks_only_forwards && record() != nullptr && record()->key >= key;
+            return stays ? Result<void>() : sorted_file::Cursor::seek(key);
+        }
         Result<void> next() {
             const Result<void> moved = sorted_file::Cursor::next();
             return bug == Bug::ignores_errors ? Result<void>() : moved;
@@ -181,6 +205,10 @@ TEST_CASE("the laws find the bugs of a custom table policy") {
     CHECK(finds(Bug::ignores_errors, "a cursor ignores a read error"));
     CHECK(finds(Bug::estimates_nothing, "approximate_size()"));
     CHECK(finds(Bug::finds_nothing, "find() misses a key"));
+    CHECK(finds(Bug::narrows_sequences, "their contents differ"));
+    CHECK(finds(Bug::cuts_at_zero, "their contents differ"));
+    CHECK(finds(Bug::shares_a_buffer, "invalidates a record"));
+    CHECK(finds(Bug::seeks_only_forwards, "previous position"));
 }
 
 TEST_CASE("a store with the archetype of a table policy supports every call") {

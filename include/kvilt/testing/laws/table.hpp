@@ -44,7 +44,10 @@ std::string table_step(Harness& harness, TestRandom& random) {
 template <class Harness>
 std::string table_end(Harness& harness, const std::string& link_directory) {
     harness.drop_snapshots();
-    std::string wrong = harness.compact(true);
+    harness.skip_sequences();
+    harness.write(50, 20);
+    std::string wrong = harness.flush();
+    if (wrong.empty()) wrong = harness.compact(true);
     if (wrong.empty()) wrong = harness.inspect_settled();
     if (wrong.empty()) wrong = harness.compare();
     if (wrong.empty()) wrong = harness.compare_linked(link_directory);
@@ -64,9 +67,9 @@ std::string table_end(Harness& harness, const std::string& link_directory) {
 /// Checks the table policy `T` with a random sequence of flushes, compactions, abandoned compactions and reopens.
 ///
 /// Lookups and cursors must return the records that were written, with keys, stamps and values of many sizes, at every
-/// snapshot. A read of a damaged file must fail or be correct. No file may be leaked, and data that no reader can see
-/// must eventually be removed. The check uses each of the TableExtensions that the policy declares. It runs on one
-/// thread, so it cannot tell whether a reader is thread-safe.
+/// snapshot, and must not disturb each other. A read of a damaged file must fail or be correct. No file may be leaked,
+/// and data that no reader can see must eventually be removed. The check uses each of the TableExtensions that the
+/// policy declares. It runs on one thread, so it cannot tell whether a reader is thread-safe.
 ///
 /// @param context The environment and directory of the SSTables. The directory must be empty and otherwise unused.
 /// @param options The configuration to test. Use small sizes to get many files and levels.

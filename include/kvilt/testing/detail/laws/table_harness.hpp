@@ -98,13 +98,16 @@ public:
             const std::string& key = keys_[first + random_.below(width)];
             const bool gone = random_.below(100) < erased;
             TableWrite change{++sequence_, gone ? RecordKind::tombstone : RecordKind::put, {}};
-            if (!gone) change.value = std::to_string(sequence_) + std::string(random_.below(200), 'v');
+            const auto fill = static_cast<char>(sequence_ % 2 == 0 ? 0 : sequence_ / 2); // a value may contain any byte
+            if (!gone) change.value = std::to_string(sequence_) + std::string(random_.below(200), fill);
             if (!gone && sequence_ % 53 == 0) change.value.clear();
             if (!gone && sequence_ % 499 == 0) change.value.resize(70'000, 'w'); // too long for a 16-bit length
             if (sequence_ % 3 == 0) change.stamp.assign(sequence_ % 111 == 0 ? 300 : 8, static_cast<char>(sequence_));
             pending_[key].push_back(std::move(change));
         }
     }
+    // Continues with sequence numbers that need all of their bits.
+    void skip_sequences() { sequence_ = sequence_max - 10'000; }
     void erase_all() {
         for (const std::string& key : keys_) pending_[key].push_back({++sequence_, RecordKind::tombstone, {}});
     }
@@ -177,6 +180,8 @@ public:
                 if (auto wrong = compare_find(tables, key, at); !wrong.empty()) return wrong;
             if (auto wrong = compare_scan(tables, at); !wrong.empty()) return wrong;
         }
+        for (std::size_t run = 0; run < tables.current()->runs(); ++run)
+            if (auto wrong = compare_seeks(tables, run); !wrong.empty()) return wrong;
         return compare_runs(tables);
     }
     std::string compare() { return compare(*tables_); }
@@ -345,6 +350,29 @@ private:
                 if (key != seen.back().first) return "a key does not survive previous()";
             }
             if (!seen.empty()) return "a reverse scan of a run ends early";
+        }
+        return {};
+    }
+
+    // Checks that a seek does not depend on the cursor's position, and that readers of one file do not share a buffer.
+    std::string compare_seeks(const Tables& tables, std::size_t run) const {
+        const Version& version = *tables.current();
+        Cursor used(tables, version, run);
+        for (std::uint64_t round = 0; round < 4; ++round) {
+            const std::string& key = keys_[mix(sequence_, round) % keys_.size()];
+            used.seek(key);
+            if (used.valid()) used.next();
+            used.seek(key);
+            Cursor fresh(tables, version, run);
+            fresh.seek(key);
+            if (used.valid() != fresh.valid() || (used.valid() && used.record().sequence != fresh.record().sequence))
+                return "the result of seek() depends on the previous position of the cursor";
+            typename Tables::Found found, other;
+            const bool hit = tables.find(version, key, sequence_max, found).value_or(false);
+            fresh.seek_last();
+            static_cast<void>(tables.find(version, keys_[round], sequence_max, other));
+            if ((used.valid() && !was_written(used.record())) || (hit && !was_written(found.record)))
+                return "another cursor or lookup invalidates a record";
         }
         return {};
     }
