@@ -4,6 +4,7 @@
 #include <kvilt/destroy.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring.hpp>
+#include <kvilt/salvage.hpp>
 #include <kvilt/secondary.hpp>
 #include <kvilt/testing/laws/table.hpp>
 #include <kvilt/testing/memory_world.hpp>
@@ -358,6 +359,17 @@ TEST_CASE("the files of a custom table policy are recognized after a crash, and 
         const auto file = world.files().open(path, OpenMode::read).value();
         CHECK(kvilt::detail::sstable::verify_checksums(*file, path).error() == Errc::corruption); // as a backup does
     }
+}
+
+TEST_CASE("salvage refuses the files of a custom table policy even without a manifest") {
+    MemoryWorld world;
+    Single store = Single::open("/store", {}, world.environment()).value();
+    fill(store, 10);
+    store.close().value();
+    for (const auto names = world.files().list("/store").value(); const std::string& name : names)
+        if (name.starts_with("manifest-")) world.files().remove("/store/" + name).value();
+    const auto salvaged = salvage("/store", "/new", {.environment = world.environment()});
+    CHECK((!salvaged && salvaged.error() == Errc::incompatible));
 }
 
 TEST_CASE("the container of a custom table policy's files keeps its format") {

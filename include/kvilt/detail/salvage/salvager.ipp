@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/salvage/salvager.hpp>
+#include <kvilt/detail/table/custom/paged_file.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::salvage {
 
@@ -94,6 +95,13 @@ KVILT_DECL Result<void> Salvager::check_composition(const Inventory& found, bool
     if (root && found.shard_directories > layout_.shard_directories.size())
         return refuse(" has more shards than expected");
     if (!tables_ && !found.tables.empty()) return refuse(" has SSTables");
+    if (found.manifest.formats.empty()) // otherwise, intact files would be reported as lost
+        for (const auto& [number, path] : found.tables)
+            if (FileHeader::read(read_file(*files_, path, FileHeader::bytes).value_or(""),
+                                 sstable::PagedFile::header_kind))
+                return failure(
+                    Errc::incompatible, "salvage",
+                    path + " was written by a custom table policy, which salvage cannot read: restore a backup");
     if (format_of(layout_.formats, "log").empty() && !found.logs.empty()) return refuse(" has a WAL");
     return {};
 }
