@@ -149,7 +149,10 @@ consteval bool has_stamps() {
     KVILT_REQUIRE(
         "a conflict policy with stamps needs `template <class Visit> static void for_each_value(const kvilt::Cell&, "
         "Visit&&)`.",
-        requires(const Cell& cell, void (*visit)(Bytes)) { C::for_each_value(cell, visit); })
+        requires(const Cell& cell, AnyVisitor<Bytes> visit) {
+            C::for_each_value(cell, visit);
+            C::for_each_value(cell, AnyVisitor<Bytes>());
+        })
     KVILT_REQUIRE(
         "a conflict policy with stamps needs `static std::string context(const kvilt::Cell&)`.",
         requires(const Cell& cell) {

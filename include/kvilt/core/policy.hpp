@@ -175,6 +175,12 @@ private:
 
 namespace detail {
 
+// Stands in for the lambdas that the library passes to a policy. They have captures, so they are not function pointers.
+template <class Argument>
+struct AnyVisitor {
+    void operator()(Argument) const {}
+};
+
 template <class P, bool diagnose>
 consteval bool is_policy() {
     KVILT_REQUIRE(
@@ -189,8 +195,8 @@ consteval bool is_policy() {
         "a policy needs `static constexpr kvilt::Capabilities provides`, which may be empty.",
         requires { requires P::provides == Capabilities(P::provides); })
     KVILT_REQUIRE(
-        "a policy needs a default-constructible type `Options`, such as kvilt::NoOptions.",
-        requires { requires std::default_initializable<typename P::Options>; })
+        "a policy needs a default-constructible, copyable type `Options`, such as kvilt::NoOptions.",
+        requires { requires std::semiregular<typename P::Options>; })
     KVILT_REQUIRE(
         "a policy needs `static kvilt::Result<void> validate(const Options&)`.",
         requires(const typename P::Options& options) {
@@ -230,7 +236,7 @@ consteval Capabilities provided_by() {
 ///   differs from the format on disk.
 /// - `provides` is the set of capabilities that the policy adds to the store.
 /// - `needs`, which is optional, is the set of capabilities that the other policies must provide for this one to work.
-/// - `Options` is an aggregate in which every field has a default.
+/// - `Options` is a copyable aggregate in which every field has a default.
 /// - `validate()` checks the policy's own options, and returns Errc::invalid_option if one is out of range.
 template <class P>
 concept Policy = detail::is_policy<P, false>();

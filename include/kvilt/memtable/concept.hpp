@@ -105,7 +105,7 @@ consteval bool is_memtable_index() {
     KVILT_REQUIRE(
         "a memtable policy without Capability::ordered_keys needs `template <class Visit> void "
         "Index::for_each(Visit&&) const`.",
-        ordered || requires(const Index& index, void (*visit)(LogRecord*)) { index.for_each(visit); })
+        ordered || requires(const Index& index) { index.for_each(AnyVisitor<LogRecord*>()); })
     if constexpr (ordered)
         return has_index_cursor<Index, diagnose>();
     else if constexpr (M::provides.has(Capability::evicting))

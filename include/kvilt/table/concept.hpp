@@ -203,7 +203,6 @@ consteval bool is_custom_table() {
     KVILT_REQUIRE("a table policy needs a `format` of its own, such as \"sorted_file/1\".",
         !std::string_view(P::format).empty() && std::string_view(P::format) != "none" &&
         !std::string_view(P::format).starts_with("lsm/"))
-    KVILT_REQUIRE("a table policy needs copyable `Options`.", std::copyable<typename P::Options>)
     KVILT_REQUIRE("a table policy needs a class `Writer` with the constructor `Writer(TableOutput&, const Options&)`.",
         requires { requires std::constructible_from<typename P::Writer, TableOutput&, const typename P::Options&>; })
     KVILT_REQUIRE("a table policy's Writer needs `Result<void> add(const Record&)`.",

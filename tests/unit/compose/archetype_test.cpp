@@ -139,7 +139,19 @@ struct MaintenanceAsFlag {
 struct UpdatesByClock : conflict::VectorClock<> {
     using Clock = clocks::Hybrid;
 };
+struct MoveOnlyOptions : memtable::Options {
+    std::unique_ptr<int> arena{};
+};
+struct VisitsFunctions : archetypes::EvictingIndex {
+    using EvictingIndex::EvictingIndex;
+    void for_each(void (*)(LogRecord*)) const {}
+};
+struct VisitsLvalues : Stamped {
+    static void for_each_value(const Cell&, auto&) {}
+};
 
+static_assert(!MemTablePolicy<WithOptions<Ordered, MoveOnlyOptions>>);
+static_assert(!is_evicting<VisitsFunctions> && !ConflictPolicy<VisitsLvalues>);
 static_assert(!MemTablePolicy<WithOptions<Ordered>> && !PartitionPolicy<WithOptions<InOrder>>);
 static_assert(!MemTablePolicy<Providing<Ordered, Capability::ordered_keys, Capability::evicting>>);
 static_assert(!MemTablePolicy<Providing<Unordered, Capability::threads_many>>);
