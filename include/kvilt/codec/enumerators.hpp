@@ -4,6 +4,8 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/core/error.hpp>
+
 #include <string_view>
 
 namespace kvilt::inline KVILT_ABI {
@@ -17,6 +19,12 @@ namespace kvilt::inline KVILT_ABI {
 ///     template <> inline constexpr std::string_view kvilt::renamed_enumerators<Role> = "banned=blocked root=admin";
 template <class Enum>
 inline constexpr std::string_view renamed_enumerators{};
+
+/// @cond
+// Programs may have stored error codes with kvilt 0.20.0 or earlier.
+template <>
+inline constexpr std::string_view renamed_enumerators<Errc> = "unknown=outcome_unknown gap=history_unavailable";
+/// @endcond
 
 /// Lists the enumerators of `Enum` that no stored key or value has, so that their numbers may change or be reused.
 ///

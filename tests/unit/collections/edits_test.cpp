@@ -195,6 +195,14 @@ TEST_CASE("old rows keep the default that a field had when it was added") {
     }
 }
 
+TEST_CASE("error codes that kvilt 0.20.0 stored keep their meaning") {
+    enum class OldErrc : std::uint8_t { io = 1, unknown = 14, gap = 17 };
+    InMemory store;
+    save(store, OldErrc::gap);
+    CHECK(load<Errc>(store).value() == Errc::history_unavailable);
+    CHECK(load<OldErrc>(store).value() == OldErrc::gap);
+}
+
 TEST_CASE("an enumerator keeps its meaning") {
     InMemory store;
     save(store, Role::banned);
