@@ -6,6 +6,7 @@
 #   compositions/**/*_test.cpp  one executable per first word of the file name, and one test per file
 #   simulation/**/*_test.cpp    crash, fault and ring simulations, grouped like compositions/
 #   remote/**/*_test.cpp        tests with real servers, grouped likewise; skipped if their component is missing
+#   pairwise/                   the `pairwise` target, which runs the conformance suite on a sample of all policies
 #   fuzz/*_fuzz.cpp             libFuzzer targets, each with a test that replays its corpus
 #   compile_fail/**/*.cpp       code that must fail to compile with a given diagnostic
 #   tidy/                       checks of the source text, and the `lint` target
@@ -477,6 +478,14 @@ if(Python3_Interpreter_FOUND AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_
     add_test(NAME compile_cost COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/compile_cost/compare.py
         ${CMAKE_CXX_COMPILER} ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/compile_cost/expected.txt)
     set_tests_properties(compile_cost PROPERTIES LABELS house TIMEOUT 600 COST 100) # start the longest test first
+endif()
+
+# Too slow for every change, because each composition is a program of its own.
+if(Python3_Interpreter_FOUND)
+    add_custom_target(pairwise USES_TERMINAL VERBATIM
+        COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/pairwise/run.py ${CMAKE_CXX_COMPILER}
+            $<TARGET_OBJECTS:kvilt_test_main> $<TARGET_FILE:kvilt_compiled>)
+    add_dependencies(pairwise kvilt_test_main kvilt_compiled)
 endif()
 
 # The size of the public API, and the checked-in list of its stable names.
