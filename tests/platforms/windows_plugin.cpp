@@ -9,7 +9,8 @@ extern "C" __declspec(dllexport) const Plugin* get_plugin() {
         .while_pinned = nullptr,
         .open_numbers = [](Database& db) { return Plugin::Numbers::open(db, "numbers").value(); },
         .put = [](Plugin::Numbers& numbers) { return numbers.put(1, 1); },
-        .close = [](Database& db) { return db.close(); }};
+        .close = [](Database& db) { return db.close(); },
+        .error_code = [](Errc code) { return make_error_code(code); }};
     return &plugin;
 }
 

@@ -41,6 +41,12 @@ TEST_CASE("a DLL knows of the transactions and callbacks of its host") {
     CHECK(plugin.close(db));
 }
 
+TEST_CASE("a DLL's error codes equal those of its host") {
+    const std::error_code code = load_plugin().error_code(Errc::locked);
+    CHECK(code == Errc::locked);
+    CHECK(code.message() == "locked");
+}
+
 TEST_CASE("a static store in a DLL does not hang the exit of its process") {
     const TemporaryDirectory place;
     CHECK(platforms::Process({"plugin", place.path()}).wait());
