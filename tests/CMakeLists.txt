@@ -270,7 +270,8 @@ foreach(name IN LISTS unit_names quick_files)
     string(REPLACE "${CMAKE_CURRENT_SOURCE_DIR}/" "*/" others "${others}")
     list(JOIN others "," others)
     list(TRANSFORM others PREPEND --source-file-exclude=)
-    kvilt_test(${name} "${labels}" 1200 ${executable} ${others})
+    # unit_ring needs 4 minutes of CPU time on a slow machine, and 15 minutes while .ci/run's other jobs compete.
+    kvilt_test(${name} "${labels}" 2400 ${executable} ${others})
 endforeach()
 
 set(is_linux_host OFF)
