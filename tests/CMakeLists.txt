@@ -270,8 +270,10 @@ foreach(name IN LISTS unit_names quick_files)
     string(REPLACE "${CMAKE_CURRENT_SOURCE_DIR}/" "*/" others "${others}")
     list(JOIN others "," others)
     list(TRANSFORM others PREPEND --source-file-exclude=)
-    # unit_ring needs 4 minutes of CPU time on a slow machine, and 15 minutes while .ci/run's other jobs compete.
-    kvilt_test(${name} "${labels}" 2400 ${executable} ${others})
+    kvilt_test(${name} "${labels}" 1200 ${executable} ${others})
+    if(name STREQUAL "unit_ring") # on a slow machine, it takes 15 minutes while .ci/run's other jobs compete
+        set_tests_properties(${name} PROPERTIES TIMEOUT 1800)
+    endif()
 endforeach()
 
 set(is_linux_host OFF)
