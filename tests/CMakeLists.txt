@@ -271,7 +271,10 @@ foreach(name IN LISTS unit_names quick_files)
     list(JOIN others "," others)
     list(TRANSFORM others PREPEND --source-file-exclude=)
     kvilt_test(${name} "${labels}" 1200 ${executable} ${others})
-    if(name STREQUAL "unit_ring") # on a slow machine, it takes 15 minutes while .ci/run's other jobs compete
+    if(name MATCHES "^unit_(ring|documented_rings|store|table)$") # the longest tests start first
+        set_tests_properties(${name} PROPERTIES COST 200)
+    endif()
+    if(name STREQUAL "unit_ring")
         set_tests_properties(${name} PROPERTIES TIMEOUT 1800)
     endif()
 endforeach()
@@ -480,7 +483,7 @@ endif()
 if(Python3_Interpreter_FOUND AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCHES "^12[.]")
     add_test(NAME compile_cost COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/compile_cost/compare.py
         ${CMAKE_CXX_COMPILER} ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/compile_cost/expected.txt)
-    set_tests_properties(compile_cost PROPERTIES LABELS house TIMEOUT 600 COST 100) # start the longest test first
+    set_tests_properties(compile_cost PROPERTIES LABELS house TIMEOUT 600 COST 100) # long, so start it early
 endif()
 
 # Too slow for every change, because each composition is a program of its own.
