@@ -274,7 +274,7 @@ foreach(name IN LISTS unit_names quick_files)
     if(name MATCHES "^unit_(ring|documented_rings|store|table)$") # the longest tests start first
         set_tests_properties(${name} PROPERTIES COST 200)
     endif()
-    if(name STREQUAL "unit_ring")
+    if(name STREQUAL "unit_ring") # has taken 15 minutes on a slow machine
         set_tests_properties(${name} PROPERTIES TIMEOUT 1800)
     endif()
 endforeach()
