@@ -124,15 +124,9 @@ public:
     static void prefetch(const LogRecord* record) noexcept { detail::prefetch_lines(record, 3); }
 
     /// Returns the type of the record.
-    RecordKind kind() const noexcept { return static_cast<RecordKind>(tag_ & 0xff); }
+    RecordKind kind() const noexcept { return static_cast<RecordKind>(tag() & 0xff); }
     /// Returns the sequence number.
-    Sequence sequence() const noexcept {
-#ifdef KVILT_THREAD_SANITIZER
-        return KVILT_LOAD_RELAXED(tag_) >> 8; // the race with roll_back() is deliberate
-#else
-        return tag_ >> 8;
-#endif
-    }
+    Sequence sequence() const noexcept { return tag() >> 8; }
     /// Returns the conflict policy's stamp, which may be empty.
     Bytes stamp() const noexcept { return {data(), stamp_bytes()}; }
     /// Returns the encoded key.
@@ -147,15 +141,14 @@ public:
     std::size_t bytes() const noexcept { return bytes_for(stamp_bytes(), key_bytes(), value_bytes_); }
 
     /// Sets the sequence number. Must not be called after the record has been published to readers.
-    void set_sequence(Sequence sequence) noexcept { tag_ = sequence << 8 | (tag_ & 0xff); }
+    void set_sequence(Sequence sequence) noexcept { tag_ = sequence << 8 | (tag() & 0xff); }
 
     /// Marks a record that will never be committed by giving it the largest sequence number, so that readers skip to
     /// the next older version.
     ///
-    /// Readers load a record's sequence number non-atomically, because an atomic load makes `view()` 6% slower. This is
-    /// safe because a reader first loads the last published sequence number. If the reader races with this call, the
-    /// record's old and new numbers are both above the published one, so it skips the record either way.
-    void roll_back() noexcept { KVILT_STORE_RELAXED(tag_, tag_ | ~std::uint64_t{0xff}); }
+    /// Readers may use the record during the call. The kind does not change, and the old and new numbers are both above
+    /// the published sequence number that a reader has loaded, so it skips the record either way.
+    void roll_back() noexcept { KVILT_STORE_RELAXED(tag_, tag() | ~std::uint64_t{0xff}); }
 
     /// Returns the next older version of the key, or null. Safe to call from any thread.
     LogRecord* older() const noexcept { return reinterpret_cast<LogRecord*>(KVILT_LOAD_ACQUIRE(link_)); }
@@ -181,7 +174,7 @@ public:
         const auto* record = reinterpret_cast<const LogRecord*>(bytes.data());
         const std::size_t data = header_bytes + record->stamp_bytes() + record->key_bytes() + record->value_bytes_;
         const std::size_t end = record->bytes();
-        if (end > bytes.size() || (record->tag_ & 0xff) >= record_kinds) return false;
+        if (end > bytes.size() || (record->tag() & 0xff) >= record_kinds) return false;
         std::uint64_t last_word; // little-endian, so the padding is in its high bytes
         std::memcpy(&last_word, bytes.data() + end - 8, 8);
         return data == end || last_word >> 8 * (data % 8) == 0;
@@ -192,6 +185,16 @@ private:
     [[KVILT_ALWAYS_INLINE]] static char* copy(Bytes bytes, char* to) noexcept {
         if (!bytes.empty()) std::memcpy(to, bytes.data(), bytes.size());
         return to + bytes.size();
+    }
+
+    // The only read of tag_, because any read may overlap roll_back(). Either value is correct then, and an atomic load
+    // makes view() 6% slower, so the load is atomic only for TSan.
+    [[KVILT_ALWAYS_INLINE]] std::uint64_t tag() const noexcept {
+#ifdef KVILT_THREAD_SANITIZER
+        return KVILT_LOAD_RELAXED(tag_);
+#else
+        return tag_;
+#endif
     }
 
     const char* data() const noexcept { return reinterpret_cast<const char*>(this) + header_bytes; }

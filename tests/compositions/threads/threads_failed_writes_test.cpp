@@ -1,0 +1,103 @@
+// Runs each kind of reader while a write waits for the disk, and then fails that write. Its records are in the index
+// during the wait, and are modified afterwards.
+#include <kvilt/kvilt.hpp>
+#include <kvilt/testing/memory_world.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../../stores.hpp"
+#include <atomic>
+#include <functional>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+using namespace kvilt;
+using namespace kvilt::testing;
+using namespace kvilt::test_stores;
+
+namespace {
+
+// An ordered store without SSTables scans its index with another cursor.
+using SharedWrittenLog = Store<memtable::Art<threads::Many>, log::Written>;
+
+// Calls `write` and fails its first write to a path that contains `path`, after `read` has run on another thread.
+// Nothing orders the reader before the failure, so TSan reports a conflict between the two in every run.
+void fail_after_reading(MemoryWorld& world, const std::string& path, const std::function<Result<void>()>& write,
+                        const std::function<void()>& read) {
+    std::thread reader;
+    std::atomic<bool> has_read = false;
+    world.inject({.kind = CallKind::write, .path = path});
+    world.on_call([&, writer = std::this_thread::get_id()](const Call& call) {
+        if (std::this_thread::get_id() != writer || reader.joinable()) return;
+        if (call.kind != CallKind::write || call.path.find(path) == std::string::npos) return;
+        reader = std::thread([&] {
+            read();
+            has_read.store(true, std::memory_order_relaxed);
+        });
+        while (!has_read.load(std::memory_order_relaxed)) std::this_thread::yield();
+    });
+    const bool failed = !write();
+    REQUIRE(reader.joinable());
+    reader.join();
+    world.on_call({});
+    REQUIRE(failed);
+}
+
+// Overwrites, adds and erases a key, on both sides of "m".
+Batch failing_batch() {
+    Batch batch;
+    batch.put("a", "failed");
+    batch.put("b", "failed");
+    batch.erase("z");
+    return batch;
+}
+
+template <class S>
+S open_with_two_keys(MemoryWorld& world, const typename S::Options& options = {}) {
+    auto store = S::open("store", options, world.environment()).value();
+    for (const char* key : {"a", "z"}) store.put(key, "old").value();
+    return store;
+}
+
+template <class Rows>
+std::string listed(Rows&& rows) {
+    std::string list;
+    for (auto [key, value] : rows) list += std::string(key) + "=" + std::string(value) + " ";
+    return list;
+}
+
+template <class S>
+std::string looked_up(const S& store) {
+    std::string list;
+    for (const std::string key : {"a", "b", "z"})
+        if (const auto value = store.get(key).value()) list += key + "=" + *value + " ";
+    return list;
+}
+
+} // namespace
+
+TEST_CASE_TEMPLATE("no reader sees or races with a write that fails", S, SharedWrittenTree, SharedWrittenLog,
+                   SharedHashLog) {
+    MemoryWorld world;
+    auto store = open_with_two_keys<S>(world);
+    const auto fail_after = [&](const std::function<void()>& read) {
+        fail_after_reading(world, "log-", [&] { return store.apply(failing_batch()); }, read);
+        store.resume().value();
+    };
+    const auto snapshot = store.snapshot();
+    fail_after([&] { CHECK(looked_up(store) == "a=old z=old "); });
+    fail_after([&] { CHECK(looked_up(snapshot) == "a=old z=old "); });
+    fail_after([&] {
+        const std::vector<std::optional<std::string>> expected{"old", std::nullopt, "old"};
+        CHECK(store.get_many(std::vector<std::string>{"a", "b", "z"}).value() == expected);
+    });
+    if constexpr (S::provides.has(Capability::scans)) {
+        fail_after([&] { CHECK(listed(store.scan()) == "a=old z=old "); });
+        fail_after([&] { CHECK(listed(store.scan().reverse()) == "z=old a=old "); });
+        fail_after([&] { CHECK(listed(snapshot.scan()) == "a=old z=old "); });
+    }
+    for (const char* key : {"c", "c", "c"}) store.put(key, "new").value(); // takes the batch's sequence numbers
+    CHECK(looked_up(store) == "a=old z=old ");
+}
