@@ -101,3 +101,20 @@ TEST_CASE_TEMPLATE("no reader sees or races with a write that fails", S, SharedW
     for (const char* key : {"c", "c", "c"}) store.put(key, "new").value(); // takes the batch's sequence numbers
     CHECK(looked_up(store) == "a=old z=old ");
 }
+
+// Otherwise, verify() could be in the middle of that part when it is rolled back, and would report corruption.
+TEST_CASE("a part of a cross-shard batch is not in the log until every part has been written") {
+    using Shards = RangeShards<SharedWrittenTree>;
+    MemoryWorld world;
+    auto store = open_with_two_keys<Shards>(world, {.partition = {.splits = {"m"}}});
+    const std::uint64_t bytes_before = store.verify().value();
+    fail_after_reading(
+        world, "shard-1", [&] { return store.apply(failing_batch()); },
+        [&] {
+            CHECK(store.verify().value() == bytes_before);
+            CHECK(looked_up(store) == "a=old z=old ");
+        });
+    CHECK(store.verify().value() == bytes_before);
+    store.resume().value();
+    CHECK(looked_up(store) == "a=old z=old ");
+}

@@ -163,16 +163,18 @@ TEST_CASE("a failed commit is never replayed however much of it was written") {
     }
 }
 
-TEST_CASE_TEMPLATE("a withdrawn frame is not replayed even if it was synced", L, log::Mapped, log::Written,
+TEST_CASE_TEMPLATE("an aborted commit is not replayed even if it was synced", L, log::Mapped, log::Written,
                    log::Buffered) {
     LogFixture<L> fixture;
     auto& harness = fixture.harness;
     REQUIRE(harness.append());
     const LogPosition from = harness.log().end();
-    REQUIRE(harness.append());
-    REQUIRE(harness.sync());
-    harness.log().roll_back(from, {.operation = "commit"});
-    harness.model.committed = harness.model.begun = harness.model.synced = 1;
+    const std::size_t body_bytes = harness.content().body_bytes(1);
+    REQUIRE(harness.log().room() >= body_bytes);
+    harness.content().write(1, harness.log().begin(body_bytes));
+    REQUIRE(harness.log().prepare_commit(ext::FrameKind::records, body_bytes));
+    REQUIRE(harness.sync()); // covers the whole file, including the prepared frame
+    harness.log().abort_commit({.operation = "commit"});
     CHECK(harness.log().end() == from);
     CHECK(harness.log().synced() == from);
     REQUIRE(harness.rotate());

@@ -8,6 +8,8 @@
 // 2. The engine holds its writer lock while it calls `begin()`, `commit()`, `rotate()` or `free()`. Another thread may
 //    be running `sync()` at the same time, under the engine's sync lock.
 // 3. After `commit()` or `sync()` fails, the engine calls `rotate()` before it appends anything else.
+// 4. A commit is never taken back, and the checksummed bytes before `end()` never change. Other threads verify them
+//    without a lock.
 //
 // MemoryLog lacks the members marked (files), and also `reopen_last()`, `remove_leftovers()` and `fragmented()`.
 //
@@ -38,6 +40,12 @@
 //   body must fit in `room()`. The call has no effect until `commit()`.
 // - `Result<LogPosition> commit(FrameKind, std::size_t body_bytes)` appends the frame with the durability that the
 //   policy promises, and returns the position of its end. It must not throw.
+// - `Result<void> prepare_commit(FrameKind, std::size_t body_bytes)` (files) is the part of `commit()` that can fail.
+//   It writes the frame but leaves `end()` unchanged, so that a commit can depend on other logs. If it succeeds, the
+//   writer's next call is one of the following two.
+// - `void finish_commit()` (files) moves `end()` past the prepared frame.
+// - `void abort_commit(Error)` (files) drops the prepared frame because of the given error. Nothing may be appended
+//   until `rewrite_to_new_file()` has run, which omits the frame.
 // - `Result<void> rotate(std::size_t body_bytes)` starts a new segment with room for a body of this size. If it throws
 //   or fails, for example with `Errc::full`, the log may be left without an active segment but is otherwise unchanged,
 //   and the call can be retried.
@@ -54,9 +62,6 @@
 //   to a new segment, syncs the copies by passing that segment as `from`, and frees the failed segment.
 // - `void mark_synced()` (files) records the synced position in the log itself, so that recovery does not mistake
 //   damage to the last frames for a torn tail. The engine calls it after `sync()`, with the writer lock held.
-// - `void roll_back(LogPosition from, Error)` (files) drops the frames of the active segment from `from` onward
-//   because of the given error. Nothing may be appended until `rewrite_to_new_file()` has run, which omits these
-//   frames.
 // - `Result<void> rewrite_to_new_file()` repairs the log after a failure. It writes each segment that is not durable
 //   to a new file with the same name and number, and syncs that file. The records stay where they are in memory. No
 //   other call may run concurrently, and the next call must be `rotate()`. It can be retried after an error.

@@ -109,18 +109,25 @@ public:
     [[KVILT_ALWAYS_INLINE]] Result<LogPosition> commit(FrameKind kind, std::size_t body_bytes) {
         Segment& segment = *active_;
         const std::uint32_t at = segment.end.load(std::memory_order_relaxed);
-        const auto end = static_cast<std::uint32_t>(at + Frame::header_bytes + body_bytes);
-        KVILT_ASSERT(end <= segment.capacity && end % 8 == 0);
-        KVILT_ASSERT(!segment.shared); // another store would see the frame
-        char* const frame = segment.memory.data() + at;
-        seal_frame(frame, context().identity, {segment.number, at}, synced(), kind, body_bytes);
+        const std::uint32_t end = seal_next_frame(segment, at, kind, body_bytes);
         if (segment.memory.appends()) [[unlikely]] // a system call dwarfs the cost of the jump
             if (auto written = write_out(segment, at, end); !written)
                 return std::unexpected(std::move(written).error());
-        segment.end.store(end, std::memory_order_release);
-        const LogPosition position{segment.number, end};
-        end_.store(position.packed(), std::memory_order_release);
-        return position;
+        return extend(segment, end);
+    }
+
+    Result<void> prepare_commit(FrameKind kind, std::size_t body_bytes) {
+        const std::uint32_t at = active_->end.load(std::memory_order_relaxed);
+        const std::uint32_t end = seal_next_frame(*active_, at, kind, body_bytes);
+        return active_->memory.appends() ? write_out(*active_, at, end) : Result<void>();
+    }
+    void finish_commit() noexcept {
+        const Frame prepared = active_->known_frame(active_->end.load(std::memory_order_relaxed));
+        extend(*active_, static_cast<std::uint32_t>(prepared.end()));
+    }
+    void abort_commit(const Error& error) noexcept {
+        const detail::MutexLock lock(mutex_);
+        active_->fail(error);
     }
 
     [[KVILT_NOINLINE]] Result<void> rotate(std::size_t body_bytes) {
@@ -200,7 +207,8 @@ public:
             if (segment == nullptr) continue; // freed during the sync, so the result is irrelevant: see free()
             if (!done) segment->fail(done.error());
             if (!done) return done;
-            segment->synced_end = std::min(one.end, segment->end.load(std::memory_order_relaxed)); // see roll_back()
+            KVILT_ASSERT(one.end <= segment->end.load()); // invariant 4
+            segment->synced_end = one.end;
             advance_synced();
         }
     }
@@ -214,16 +222,6 @@ public:
         }
         if (last.get() == active_ && !adapt_to_syncs(*last)) return;
         last->write_synced_mark(context().identity, synced());
-    }
-
-    void roll_back(LogPosition from, const Error& error) noexcept {
-        const detail::MutexLock lock(mutex_);
-        KVILT_ASSERT(active_ != nullptr && from.number == active_->number && from <= end());
-        active_->end.store(from.offset, std::memory_order_release);
-        active_->synced_end = std::min(active_->synced_end, from.offset);
-        active_->fail(error);
-        end_.store(from.packed(), std::memory_order_release);
-        synced_.store(std::min(synced(), from).packed(), std::memory_order_release);
     }
 
     [[KVILT_NOINLINE]] Result<void> rewrite_to_new_file() {
@@ -395,6 +393,25 @@ protected: // for WithHistory
         const detail::MutexLock lock(mutex_);
         segment.fail(error);
         return std::unexpected(std::move(error));
+    }
+
+    // Writes the header of the frame at `at`, which is the segment's end, and returns where the frame ends.
+    [[KVILT_ALWAYS_INLINE]] std::uint32_t seal_next_frame(Segment& segment, std::uint32_t at, FrameKind kind,
+                                                          std::size_t body_bytes) noexcept {
+        const auto end = static_cast<std::uint32_t>(at + Frame::header_bytes + body_bytes);
+        KVILT_ASSERT(end <= segment.capacity && end % 8 == 0);
+        KVILT_ASSERT(!segment.shared); // another store would see the frame
+        seal_frame(segment.memory.data() + at, context().identity, {segment.number, at}, synced(), kind, body_bytes);
+        return end;
+    }
+
+    // Shows the bytes before `end` to other threads.
+    [[KVILT_ALWAYS_INLINE]] LogPosition extend(Segment& segment, std::uint32_t end) noexcept {
+        KVILT_ASSERT(segment.end.load() < end && end <= segment.capacity); // invariant 4
+        segment.end.store(end, std::memory_order_release);
+        const LogPosition position{segment.number, end};
+        end_.store(position.packed(), std::memory_order_release);
+        return position;
     }
 
     [[KVILT_NOINLINE]] Result<void> write_out(Segment& segment, std::uint32_t from, std::uint32_t to) noexcept {

@@ -22,8 +22,8 @@ namespace kvilt::inline KVILT_ABI::detail::shards {
 //
 // 1. The writer locks of all involved shards are acquired in ascending order, and held until every part is published.
 //    Snapshots take the writer locks too, so a snapshot sees either the whole batch or none of it.
-// 2. Every part is staged before any is committed, and every part is committed before any is published. Running out of
-//    memory or room therefore leaves no trace.
+// 2. Every part is staged before any is written, written before any is committed, and committed before any is
+//    published. Running out of memory or room therefore leaves no trace, and a failed write undoes no commit.
 // 3. The descriptor holds the first sequence of each part, and the last sequence of each shard that was only read.
 //    Recovery keeps the batch only if every one of those shards has reached its sequence (see ShardOpener).
 // 4. If one part cannot be written, all shards of the batch become read-only. Otherwise a later record could reach the
@@ -148,21 +148,33 @@ private:
                                      });
     }
 
-    // Commits every part. If one fails, the others are rolled back and their shards become read-only (invariant 4).
     Result<void> commit(const std::vector<Part>& parts, const std::vector<Staged>& staged)
         KVILT_REQUIRES(engine::writer_lock) {
+        if constexpr (P::durable) {
+            KVILT_TRY(prepare_commits(parts, staged));
+            for (const Part& part : parts) shards_[part.shard]->state().log->finish_commit();
+        } else { // a log in memory cannot fail
+            for (std::size_t part = 0; part < parts.size(); ++part) (void)writer_of(parts[part]).commit(staged[part]);
+        }
+        return {};
+    }
+
+    // Writes every part to its log. If one fails, all are rolled back and their shards become read-only (invariant 4).
+    Result<void> prepare_commits(const std::vector<Part>& parts, const std::vector<Staged>& staged)
+        KVILT_REQUIRES(engine::writer_lock) {
         for (std::size_t failed = 0; failed < parts.size(); ++failed) {
-            auto committed = writer_of(parts[failed]).commit(staged[failed]);
-            if (committed) continue;
+            auto& log = *shards_[parts[failed].shard]->state().log;
+            const Frame& frame = staged[failed].frame;
+            KVILT_ASSERT(frame.position == log.end());
+            auto prepared = log.prepare_commit(frame.kind, frame.records.size());
+            if (prepared) continue;
             for (std::size_t part = 0; part < parts.size(); ++part) {
-                if (part == failed) continue;
                 engine::State<P>& state = shards_[parts[part].shard]->state();
-                state.health.reject_writes_after(committed.error());
-                if constexpr (P::durable)
-                    if (part < failed) state.log->roll_back(staged[part].frame.position, committed.error());
+                state.health.reject_writes_after(prepared.error());
+                if (part < failed) state.log->abort_commit(prepared.error());
                 writer_of(parts[part]).unstage(staged[part]);
             }
-            return std::unexpected(std::move(committed).error());
+            return prepared;
         }
         return {};
     }

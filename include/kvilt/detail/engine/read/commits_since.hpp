@@ -31,9 +31,8 @@ struct CommitCursor {
 // The caller holds the writer lock or a SegmentPin, so that no segment is freed during the call.
 //
 // Committed records have consecutive sequence numbers. A gap means that a segment was freed, or that a record published
-// after the snapshot lies before the starting position. Three kinds of record are skipped: the cleaner's copies, which
-// have old sequences; cross-shard batch descriptors, which have sequence 0; and rolled-back records, which have the
-// maximum sequence.
+// after the snapshot lies before the starting position. Two kinds of record are skipped: the cleaner's copies, which
+// have old sequences, and cross-shard batch descriptors, which have sequence 0.
 template <class P, class Affects>
 Changes commits_since(const State<P>& state, CommitCursor& cursor, std::size_t steps_max, Affects affects) {
     const Sequence last = state.published.load();
@@ -46,7 +45,7 @@ Changes commits_since(const State<P>& state, CommitCursor& cursor, std::size_t s
             cursor.log = {.number = cursor.log.number + 1};
             continue;
         }
-        if (record->sequence() <= cursor.seen || record->sequence() == sequence_max) continue;
+        if (record->sequence() <= cursor.seen) continue;
         if (record->sequence() != cursor.seen + 1) return Changes::unknown;
         if (affects(*record)) return Changes::some;
         ++cursor.seen;
