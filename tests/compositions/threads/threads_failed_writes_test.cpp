@@ -1,5 +1,4 @@
-// Runs each kind of reader while a write waits for the disk, and then fails that write. Its records are in the index
-// during the wait, and are modified afterwards.
+// Runs other calls in the middle of a write that fails, and in the middle of the resume() that follows it.
 #include <kvilt/kvilt.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
@@ -11,6 +10,7 @@
 #include <optional>
 #include <string>
 #include <thread>
+#include <utility>
 #include <vector>
 
 using namespace kvilt;
@@ -31,7 +31,7 @@ void fail_after_reading(MemoryWorld& world, const std::string& path, const std::
     world.inject({.kind = CallKind::write, .path = path});
     world.on_call([&, writer = std::this_thread::get_id()](const Call& call) {
         if (std::this_thread::get_id() != writer || reader.joinable()) return;
-        if (call.kind != CallKind::write || call.path.find(path) == std::string::npos) return;
+        if (call.kind != CallKind::write || !call.path.contains(path)) return;
         reader = std::thread([&] {
             read();
             has_read.store(true, std::memory_order_relaxed);
@@ -117,4 +117,30 @@ TEST_CASE("a part of a cross-shard batch is not in the log until every part has 
     CHECK(store.verify().value() == bytes_before);
     store.resume().value();
     CHECK(looked_up(store) == "a=old z=old ");
+}
+
+TEST_CASE("resume() makes no shard writable if a batch fails during the call") {
+    using Shards = RangeShards<SharedWrittenTree>;
+    const Shards::Options three{.partition = {.splits = {"m", "zz"}}};
+    MemoryWorld world;
+    auto store = open_with_two_keys<Shards>(world, three);
+    store.put("zzz", "starts the log").value();
+    world.inject({.kind = CallKind::write, .path = "shard-2"});
+    REQUIRE(!store.put("zzz", "failed"));
+    std::atomic<bool> has_failed = false;
+    world.on_call([&](const Call& call) {
+        if (call.kind != CallKind::write || !call.path.contains("shard-2") || has_failed.exchange(true)) return;
+        world.inject({.kind = CallKind::write, .path = "shard-1"});
+        std::thread([&] { CHECK(!store.apply(failing_batch())); }).join();
+        world.inject({.kind = CallKind::write, .for_ever = true, .path = "shard-0"}); // it keeps its part
+    });
+    CHECK(!store.resume());
+    REQUIRE(has_failed);
+    world.on_call({});
+    CHECK(!store.put("y", "would take the sequence of the missing part"));
+    const auto next = world.kill();
+    CHECK(looked_up(Shards::open("store", three, next->environment()).value()) == "a=old z=old ");
+    world.clear_faults();
+    store.resume().value();
+    CHECK(store.put("y", "accepted"));
 }

@@ -489,7 +489,10 @@ public:
     {
         const auto entered = state_->exclusive_use.enter();
         if (state_->options.read_only) return state_->health.check_writable();
-        if (const detail::MutexLock lock(state_->maintainer); !state_->health.check_no_failure()) {
+        if (P::durable && is_shard()) {
+            // The router has just rewritten the failed logs together. A newer failure may involve other shards too.
+            KVILT_TRY(state_->health.check_no_failure());
+        } else if (const detail::MutexLock lock(state_->maintainer); !state_->health.check_no_failure()) {
             KVILT_TRY(state_->check_present());
             KVILT_TRY(rewrite_log());
             state_->health.clear_failure(); // must come last, so that nothing is appended to the old log

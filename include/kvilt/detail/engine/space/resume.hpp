@@ -22,7 +22,10 @@ template <class P>
         if constexpr (P::tables) state.tables->remove_leftovers();
     }
     if constexpr (P::keeps_history) KVILT_TRY(state.log->save_timeline());
-    return writer.begin_segment();
+    KVILT_TRY(writer.begin_segment());
+    // A segment that was durable keeps its file, which may hold the failed frame. Only the new segment's header tells
+    // recovery to ignore that frame, so the header must be durable before any shard reuses the frame's sequences.
+    return state.log->sync();
 }
 
 // Checks that rewrite_log() is safe without an operator and is likely to fit, and releases the reserve for it.
