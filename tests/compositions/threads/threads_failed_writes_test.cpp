@@ -6,6 +6,7 @@
 
 #include "../../stores.hpp"
 #include <atomic>
+#include <chrono>
 #include <functional>
 #include <optional>
 #include <string>
@@ -143,4 +144,26 @@ TEST_CASE("resume() makes no shard writable if a batch fails during the call") {
     world.clear_faults();
     store.resume().value();
     CHECK(store.put("y", "accepted"));
+}
+
+TEST_CASE_TEMPLATE("resume() does not close a file that verify() is reading", S, SharedWrittenTree, SharedHashLog) {
+    MemoryWorld world;
+    auto store = open_with_two_keys<S>(world);
+    world.inject({.kind = CallKind::write, .path = "log-"});
+    REQUIRE(!store.apply(failing_batch()));
+    std::thread resumer;
+    std::atomic<bool> has_resumed = false;
+    world.on_call([&, verifier = std::this_thread::get_id()](const Call& call) {
+        if (std::this_thread::get_id() != verifier || resumer.joinable()) return;
+        if (call.kind != CallKind::read || !call.path.contains("log-")) return;
+        resumer = std::thread([&] { has_resumed = store.resume().has_value(); });
+        for (int wait = 0; wait < 200 && !has_resumed; ++wait)
+            std::this_thread::sleep_for(std::chrono::milliseconds(1));
+        CHECK(!has_resumed);
+    });
+    CHECK(store.verify().has_value());
+    REQUIRE(resumer.joinable());
+    resumer.join();
+    world.on_call({});
+    CHECK(has_resumed);
 }

@@ -226,6 +226,7 @@ public:
 
     [[KVILT_NOINLINE]] Result<void> rewrite_to_new_file() {
         FileSystem& files = *context().environment.files;
+        const detail::MutexLock replacing(replacing_);
         for (;;) {
             const SegmentRange one = next_unsynced(0);
             if (one.segment == nullptr) return {};
@@ -331,7 +332,7 @@ public:
     [[KVILT_NOINLINE]] Result<std::uint64_t> verify() const {
         std::uint64_t bytes = 0;
         for (const Segment* segment = find_from(0); segment != nullptr; segment = find_from(segment->number + 1)) {
-            KVILT_TRY_ASSIGN(stored, segment->stored(*context().environment.files));
+            KVILT_TRY_ASSIGN(stored, read_file(*segment));
             if (segment->memory.appends()) KVILT_TRY(verify_frames({segment->number, 0}));
             if (stored.bytes.empty()) continue; // nothing has been written to the file yet
             const FrameRun run = frames_from_start(stored.bytes, context().identity, segment->number);
@@ -419,6 +420,11 @@ protected: // for WithHistory
             without_throwing([&] { return segment.writer.append({segment.memory.data() + from, to - from}); });
         if (!written) return fail(segment, std::move(written).error());
         return {};
+    }
+
+    Result<StoredBytes> read_file(const Segment& segment) const {
+        const detail::MutexLock lock(replacing_);
+        return segment.stored(*context().environment.files);
     }
 
     // Passes on the result of writing a recovered segment, or marks the segment as failed if the scan tolerates that.
@@ -548,6 +554,8 @@ protected: // for WithHistory
     typename Threads::template Atomic<unsigned> large_syncs_{0}; // consecutive large syncs, capped at two
     typename Threads::template Atomic<std::uint64_t> end_{0};
     typename Threads::template Atomic<std::uint64_t> synced_{0};
+    // Keeps rewrite_to_new_file() from replacing a file that verify() is reading. Acquired before mutex_.
+    mutable detail::CheckedMutex<typename Threads::Mutex> replacing_;
 };
 
 } // namespace kvilt::inline KVILT_ABI::log::detail
