@@ -9,6 +9,7 @@
 #include "../../from_environment.hpp"
 #include "numbered_commits.hpp"
 #include <random>
+#include <utility>
 
 using namespace kvilt;
 using namespace kvilt::testing;
@@ -380,6 +381,30 @@ TEST_CASE("a secondary does not take a long stretch of damage for the end of the
     const auto reader = open_secondary("store", {.environment = &environment});
     REQUIRE_FALSE(reader.has_value());
     CHECK(reader.error() == Errc::corruption);
+}
+
+TEST_CASE("a secondary forgets a failed write after resume() whenever it has refreshed") {
+    using S = test_stores::SharedWrittenTree;
+    bool has_refreshed = true;
+    for (int at = 0; std::exchange(has_refreshed, false); ++at) {
+        CAPTURE(at);
+        MemoryWorld world;
+        auto writer = S::open("store", {}, world.environment()).value();
+        writer.put("key", "before").value();
+        writer.sync().value();
+        auto reader = open_secondary<S>("store", {}, world.environment()).value();
+        world.inject({.kind = CallKind::write, .bytes_done = 1000, .path = "log-"}); // the whole frame is written
+        REQUIRE(!writer.put("key", "failed"));
+        world.on_call([&, calls = 0](const Call&) mutable {
+            if (calls++ != at) return;
+            reader.refresh().value();
+            has_refreshed = true;
+        });
+        writer.resume().value();
+        world.on_call({});
+        reader.refresh().value();
+        CHECK(reader.get("key").value() == "before");
+    }
 }
 
 TEST_CASE("a secondary opens while the writer commits a bulk load") {

@@ -76,26 +76,32 @@ TEST_CASE("a resume() that fails on one shard cannot make half of a failed batch
     check_recovery();
 }
 
-TEST_CASE("no part of a failed batch returns after resume() and a power loss") {
-    using S = test_stores::RangeShards<test_stores::SharedWrittenTree>;
-    const S::Options split{.partition = {.splits = {"m"}}};
-    for (const bool was_synced : {false, true}) { // resume() replaces only the files with unsynced commits
-        MemoryWorld world;
-        auto store = S::open("store", split, world.environment()).value();
-        for (const char* key : {"a", "z"}) store.put(key, "before").value();
-        if (was_synced) store.sync().value();
-        Batch batch;
-        for (const char* key : {"a", "z"}) batch.put(key, "in the batch");
-        world.inject({.kind = CallKind::write, .path = "shard-1"});
-        REQUIRE(!store.apply(batch));
-        store.resume().value();
-        store.put("y", "takes the sequence of the missing part").value();
-        REQUIRE(!world.unsynced().empty());
-        for (const Unsynced& lost : world.unsynced()) {
-            CAPTURE(lost.path);
-            const auto next = world.crash(CrashChoice([&](const Unsynced& one) { return one.path != lost.path; }));
-            const auto again = S::open("store", split, next->environment()).value();
-            for (const char* key : {"a", "z"}) CHECK(again.get(key).value().value() == "before");
+TEST_CASE_TEMPLATE("no part of a failed batch returns after resume() and a crash", S,
+                   test_stores::RangeShards<test_stores::SharedWrittenTree>,
+                   test_stores::RangeShards<test_stores::HashLog>) {
+    const typename S::Options split{.partition = {.splits = {"m"}}};
+    Batch batch;
+    for (const char* key : {"a", "z"}) batch.put(key, "in the batch");
+    for (const bool was_synced : {false, true})
+        for (const int attempts : {1, 2}) { // the second leaves an empty segment, which a log-only store frees
+            CAPTURE(was_synced);
+            CAPTURE(attempts);
+            MemoryWorld world;
+            auto store = S::open("store", split, world.environment()).value();
+            for (const char* key : {"a", "z"}) store.put(key, "before").value();
+            if (was_synced) store.sync().value();
+            for (int attempt = 0; attempt < attempts; ++attempt) {
+                world.inject({.kind = CallKind::write, .path = "shard-1"});
+                REQUIRE(!store.apply(batch));
+                store.resume().value();
+            }
+            store.put("y", "takes the sequence of the missing part").value();
+            REQUIRE(!world.unsynced().empty());
+            for (const Unsynced& lost : world.unsynced()) {
+                CAPTURE(lost.path);
+                const auto next = world.crash(CrashChoice([&](const Unsynced& one) { return one.path != lost.path; }));
+                const auto again = S::open("store", split, next->environment()).value();
+                for (const char* key : {"a", "z"}) CHECK(again.get(key).value().value() == "before");
+            }
         }
-    }
 }

@@ -45,7 +45,7 @@
 //   writer's next call is one of the following two.
 // - `void finish_commit()` (files) moves `end()` past the prepared frame.
 // - `void abort_commit(Error)` (files) drops the prepared frame because of the given error. Nothing may be appended
-//   until `rewrite_to_new_file()` has run. Recovery may find the frame until the next segment has been synced.
+//   until `rewrite_to_new_file()` has run, which omits the frame.
 // - `Result<void> rotate(std::size_t body_bytes)` starts a new segment with room for a body of this size. If it throws
 //   or fails, for example with `Errc::full`, the log may be left without an active segment but is otherwise unchanged,
 //   and the call can be retried.
@@ -62,9 +62,11 @@
 //   to a new segment, syncs the copies by passing that segment as `from`, and frees the failed segment.
 // - `void mark_synced()` (files) records the synced position in the log itself, so that recovery does not mistake
 //   damage to the last frames for a torn tail. The engine calls it after `sync()`, with the writer lock held.
-// - `Result<void> rewrite_to_new_file()` repairs the log after a failure. It writes each segment that is not durable
-//   to a new file with the same name and number, and syncs that file. The records stay where they are in memory. No
-//   write or sync may run concurrently, and the next call must be `rotate()`. It can be retried after an error.
+// - `std::vector<SegmentNumber> segments_to_rewrite() const` (files) returns the segments that have failed or are not
+//   durable.
+// - `Result<void> rewrite_to_new_file()` repairs the log after a failure. It writes the commits of each such segment
+//   to a new file with the same name and number, and syncs that file. The records stay where they are in memory. The
+//   caller holds the writer and sync locks, and the next write must be `rotate()`. It can be retried after an error.
 // - `Result<void> seal()` closes the log cleanly: it syncs, appends a seal, and syncs again.
 // - `LogPosition end() const` and `LogPosition synced() const` return the last committed position and the last synced
 //   position. Any thread may call them.

@@ -224,19 +224,31 @@ public:
         last->write_synced_mark(context().identity, synced());
     }
 
+    // A failed segment counts even if all of its commits are durable, because its file may also hold the failed frame.
+    // Recovery would accept that frame, or complete a cross-shard batch with it once its sequences have been reused.
+    [[KVILT_NOINLINE]] std::vector<SegmentNumber> segments_to_rewrite() const {
+        const detail::MutexLock lock(mutex_);
+        std::vector<SegmentNumber> numbers;
+        for (const auto& segment : segments_)
+            if (!segment->listed && (!segment->written || segment->synced_end < segment->end.load()))
+                numbers.push_back(segment->number);
+        return numbers;
+    }
+
     [[KVILT_NOINLINE]] Result<void> rewrite_to_new_file() {
         FileSystem& files = *context().environment.files;
         const detail::MutexLock replacing(replacing_);
-        for (;;) {
-            const SegmentRange one = next_unsynced(0);
-            if (one.segment == nullptr) return {};
-            KVILT_TRY(one.segment->rewrite_to_new_file(files, one.end, [this] { return store_.unused_path(); }));
+        for (const SegmentNumber number : segments_to_rewrite()) {
+            Segment& segment = *find(number);
+            const std::uint32_t end = segment.end.load();
+            KVILT_TRY(segment.rewrite_to_new_file(files, end, [this] { return store_.unused_path(); }));
             KVILT_TRY(files.sync_directory(context().directory));
             const detail::MutexLock lock(mutex_);
-            one.segment->written = {};
-            segments_.find(one.number)->synced_end = one.end;
+            segment.written = {};
+            segment.synced_end = end;
             advance_synced();
         }
+        return {};
     }
 
     [[KVILT_NOINLINE]] Result<void> seal() {

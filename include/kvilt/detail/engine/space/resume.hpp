@@ -6,26 +6,24 @@
 
 namespace kvilt::inline KVILT_ABI::detail::engine {
 
-// Writes the manifest, and every segment that may not be durable, to new files. The caller then clears the failure.
+// Writes every segment that has failed or may not be durable, and the manifest, to new files. The caller then clears
+// the failure.
 template <class P>
     requires P::durable
 [[KVILT_COLD]] Result<void> rewrite_log(State<P>& state, Writer<P>& writer) KVILT_REQUIRES(maintainer_lock)
     KVILT_EXCLUDES(writer_lock) {
-    Manifest& manifest = state.manifest();
-    // A deferred manifest lists the recovered segments as durable, so it has to wait until they are.
-    if (!manifest.deferred()) KVILT_TRY(manifest.rewrite(manifest.state()));
     const detail::MutexLock syncing(state.syncer);
     const detail::MutexLock writing(state.writer);
     KVILT_TRY(state.log->rewrite_to_new_file());
-    if (manifest.deferred()) {
-        KVILT_TRY(manifest.rewrite(manifest.state()));
-        if constexpr (P::tables) state.tables->remove_leftovers();
-    }
+    // The manifest comes second. A deferred one lists the recovered segments as durable, and a secondary, which may
+    // have read the failed frame, reads the log again only when the manifest changes.
+    Manifest& manifest = state.manifest();
+    [[maybe_unused]] const bool was_deferred = manifest.deferred();
+    KVILT_TRY(manifest.rewrite(manifest.state()));
+    if constexpr (P::tables)
+        if (was_deferred) state.tables->remove_leftovers();
     if constexpr (P::keeps_history) KVILT_TRY(state.log->save_timeline());
-    KVILT_TRY(writer.begin_segment());
-    // A segment that was durable keeps its file, which may hold the failed frame. Only the new segment's header tells
-    // recovery to ignore that frame, so the header must be durable before any shard reuses the frame's sequences.
-    return state.log->sync();
+    return writer.begin_segment();
 }
 
 // Checks that rewrite_log() is safe without an operator and is likely to fit, and releases the reserve for it.
@@ -35,18 +33,14 @@ template <class P>
     KVILT_TRY(state.check_present());
     const detail::MutexLock lock(state.writer);
     auto& log = *state.log;
-    std::vector<SegmentNumber> unsynced;
+    const std::vector<SegmentNumber> rewritten = log.segments_to_rewrite();
     std::size_t bytes = 0;
-    for (const SegmentNumber number : log.segments())
-        if (LogPosition{number, static_cast<std::uint32_t>(log.used_bytes(number))} > log.synced()) {
-            unsynced.push_back(number);
-            bytes = std::max(bytes, log.used_bytes(number));
-        }
+    for (const SegmentNumber number : rewritten) bytes = std::max(bytes, log.used_bytes(number));
     state.free_ready();
     KVILT_TRY(state.reserved_space.template reserve<P::keeps_history>(bytes + 128_KiB, state.disk, log));
     state.reserved_space.shrink(0, state.disk, log);
     // The kernel may have dropped mapped pages that it failed to write.
-    for (const SegmentNumber number : unsynced) KVILT_TRY(log.verify_frames({number, 0}));
+    for (const SegmentNumber number : rewritten) KVILT_TRY(log.verify_frames({number, 0}));
     return {};
 }
 
