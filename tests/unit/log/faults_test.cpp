@@ -177,6 +177,8 @@ TEST_CASE_TEMPLATE("an aborted commit is not replayed even if it was synced", L,
     harness.log().abort_commit({.operation = "commit"});
     CHECK(harness.log().end() == from);
     CHECK(harness.log().synced() == from);
+    REQUIRE(harness.log().rewrite_to_new_file());
+    fixture.check_recovery(); // no later segment hides the frame yet
     REQUIRE(harness.rotate());
     REQUIRE(harness.append()); // the same frame, in its new place
     REQUIRE(harness.append());

@@ -105,3 +105,26 @@ TEST_CASE_TEMPLATE("no part of a failed batch returns after resume() and a crash
             }
         }
 }
+
+// The scenario of RocksDB pull request 12995, with shards in place of column families.
+TEST_CASE("no shard flushes its part of a batch while another has failed to write its buffered part") {
+    using S = test_stores::RangeShards<test_stores::HashTree>;
+    const S::Options split{.partition = {.splits = {"m"}}};
+    MemoryWorld world;
+    auto store = S::open("store", split, world.environment()).value();
+    Batch batch;
+    for (const char* key : {"a", "z"}) batch.put(key, "in the batch");
+    store.apply(batch).value();
+    const auto parts_after_kill = [&] {
+        const auto next = world.kill();
+        const auto again = S::open("store", split, next->environment()).value();
+        return int{again.contains("a").value()} + int{again.contains("z").value()};
+    };
+    world.on_call([&](const Call&) { CHECK(parts_after_kill() != 1); });
+    world.inject({.kind = CallKind::write, .path = "shard-1/log-"});
+    REQUIRE(!store.flush());
+    store.resume().value();
+    store.flush().value();
+    world.on_call({});
+    CHECK(parts_after_kill() == 2);
+}
