@@ -166,8 +166,9 @@ copy_and_subscribe(remote::DriverStore<D>& store, Use&& use) {
     KVILT_TRY(detail::BackendAccess::check(store));
     const auto ref = detail::BackendAccess::ref(store); // `use` may move the store
     const detail::RunningCallback running(&*ref);
-    const auto start = remote::detail::DriverReadPoint<D>::unpinned(ref->now());
+    const auto start = remote::detail::DriverReadPoint<D>::unpinned();
     KVILT_TRY_ASSIGN(feed, ref->driver().subscribe({}, start.shared->snapshot));
+    start.pin_time(ref->driver());
     KVILT_TRY_ASSIGN(link, detail::link_after(ref->driver(), start.shared->snapshot));
     Batch records;
     detail::InitialCopy chunks(feed.position());

@@ -151,14 +151,15 @@ public:
         RemainingTtl left;
         KVILT_TRY(read(key, at, [&](const Record& record) {
             left = kvilt::detail::ttl_until(DeadlineStamp::read(record.cell),
-                                            at.snapshot != nullptr ? at.snapshot->now : now());
+                                            at.snapshot != nullptr ? *at.snapshot->shared->now : now());
         }));
         return left;
     }
 
     ReadPoint take_snapshot() const {
-        ReadPoint at = ReadPoint::unpinned(now());
+        ReadPoint at = ReadPoint::unpinned();
         at.shared->taken = driver_.snapshot(at.shared->snapshot);
+        at.pin_time(driver_);
         return at;
     }
     void release_snapshot(const ReadPoint&) const noexcept {} // the last copy of the read point does that
@@ -191,6 +192,7 @@ private:
             if (at.level == ConsistencyLevel::one && at.snapshot == nullptr && keys.size() == 1)
                 return driver_.get_stale(keys.front());
         auto entries = driver_.get_many(keys, at.snapshot != nullptr ? &at.snapshot->shared->snapshot : nullptr);
+        if (entries && at.snapshot != nullptr) at.snapshot->pin_time(driver_);
         if (entries) std::ranges::sort(*entries, {}, &Entry::key);
         return entries;
     }
@@ -307,7 +309,7 @@ public:
     DriverBackend& backend() const noexcept { return backend_; }
 
     const ReadPoint& snapshot() {
-        if (at_.shared == nullptr) at_ = ReadPoint::unpinned(backend_.now());
+        if (at_.shared == nullptr) at_ = ReadPoint::unpinned();
         at_.seen = &seen_;
         return at_;
     }

@@ -24,20 +24,26 @@ template <class D>
 struct DriverReadPoint {
     struct Shared {
         typename D::Snapshot snapshot{};
-        Result<void> taken{}; // take_snapshot() cannot fail, so reads report its error
+        Result<void> taken{};          // take_snapshot() cannot fail, so reads report its error
+        std::optional<Deadline> now{}; // values that have expired by this time are absent
     };
 
     std::shared_ptr<Shared> shared{};
-    Deadline now = 0;                   // values that have expired by this time are absent
     Deadline* first_deadline = nullptr; // in a transaction: the earliest deadline of any value read
     SeenVersions* seen = nullptr;       // in a transaction
 
-    static DriverReadPoint unpinned(Deadline now) { return {std::make_shared<Shared>(), now}; }
+    static DriverReadPoint unpinned() { return {std::make_shared<Shared>()}; }
+
+    // Must follow every request that may have pinned the snapshot. With a time from before that request, the snapshot
+    // could show a value together with writes that relied on its expiry, such as two rows with one unique value.
+    void pin_time(D& driver) const {
+        if (!shared->now) shared->now = driver.now();
+    }
 
     // Records that the entry was read, and returns false if it has expired.
     bool note(const Entry& entry) const {
         if (seen != nullptr) seen->insert_or_assign(entry.key, entry.version);
-        if (entry.deadline <= now) return false;
+        if (entry.deadline <= *shared->now) return false;
         if (first_deadline != nullptr) *first_deadline = std::min(*first_deadline, entry.deadline);
         return true;
     }
@@ -61,7 +67,7 @@ public:
     // Without a read point, this reads the first page at once, so that the scan sees the state at its creation.
     DriverScan(D& driver, Range range, const DriverReadPoint<D>* at, KeySpace keys)
         : driver_(&driver), range_(std::move(range)), keys_(keys),
-          at_(at != nullptr ? *at : DriverReadPoint<D>::unpinned(driver.now())), status_(at_.shared->taken) {
+          at_(at != nullptr ? *at : DriverReadPoint<D>::unpinned()), status_(at_.shared->taken) {
         if (at != nullptr) return;
         plan_pass(Direction::forward, std::nullopt);
         if (!parts_.empty()) status_ = read_page();
@@ -114,6 +120,7 @@ private:
     Result<void> read_page() {
         Range& rest = parts_.back();
         KVILT_TRY_ASSIGN(page, driver_->scan_page({rest, reverse_, page_entries_}, at_.shared->snapshot));
+        at_.pin_time(*driver_);
         if (page.more && page.entries.empty())
             return failure(Errc::corruption, "scan", "the driver returned an empty page in the middle of a range");
         entries_ = std::move(page.entries);
