@@ -38,6 +38,8 @@ inline constexpr std::pair<Text, Text> duplicable_variables[] = {
     {"detail/memtable/hash_seed.hpp", "seed"},
     // Limits the recursion within one codec.
     {"detail/codec/value_parts.hpp", "count_"},
+    // Exists only with assertions, and is read only by kvilt_soak.
+    {"detail/core/merge.hpp", "merge_steps"},
     // Read only by leak checkers.
     {"detail/env/fork_guard.hpp", "all"},
     // Used only behind the virtual functions of one simulated file system.

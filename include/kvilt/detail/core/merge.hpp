@@ -12,7 +12,16 @@
 #include <utility>
 #include <vector>
 
+#ifdef KVILT_ENABLE_ASSERTS
+#include <atomic>
+#endif
+
 namespace kvilt::inline KVILT_ABI::detail {
+
+#ifdef KVILT_ENABLE_ASSERTS
+// The records that all scans and compactions have stepped over. Only tests read it; see docs/design/soak.md.
+inline std::atomic<std::uint64_t> merge_steps{0};
+#endif
 
 // A source's entry in the loser tree: the first 16 bytes of its current key. They decide nearly every comparison (a
 // "match") without touching the source. Eight bytes would tie too often, for example on decimal numbers or keys with a
@@ -137,7 +146,12 @@ private:
         return winner;
     }
 
-    [[KVILT_ALWAYS_INLINE]] void replay() { count_ == 1 ? set_winner() : replay_path(); }
+    [[KVILT_ALWAYS_INLINE]] void replay() {
+#ifdef KVILT_ENABLE_ASSERTS
+        merge_steps.fetch_add(1, std::memory_order_relaxed);
+#endif
+        count_ == 1 ? set_winner() : replay_path();
+    }
     // Replays the matches on the path from the previous winner, which has just moved, to the root.
     void replay_path() {
         const std::size_t moved = winner_index_;
