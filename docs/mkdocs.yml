@@ -142,6 +142,7 @@ nav:
       - Commits on a ring: design/ring_commits.md
       - Backends: design/backend.md
       - Testing: design/testing.md
+      - Stress test: design/stress.md
       - Tests of the README: design/readme_claims.md
       - Scaling: design/scaling.md
       - Compile time: design/compile_time.md

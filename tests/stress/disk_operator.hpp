@@ -1,0 +1,53 @@
+// Takes the disks of a mirror out and brings them back, one at a time.
+#pragma once
+
+#include "../databases/ring_admin.hpp"
+#include "actor.hpp"
+
+namespace stress {
+
+class DiskOperator final : public Actor {
+public:
+    DiskOperator(Life& life, Dataset& data) : Actor(life, data, 300ms), admin_(databases::admin_of_mirrored(db_)) {
+        add("node stop and start", 3, [this] {
+            start_all();
+            admin_->stop(any_node()).value();
+            random_.sleep_up_to(500ms);
+            start_all();
+        });
+        add("node repair", 2, [this] {
+            start_all();
+            admin_->repair().value();
+            // Known fault: rebuild() may wipe the only current copy if another node is behind.
+            if (admin_->health().empty()) rebuild(any_node());
+        });
+    }
+
+private:
+    static constexpr unsigned nodes = 3;
+
+    kvilt::NodeId any_node() { return static_cast<kvilt::NodeId>(random_.below(nodes)); }
+
+    // A node may lack its data only if its rebuild was interrupted.
+    void start_all() {
+        for (unsigned n = 0; n < nodes; ++n) {
+            const auto node = static_cast<kvilt::NodeId>(n);
+            const kvilt::Result<void> started = admin_->start(node);
+            if (!started && started.error() == Errc::not_found && shared_.is_rebuilding)
+                rebuild(node);
+            else
+                started.value();
+        }
+    }
+
+    void rebuild(kvilt::NodeId node) {
+        shared_.is_rebuilding = true;
+        admin_->rebuild(node).value();
+        shared_.is_rebuilding = false;
+        life_.count("node rebuild");
+    }
+
+    std::unique_ptr<databases::RingAdmin> admin_;
+};
+
+} // namespace stress
