@@ -143,6 +143,7 @@ nav:
       - Backends: design/backend.md
       - Testing: design/testing.md
       - Stress test: design/stress.md
+      - Soak test: design/soak.md
       - Tests of the README: design/readme_claims.md
       - Scaling: design/scaling.md
       - Compile time: design/compile_time.md
