@@ -1,11 +1,13 @@
 # CMake finds every test by its location:
 #   quick/*_test.cpp            smoke tests of every policy and preset; the core of the quick suite
-#   unit/<area>/**/*_test.cpp   mirrors include/kvilt/; one executable and one test per area (but see `unit_groups`)
-#   conformance/                one suite for all front ends, run by unit/front, unit/ring and remote/
+#   unit/<area>/**/*_test.cpp   mirrors include/kvilt/
+#   databases/                  the stores on which TEST_CASE_ON runs a test
+#   conformance/                one suite for all front ends, run by unit/ and remote/
 #   golden/                     stores in each format version, and an independent reader
-#   compositions/**/*_test.cpp  one executable per first word of the file name, and one test per file
-#   simulation/**/*_test.cpp    crash, fault and ring simulations, grouped like compositions/
-#   remote/**/*_test.cpp        tests with real servers, grouped likewise; skipped if their component is missing
+#   compositions/**/*_test.cpp  whole stores against models, and under many threads
+#   simulation/**/*_test.cpp    crash, fault and ring simulations
+#   remote/**/*_test.cpp        tests with real servers; skipped if their component is missing
+#   stress/, soak/              kvilt_stress, a kill test with many threads, and kvilt_soak, an oracle for cost
 #   pairwise/                   the `pairwise` target, which runs the conformance suite on a sample of all policies
 #   fuzz/*_fuzz.cpp             libFuzzer targets, each with a test that replays its corpus
 #   compile_fail/**/*.cpp       code that must fail to compile with a given diagnostic
@@ -14,10 +16,11 @@
 #   objects/                    checks of the generated object code
 #   instructions/               instruction counts per operation
 #   compile_cost/               the cost of compiling a program that uses a store
-#   platforms/                  what differs between operating systems and compilers; see .ci/platforms
+#   platforms/                  what differs between operating systems and compilers; see .ci/release
 #   package/                    installation and packaging
 #   tool/                       the kvilt tool (examples/tool/), run on golden stores and on its documented sessions
-# With KVILT_TESTS_TOGETHER, the tests keep their names but share fewer executables. See `joined`.
+# Each *_test.cpp is one test, named after its path. The first two words of that name are its executable, unless the
+# file includes databases/every_store.hpp or KVILT_TESTS_TOGETHER is on.
 find_package(doctest REQUIRED)
 
 add_library(kvilt_test_main OBJECT main.cpp)
@@ -27,97 +30,80 @@ target_link_libraries(kvilt_test_main PUBLIC doctest::doctest PRIVATE kvilt::kvi
 # the test case, but also ends it.
 target_compile_definitions(kvilt_test_main PUBLIC DOCTEST_CONFIG_SUPER_FAST_ASSERTS)
 
+add_library(kvilt_test_options INTERFACE)
+target_link_libraries(kvilt_test_options INTERFACE kvilt_warnings
+    $<TARGET_NAME_IF_EXISTS:kvilt::lz4> $<TARGET_NAME_IF_EXISTS:kvilt::zstd>)
+
 # Most tests take longer to compile than to run, so only the long-running ones get these options.
 set(KVILT_LONG_TEST_OPTIONS "" CACHE STRING "Extra compiler options for long-running tests")
-set(KVILT_LONG_TESTS "^unit_(memtable|testing)$|^compositions_(budget|large|space)$|^simulation_(ring|stores)$"
-    CACHE STRING "Regular expression that matches the long-running test executables")
 target_compile_options(kvilt_test_main PRIVATE ${KVILT_LONG_TEST_OPTIONS})
 target_compile_options(kvilt_compiled PRIVATE ${KVILT_LONG_TEST_OPTIONS}) # simulations spend most of their time here
 
-# The sanitizer presets use this to select the tests in which sanitizers can find more than assertions do.
-set(KVILT_ONLY_TESTS "" CACHE STRING "Compile only the test files whose path under tests/ matches this regex")
+set(KVILT_TEST_TIMEOUT 1200 CACHE STRING "The time limit in seconds for the tests of one file")
 
-include(together.cmake)
-
-# Each translation unit recompiles the standard templates and the common stores, which takes about 25 s with g++. To
-# save that time, KVILT_TESTS_TOGETHER merges the matching executables into the ones below. Each row has the form
-# <executable>=<regex>, and the first match wins.
-# See docs/decisions/0064-offer-optional-separate-compilation-of-cold-functions.md.
-set(joined
-    "simulation_ring=^simulation_ring$"
-    "long_tests=${KVILT_LONG_TESTS}"
-    "unit_documented_rings=^unit_presets$"
-    "unit_store=^unit_allocations$"
-    "unit_parts=^unit_(bench|codec|compose|conflict|core|env|log|partition|table|tool)$"
-    "compositions=^(compositions|simulation)_"
-    "remote=^remote_")
-if(KVILT_ONLY_TESTS) # a selection has few files for each executable, so more of them fit into one unit
-    list(INSERT joined 2
-        "unit_ring=^unit_(ring|documented_rings)$"
-        "unit_store=^unit_(store|collections|golden)$|^compositions_")
+set(is_linux_host OFF)
+if(CMAKE_SYSTEM_NAME STREQUAL "Linux" AND NOT CMAKE_CROSSCOMPILING)
+    set(is_linux_host ON)
 endif()
 
-# The quick suite. No process that builds it may need 2 GB of memory, which .ci/run checks. That limits a translation
-# unit to about a minute of g++'s time, so the files that match a row of `quick_units` form a unit of their own.
-set(quick_names "^quick_|^unit_(collections|golden)$")
-set(quick_units
-    "/unit/txn/"
-    "/unit/collections/(older_rows|upgrade)_test"
-    "/unit/collections/(index|oversized_entries|table)_test")
+include(selection.cmake)
+include(together.cmake)
+include(databases/databases.cmake)
 
-# kvilt_add_test_files(<name> <variable> <sources>...): adds the sources to the executable <name>, or to the executable
-# that replaces it, and sets <variable> to that executable.
-function(kvilt_add_test_files name variable)
-    set(executable ${name})
-    foreach(row IN LISTS joined)
-        string(REPLACE "=" ";" row "${row}")
-        list(GET row 1 names)
-        if(KVILT_TESTS_TOGETHER AND name MATCHES "${names}")
-            list(GET row 0 executable)
-            break()
-        endif()
-    endforeach()
-    set(${variable} ${executable} PARENT_SCOPE)
-    set(executables ${executables} ${executable} PARENT_SCOPE)
-    set(files_in_${executable} ${files_in_${executable}} ${ARGN} PARENT_SCOPE)
+# Much of the library's build time goes into the templates that its sources share. The test package_compiled builds them
+# separately, as users do.
+if(KVILT_TESTS_TOGETHER AND is_linux_host)
+    set_target_properties(kvilt_compiled PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0 KVILT_SMALL_HEAP ON)
+    target_compile_definitions(kvilt_compiled PRIVATE KVILT_INSTANTIATE_TEMPLATES=) # must precede every #include
+endif()
+
+# With KVILT_TESTS_TOGETHER, tests that instantiate the same stores share an executable, so that those stores are
+# compiled only once. Each row has the form <executable>=<start of a test's name>, and the first match wins. Executables
+# named long_* get KVILT_LONG_TEST_OPTIONS.
+# See docs/decisions/0064-offer-optional-separate-compilation-of-cold-functions.md.
+set(shared_executables
+    "quick_golden=unit_golden"
+    "parts=unit_(bench|codec|compose|conflict|core|env|log|partition|table|testing_memory_world|tool)"
+    "long_rings=simulation_ring"
+    "long_stores=unit_(memtable|testing)|compositions_(budget|large|space)|simulation_stores"
+    "documented_rings=unit_presets|unit_ring_(client|commit|disk_faults|durability|golden|metrics|storage|ttl)"
+    "documented_rings=unit_ring_.*(stalls|consistent_hashing|first_disk|restored|bad_disk|admin_races|damage_repair)"
+    "rings=unit_(ring|allocations_ring|transfer_dual_store)"
+    "stores=unit_"
+    "compositions=compositions_|simulation_"
+    "remote=remote_")
+
+# kvilt_test(<name> <label> <timeout in seconds> <command>...)
+function(kvilt_test name label timeout_s)
+    add_test(NAME ${name} COMMAND ${ARGN})
+    # Fail the test if its filter matches no test cases.
+    set_tests_properties(${name} PROPERTIES LABELS "${label}" TIMEOUT ${timeout_s}
+        FAIL_REGULAR_EXPRESSION "test cases: +0 ")
 endfunction()
 
 # kvilt_test_executable(<name> <sources>...)
 function(kvilt_test_executable name)
-    set(sources ${ARGN})
-    add_executable(${name})
-    if(name MATCHES "${quick_names}")
-        set_target_properties(${name} PROPERTIES KVILT_SMALL_HEAP ON)
-        foreach(row IN LISTS quick_units)
-            set(own ${sources})
-            list(FILTER own INCLUDE REGEX ${row})
-            list(FILTER sources EXCLUDE REGEX ${row})
-            list(FIND quick_units ${row} part)
-            kvilt_test_units(${name}_part${part} units ${own})
-            target_sources(${name} PRIVATE ${units})
-        endforeach()
-    endif()
-    kvilt_test_units(${name} units ${sources})
-    target_sources(${name} PRIVATE ${units})
-    if(name STREQUAL "quick_stores") # tests the header-only form, which is slower to compile
+    kvilt_test_units(${name} units ${ARGN})
+    add_executable(${name} ${units})
+    if(name STREQUAL "quick_stores" AND NOT is_linux_host) # on Linux, other tests cover the header-only form
         target_link_libraries(${name} PRIVATE kvilt::kvilt)
     else()
         target_link_libraries(${name} PRIVATE kvilt::compiled)
     endif()
-    target_link_libraries(${name} PRIVATE kvilt_test_main kvilt_warnings)
+    target_link_libraries(${name} PRIVATE kvilt_test_main kvilt_test_options)
     target_compile_definitions(${name} PRIVATE
         KVILT_SOURCE_DIR="${CMAKE_SOURCE_DIR}"
         KVILT_GOLDEN_DIR="${CMAKE_CURRENT_SOURCE_DIR}/golden")
-    set(components lz4 zstd)
-    if(name MATCHES "^remote")
-        list(APPEND components postgres etcd redis)
-    endif()
-    foreach(component IN LISTS components)
-        if(TARGET kvilt::${component})
-            target_link_libraries(${name} PRIVATE kvilt::${component})
-        endif()
-    endforeach()
-    if(name MATCHES "^long_tests$|${KVILT_LONG_TESTS}")
+    if(name MATCHES "^(quick_|unit_golden)") # no process that builds the quick suite may need 2 GB; .ci/run checks that
+        set_target_properties(${name} PROPERTIES KVILT_SMALL_HEAP ON)
+        add_dependencies(quick_tests ${name})
+    elseif(name STREQUAL "every_store")
+        target_link_libraries(${name} PRIVATE kvilt_test_sites)
+    elseif(name MATCHES "^remote")
+        foreach(component postgres etcd redis)
+            target_link_libraries(${name} PRIVATE $<TARGET_NAME_IF_EXISTS:kvilt::${component}>)
+        endforeach()
+    elseif(name MATCHES "^long_")
         target_compile_options(${name} PRIVATE ${KVILT_LONG_TEST_OPTIONS})
     endif()
     if("${ARGN}" MATCHES "/unit/allocations/")
@@ -132,72 +118,7 @@ function(kvilt_test_executable name)
         target_link_libraries(${name} PRIVATE ${CMAKE_DL_LIBS})
         add_dependencies(${name} test_plugin)
     endif()
-    if(NOT name MATCHES "^remote") # remote tests spend most of their time in the servers
-        add_dependencies(behaviour_tests ${name})
-    endif()
 endfunction()
-
-# kvilt_test(<name> <label> <timeout in seconds> <command>...)
-function(kvilt_test name label timeout_s)
-    add_test(NAME ${name} COMMAND ${ARGN})
-    # Fail the test if its filter matches no test cases.
-    set_tests_properties(${name} PROPERTIES LABELS "${label}" TIMEOUT ${timeout_s}
-        FAIL_REGULAR_EXPRESSION "test cases: +0 ")
-endfunction()
-
-# The tests that run library code, as opposed to checking its source. The sanitizer presets build only this target.
-add_custom_target(behaviour_tests)
-
-# kvilt_test_files(<variable> <glob>): the test files to compile, including those in subfolders. They are sorted by file
-# name, so moving a file to another folder does not change the files that it is compiled with.
-function(kvilt_test_files variable glob)
-    file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${glob})
-    list(SORT sources COMPARE FILE_BASENAME)
-    if(KVILT_ONLY_TESTS)
-        list(FILTER sources INCLUDE REGEX "/tests/${KVILT_ONLY_TESTS}")
-    endif()
-    set(${variable} ${sources} PARENT_SCOPE)
-endfunction()
-
-# Folders under unit/ whose tests instantiate the same stores share an executable, so that those stores are compiled
-# only once. Each row has the form <executable>=<folders or files>, and the last match wins. Every other folder gets an
-# executable named after it.
-set(unit_groups
-    "store=backend|backup|database|engine|expiry|front|monitoring|salvage|shards|transfer"
-    "store=codec/alternatives|codec/time|secondary"
-    "store=collections/field_types|collections/multi_valued|collections/sequence"
-    "store=collections/atomic_upgrade"
-    "store=collections/edits|codec/portable_schemas"
-    "ring=allocations/ring_hot_path|transfer/dual_store"
-    "documented_rings=ring/(client|commit|disk_faults|durability|golden_rings|metrics|storage_errors|ttl_formats)"
-    "documented_rings=ring/(isolation/stalls|membership/consistent_hashing|open/first_disk|open/restored_ring)"
-    "documented_rings=ring/(membership/bad_disk_during_move|repair/admin_races|repair/damage_repair)"
-    "collections=txn"
-    "env=testing/memory_world")
-
-kvilt_test_files(sources unit/*_test.cpp)
-if(CMAKE_CXX_FLAGS MATCHES "-fsanitize") # the sanitizers and these tests both replace operator new
-    list(FILTER sources EXCLUDE REGEX "/unit/allocations/")
-endif()
-set(unit_names)
-foreach(source IN LISTS sources)
-    cmake_path(RELATIVE_PATH source BASE_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR}/unit OUTPUT_VARIABLE path)
-    string(REGEX REPLACE "/.*" "" name ${path})
-    foreach(group IN LISTS unit_groups)
-        string(REPLACE "=" ";" group "${group}")
-        list(GET group 1 folders)
-        if(path MATCHES "^(${folders})(/|_test[.]cpp$)")
-            list(GET group 0 name)
-        endif()
-    endforeach()
-    list(APPEND unit_names unit_${name})
-    list(APPEND files_unit_${name} ${source})
-endforeach()
-list(REMOVE_DUPLICATES unit_names)
-set(executables)
-foreach(name IN LISTS unit_names)
-    kvilt_add_test_files(${name} executable_of_${name} ${files_${name}})
-endforeach()
 
 # Removes the sources that need a component that is not installed.
 function(kvilt_remove_without_engine variable)
@@ -214,81 +135,79 @@ function(kvilt_remove_without_engine variable)
     set(${variable} ${sources} PARENT_SCOPE)
 endfunction()
 
-foreach(kind compositions simulation remote)
-    kvilt_test_files(sources ${kind}/*_test.cpp)
-    kvilt_remove_without_engine(sources)
-    set(names ${sources})
-    list(TRANSFORM names REPLACE "^.*/([a-z]+)(_[a-z_]+)?_test.cpp$" "\\1")
-    list(REMOVE_DUPLICATES names)
-    foreach(name IN LISTS names)
-        set(own ${sources})
-        list(FILTER own INCLUDE REGEX "/${name}_[a-z_]*test.cpp$")
-        kvilt_add_test_files(${kind}_${name} executable ${own})
-        foreach(source IN LISTS own)
-            cmake_path(GET source FILENAME file)
-            string(REGEX REPLACE "_test.cpp$" "" test ${kind}_${file})
-            kvilt_test(${test} ${kind} 1200 ${executable} --source-file=*/tests/${kind}*/${file})
+# kvilt_place_test(<path under tests/> <name variable> <executable variable>)
+function(kvilt_place_test path name_variable executable_variable)
+    string(REGEX REPLACE "_test[.]cpp$" "" name ${path})
+    if(NOT name MATCHES "^unit/") # elsewhere, a file's name repeats its folder
+        string(REGEX REPLACE "/.*/" "/" name ${name})
+    endif()
+    string(REPLACE "/" "_" name ${name})
+    string(REGEX MATCH "^quick_.*|^[a-z]+_[a-z]+" executable ${name})
+    set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${path})
+    file(STRINGS ${path} runs_on_every_store REGEX "^#include .*/every_store[.]hpp")
+    if(runs_on_every_store)
+        set(executable every_store)
+    elseif(KVILT_TESTS_TOGETHER)
+        foreach(row IN LISTS shared_executables)
+            string(REGEX REPLACE "^.*=" "" names "${row}")
+            if(name MATCHES "^(${names})")
+                string(REGEX REPLACE "=.*" "" executable "${row}")
+                break()
+            endif()
         endforeach()
-    endforeach()
-endforeach()
-
-# One executable per file, so that the files compile in parallel and within the quick suite's memory.
-kvilt_test_files(sources quick/*_test.cpp)
-set(quick_files)
-foreach(source IN LISTS sources)
-    cmake_path(GET source STEM name)
-    string(REGEX REPLACE "^(.*)_test$" "quick_\\1" name ${name})
-    set(files_${name} ${source})
-    kvilt_add_test_files(${name} executable_of_${name} ${source})
-    list(APPEND quick_files ${name})
-endforeach()
-
-list(REMOVE_DUPLICATES executables)
-foreach(executable IN LISTS executables)
-    kvilt_test_executable(${executable} ${files_in_${executable}})
-endforeach()
+    endif()
+    set(${name_variable} ${name} PARENT_SCOPE)
+    set(${executable_variable} ${executable} PARENT_SCOPE)
+endfunction()
 
 # The README's test command builds the target `quick_tests`, runs the label `quick`, and builds `quick_summary`.
 add_custom_target(quick_tests)
 add_custom_target(quick_summary COMMAND ${CMAKE_COMMAND} -D LOG=${CMAKE_BINARY_DIR}/Testing/Temporary/LastTest.log
     -P ${CMAKE_CURRENT_SOURCE_DIR}/quick/summary.cmake)
-foreach(name IN LISTS unit_names quick_files)
-    set(executable ${executable_of_${name}})
-    set(labels unit)
-    if(name STREQUAL "unit_allocations")
-        set(labels allocations)
-    elseif(name IN_LIST quick_files)
-        set(labels compositions)
-    endif()
-    if(name MATCHES "${quick_names}")
-        list(APPEND labels quick)
-        add_dependencies(quick_tests ${executable})
-    endif()
-    # Excludes the other files instead of selecting its own, so that test cases defined in headers still run.
-    set(others ${files_in_${executable}})
-    list(REMOVE_ITEM others ${files_${name}})
-    string(REPLACE "${CMAKE_CURRENT_SOURCE_DIR}/" "*/" others "${others}")
-    list(JOIN others "," others)
-    list(TRANSFORM others PREPEND --source-file-exclude=)
-    kvilt_test(${name} "${labels}" 1200 ${executable} ${others})
-    if(name MATCHES "^unit_(ring|documented_rings|store|table)$") # the longest tests start first
-        set_tests_properties(${name} PROPERTIES COST 200)
-    endif()
-    if(name STREQUAL "unit_ring") # has taken 15 minutes on a slow machine
-        set_tests_properties(${name} PROPERTIES TIMEOUT 1800)
-    endif()
+
+set(executables)
+foreach(kind unit compositions simulation remote quick)
+    file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${kind}/*_test.cpp)
+    list(SORT sources COMPARE FILE_BASENAME)
+    kvilt_remove_without_engine(sources)
+    foreach(source IN LISTS sources)
+        cmake_path(RELATIVE_PATH source OUTPUT_VARIABLE path)
+        kvilt_place_test(${path} name executable)
+        kvilt_is_selected(selected ${name} ${executable})
+        if(NOT selected)
+            continue()
+        endif()
+        set_property(GLOBAL APPEND PROPERTY KVILT_SELECTED ${name} ${executable})
+        list(APPEND executables ${executable})
+        list(APPEND files_of_${executable} ${source})
+        set(labels ${kind} ${executable})
+        if(name MATCHES "^unit_golden")
+            list(APPEND labels quick)
+        endif()
+        kvilt_test(${name} "${labels}" ${KVILT_TEST_TIMEOUT} ${executable} --source-file=*/tests/${path})
+    endforeach()
+endforeach()
+list(REMOVE_DUPLICATES executables)
+foreach(executable IN LISTS executables)
+    kvilt_test_executable(${executable} ${files_of_${executable}})
 endforeach()
 
-set(is_linux_host OFF)
-if(CMAKE_SYSTEM_NAME STREQUAL "Linux" AND NOT CMAKE_CROSSCOMPILING)
-    set(is_linux_host ON)
-endif()
+# The quick suite runs the main tests of every_store on one disk.
+set(sources collections/map collections/table collections/index collections/atomic_upgrade txn/explicit_transaction)
+list(TRANSFORM sources REPLACE ".+" "${CMAKE_CURRENT_SOURCE_DIR}/unit/\\0_test.cpp")
+kvilt_test_executable(quick_collections ${sources})
+target_sources(quick_collections PRIVATE databases/every_store.cpp)
+target_compile_definitions(quick_collections PRIVATE KVILT_TEST_ONLY_DISK)
+kvilt_test(quick_collections quick 1200 quick_collections)
+
 include(platforms/platforms.cmake)
 if(NOT is_linux_host) # the remaining tests need its tools
     return()
 endif()
 
 include(fuzz/fuzz.cmake)
+include(stress/stress.cmake)
+include(soak/soak.cmake)
 
 # ---- Checks of the sources, the compiler output and the packages.
 
@@ -478,6 +397,12 @@ elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCH
     add_test(NAME instructions COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/instructions/compare.py
         $<TARGET_FILE:instructions> ${CMAKE_CURRENT_SOURCE_DIR}/instructions/expected.txt)
     set_tests_properties(instructions PROPERTIES LABELS house TIMEOUT 300)
+endif()
+
+if(Python3_Interpreter_FOUND AND KVILT_TESTS_TOGETHER AND CMAKE_CXX_FLAGS STREQUAL "-O0") # nothing is inlined
+    list(TRANSFORM executables REPLACE ".+" "\\0=$<JOIN:$<TARGET_OBJECTS:\\0>,$<COMMA>>" OUTPUT_VARIABLE objects)
+    set(script ${CMAKE_CURRENT_SOURCE_DIR}/objects/instantiations)
+    kvilt_test(instantiations house 300 Python3::Interpreter -B ${script}.py ${CMAKE_NM} ${script}.txt ${objects})
 endif()
 
 if(Python3_Interpreter_FOUND AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCHES "^12[.]")

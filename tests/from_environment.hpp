@@ -19,6 +19,9 @@ inline std::uint64_t crash_every() { return std::max<std::uint64_t>(1, from_envi
 // The steps of a long random test.
 inline std::uint64_t shortened(std::uint64_t steps) { return std::max<std::uint64_t>(1, steps / crash_every()); }
 
+// The seeds of a campaign. Sanitizers get no fewer, because the checks that its faults have occurred need enough runs.
+inline std::uint64_t sampled_seeds(std::uint64_t seeds) { return std::max(shortened(seeds), seeds / 12); }
+
 // The steps of a test that is long only with sanitizers: an eighth where they run.
 inline std::uint64_t fewer_if_sanitized(std::uint64_t steps) {
     return crash_every() < 32 ? steps : std::max<std::uint64_t>(1, steps / 8);

@@ -1,4 +1,4 @@
-# The `headers_alone` target checks that each header compiles on its own without warnings. It needs clang.
+# The `headers_alone` test checks that each header compiles on its own without warnings. It needs clang.
 #
 # Compiling the headers one by one would parse most of the library hundreds of times. Instead, each header becomes a
 # submodule of one clang module. With local submodule visibility, a header sees only what it includes, although all of
@@ -41,7 +41,8 @@ function(kvilt_check_alone variable name)
 endfunction()
 
 kvilt_check_alone(check kvilt ${usable_headers})
-add_custom_target(headers_alone COMMAND ${check} COMMAND_EXPAND_LISTS VERBATIM) # built by .ci/run
+add_test(NAME headers_alone COMMAND ${check} COMMAND_EXPAND_LISTS)
+set_tests_properties(headers_alone PROPERTIES LABELS house)
 
 # The check itself is tested on headers that would compile after the first one, but not alone.
 set(planted ${CMAKE_CURRENT_BINARY_DIR}/alone)

@@ -15,8 +15,10 @@ function(kvilt_files_at_most variable)
         set(${variable} 6 PARENT_SCOPE)
     elseif(memory_mib LESS 22000)
         set(${variable} 13 PARENT_SCOPE)
-    else()
+    elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
         set(${variable} 50 PARENT_SCOPE)
+    else() # clang needs about half as much memory
+        set(${variable} 80 PARENT_SCOPE)
     endif()
 endfunction()
 

@@ -1,4 +1,4 @@
-# All checks live in .ci/run, so that they run in the same way on a developer's machine.
+# These checks live in .ci/run, so that they run in the same way on a developer's machine.
 name: CI
 
 on:
@@ -25,5 +25,5 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - name: Run all checks
+      - name: Run the checks
         run: .ci/run

@@ -39,12 +39,13 @@ jobs:
         run: |
           sudo apt-get update -qq
           sudo apt-get install -y -qq libboost-dev libxxhash-dev doctest-dev libpq-dev postgresql-client
-          cmake -B build -D KVILT_BUILD_EXAMPLES=OFF -D KVILT_BUILD_BENCH=OFF -D KVILT_ONLY_TESTS=remote/conformance_postgres
-          cmake --build build --target remote_conformance --parallel 4
+          cmake -B build -D KVILT_BUILD_EXAMPLES=OFF -D KVILT_BUILD_BENCH=OFF \
+            -D 'KVILT_ONLY_TESTS=remote_conformance_postgres|database_conformance'
+          cmake --build build --target remote_conformance every_store --parallel 4
       - name: Wait for the server
         run: timeout 300 sh -c "until psql '$KVILT_POSTGRES_URI' -c 'SELECT version()'; do sleep 2; done"
       - name: Run the tests
-        run: build/tests/remote_conformance
+        run: build/tests/remote_conformance && KVILT_STORE=postgres build/tests/every_store
       - name: Show the server's log
         if: failure()
         run: docker logs --tail 200 server

@@ -1,4 +1,4 @@
-# Runs the quick suite and the platform tests natively on the systems that .ci/platforms can only emulate or link for.
+# Runs the quick suite and the platform tests natively on the systems that .ci/release can only emulate or link for.
 name: Platforms
 
 on:
@@ -86,4 +86,4 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - run: .ci/platforms windows arm libcxx exchange
+      - run: .ci/release windows arm libcxx exchange

@@ -13,7 +13,7 @@ import shutil
 import subprocess
 import sys
 
-LABELS = "unit|allocations|compositions|simulation|remote|fuzz|example|demo"
+LABELS = "unit|quick|stress|compositions|simulation|remote|fuzz|example|demo"
 
 
 def run_tests(build):

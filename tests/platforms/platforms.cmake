@@ -17,11 +17,7 @@ function(kvilt_platform_test name library)
     kvilt_test(platform_${name} platform 1200 platform_${name})
 endfunction()
 
-if(KVILT_ONLY_TESTS)
-    return()
-endif()
-
-# One program has the tests that use the real file system and other processes, and the store that .ci/platforms passes
+# One program has the tests that use the real file system and other processes, and the store that .ci/release passes
 # from one platform to the next.
 kvilt_platform_test(stores kvilt::compiled stores_test.cpp)
 target_compile_definitions(platform_stores PRIVATE KVILT_GOLDEN_DIR="${here}/../golden")

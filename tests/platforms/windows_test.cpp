@@ -1,4 +1,4 @@
-// Replays the problems that users of other stores have reported on Windows. .ci/run runs this file on its own.
+// Replays the problems that users of other stores have reported on Windows. run_under_wine builds it alone.
 #define DOCTEST_CONFIG_IMPLEMENT
 #include <kvilt/codec/path.hpp>
 #include <kvilt/database.hpp>

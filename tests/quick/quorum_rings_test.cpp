@@ -1,5 +1,6 @@
 // Smoke tests for the presets and conflict policies of rings with quorums.
 #include <kvilt/ring/crdt.hpp>
+#include <kvilt/ring/multi_leader.hpp>
 #include <kvilt/ring/presets.hpp>
 
 #include "model.hpp"
@@ -35,18 +36,24 @@ TEST_CASE("presets::Cassandra behaves like a map") {
 }
 
 TEST_CASE("conflict::LastWriteWins hides a value once its TTL has passed") {
-    using Sessions = assemble<log::Written, partition::Ring<>, replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
     MemoryWorld world;
-    auto store = Sessions::open("ring", {.partition = {.nodes = 3}}, world.environment()).value();
+    auto store = presets::Cassandra::open("ring", {.partition = {.nodes = 3}}, world.environment()).value();
     store.put("session", "token", {.expires_in = 1s}).value();
     CHECK(store.get("session").value() == "token");
     world.clock().advance(2s);
     CHECK(store.get("session").value() == std::nullopt);
 }
 
-TEST_CASE("conflict::Crdt adds up the increments of different nodes") {
-    assemble<partition::Ring<>, replication::Quorum<3, 2, 2>, conflict::Crdt> store{{.partition = {.nodes = 3}}};
+// Uses the engine of presets::Riak, which is compiled already.
+TEST_CASE("conflict::Crdt adds up the increments of two sites") {
+    using Sites = assemble<memtable::Art<threads::Many>, log::Written, partition::Slots<64>,
+                           replication::MultiLeader<2, 3>, conflict::Crdt>;
+    const NodeSpec bern{.site = "bern"}, oslo{.site = "oslo"};
+    MemoryWorld world;
+    auto store =
+        Sites::open("ring", {.partition = {.nodes = {bern, bern, bern, oslo, oslo, oslo}}}, world.environment())
+            .value();
     Counters(store.via(NodeId{0}), "likes/").add("tea", 2).value();
-    Counters(store.via(NodeId{1}), "likes/").add("tea", 3).value();
+    Counters(store.via(NodeId{3}), "likes/").add("tea", 3).value();
     CHECK(Counters(store, "likes/").get("tea").value() == 5);
 }

@@ -9,8 +9,6 @@
 #include <kvilt/table/compression_zstd.hpp>
 #endif
 
-#include "../../examples/extending/jump.hpp"
-#include "../../examples/extending/rendezvous.hpp"
 #include "../simulation/campaign.hpp"
 #include "model.hpp"
 
@@ -32,6 +30,10 @@ using ZstdIfInstalled = compression::Zstd;
 #else
 using ZstdIfInstalled = compression::None;
 #endif
+
+using HashedTables = assemble<memtable::Hash<>, log::WithHistory<log::Written>,
+                              table::Lsm<compaction::Lazy, filter::Locator, ZstdIfInstalled, reads::Cached>,
+                              partition::Single, replication::None, conflict::Expiring>;
 
 } // namespace
 
@@ -56,22 +58,17 @@ TEST_CASE("range-sharded skip lists over cached tiered SSTables behave like a ma
 }
 
 TEST_CASE("hash tables over a WAL with history and compressed SSTables behave like a map") {
-    using Tables = table::Lsm<compaction::Lazy, filter::Locator, ZstdIfInstalled, reads::Cached>;
-    check_on_disk<
-        Store<memtable::Hash<>, log::WithHistory<log::Written>, Tables, partition::Single, replication::None>>(
-        {.memtable = {.entries_max = 20}});
+    check_on_disk<HashedTables>({.memtable = {.entries_max = 20}});
 }
 
-TEST_CASE("every hash partitioning behaves like a map") {
+TEST_CASE("hash shards behave like a map") {
     using Sharded = Store<memtable::Reference, log::None, table::None, partition::ScatterGather<partition::HashMod>>;
     check_in_memory<Sharded, Scans::yes>({.partition = {.shards = 3}});
-    check_in_memory<assemble<memtable::Reference, extending::Jump<>>>({.partition = {.nodes = 3}});
-    check_in_memory<assemble<memtable::Reference, extending::Rendezvous<>>>({.partition = {.nodes = 3}});
 }
 
 TEST_CASE("conflict::Expiring hides a value once its TTL has passed") {
     MemoryWorld world;
-    auto store = assemble<log::Written, conflict::Expiring>::open("store", {}, world.environment()).value();
+    auto store = HashedTables::open("store", {}, world.environment()).value();
     store.put("session", "token", {.expires_in = 1s}).value();
     CHECK(store.get("session").value() == "token");
     world.clock().advance(2s);
@@ -79,8 +76,7 @@ TEST_CASE("conflict::Expiring hides a value once its TTL has passed") {
 }
 
 TEST_CASE("an LSM store keeps every synced write through simulated crashes") {
-    campaign::crash<Store<memtable::Art<>, log::Mapped, table::Lsm<reads::Mapped>>>(
-        {.store = {.memtable = {.entries_max = 24},
-                   .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB},
-                   .table = {.file_bytes_max = 8_KiB, .level_bytes_base = 16_KiB}}});
+    campaign::crash<presets::SimpleKv>({.store = {.memtable = {.entries_max = 24},
+                                                  .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB},
+                                                  .table = {.file_bytes_max = 8_KiB, .level_bytes_base = 16_KiB}}});
 }

@@ -3,11 +3,11 @@
 cmake_minimum_required(VERSION 3.23)
 
 set(area_quick_stores "embedded stores: every policy and preset, TTLs, simulated crashes")
-set(area_unit_collections "maps, tables, indexes, schema migrations, transactions")
-set(area_unit_golden "files written by earlier releases")
-set(area_quick_quorum_rings "rings with quorums: vector clocks, last write wins, CRDTs")
-set(area_quick_leader_rings "rings with leaders: one site, two sites, conditional writes")
-set(area_quick_ring_simulation "a simulated ring with node failures and network faults")
+set(area_quick_collections "maps, tables, indexes, schema migrations, transactions")
+set(area_unit_golden_golden "files written by earlier releases")
+set(area_quick_quorum_rings "rings with quorums: vector clocks, last write wins, CRDTs, two sites")
+set(area_quick_leader_rings "rings with leaders: synchronous and asynchronous, conditional writes")
+set(area_quick_ring_simulation "simulated rings with node failures and network faults")
 
 if(NOT EXISTS ${LOG})
     message(FATAL_ERROR "No tests have run yet. Run `cmake --workflow --preset check`.")

@@ -22,21 +22,14 @@ remote::Postgres::Options new_store() {
     return {.uri = postgres_uri(), .table = new_table(), .request_timeout = patience};
 }
 
-template <class Store>
-void test_on_postgres(const char* row) {
-    Suite<OfStore<Store>> suite(row, [] { return Store(remote::Postgres::open(new_store()).value()); });
-    suite.key_bytes_max = remote::postgres::key_bytes_max;
-    test_all(suite);
-}
-
 } // namespace
 
 TEST_CASE("a store on PostgreSQL passes the conformance suite") {
-    if (has_postgres_uri()) test_on_postgres<remote::Postgres>("`remote::Postgres`");
-}
-
-TEST_CASE("a Database on PostgreSQL passes the conformance suite") {
-    if (has_postgres_uri()) test_on_postgres<Database>("`Database`");
+    if (!has_postgres_uri()) return;
+    Suite<OfStore<remote::Postgres>> suite("`remote::Postgres`",
+                                           [] { return remote::Postgres::open(new_store()).value(); });
+    suite.key_bytes_max = remote::postgres::key_bytes_max;
+    test_all(suite);
 }
 
 TEST_CASE("the driver for PostgreSQL has no write skew or phantom, and keeps its other promises") {

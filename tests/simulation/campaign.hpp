@@ -43,13 +43,14 @@ inline std::string replay(std::uint64_t seed, std::uint64_t point) {
 template <class Store>
 void crash(typename kvilt::testing::sim::StoreCrashTester<Store>::Options options) {
     options.only_point = from_environment("KVILT_CRASH_POINT", 0);
-    options.points_every = crash_every() < 32 ? crash_every() : 4 * crash_every(); // the longest with sanitizers
+    options.points_every = crash_every();
     for_each_seed_and_rules([&](std::uint64_t seed, kvilt::testing::FileRules rules) {
         options.seed = seed;
         options.rules = rules;
         kvilt::testing::sim::StoreCrashTester<Store> crashes(options);
         const std::string broken = crashes.run();
         CHECK_MESSAGE(broken == "", broken << "\n" << replay(seed, crashes.violation_point()));
+        CHECK(crashes.crash_states() != 0);
         const auto& work = crashes.work();
         MESSAGE("seed " << seed << ": " << crashes.points() << " crash points, " << crashes.crash_states()
                         << " deaths, " << crashes.crash_states_in_recovery() << " in recovery; " << work.flushes

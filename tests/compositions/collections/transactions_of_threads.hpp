@@ -1,6 +1,8 @@
 // Runs random transactions from several threads on one store and checks that they are serializable.
 #pragma once
 
+#include <doctest/doctest.h>
+
 #include "transactions.hpp"
 #include <atomic>
 #include <string>

@@ -12,6 +12,7 @@
 #include "../campaign.hpp"
 #include <array>
 #include <atomic>
+#include <functional>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -78,8 +79,11 @@ class Stress {
     static constexpr std::size_t churn_keys = 300;
 
 public:
-    Stress(Store& store, std::string directory, std::uint64_t seed)
-        : store_(store), directory_(std::move(directory)), seed_(seed) {}
+    // Takes a checkpoint with the given name, and opens it. Without this function, no checkpoints are tested.
+    using Checkpoint = std::function<kvilt::Result<Store>(const std::string&)>;
+
+    Stress(Store& store, std::uint64_t seed, Checkpoint checkpoint = {})
+        : store_(store), checkpoint_(std::move(checkpoint)), seed_(seed) {}
 
     // Returns an empty string, or a description of the first wrong state.
     std::string run(std::size_t writes) {
@@ -304,18 +308,14 @@ private:
         if constexpr (Store::template has<Capability::durable>)
             if (memory.round % 5 == 3) failures_.must(store_.sync());
         if constexpr (on_disk) {
-            if (memory.round % 9 == 4) check_checkpoint(directory_ + name("/checkpoint ", memory.round));
+            if (memory.round % 9 == 4 && checkpoint_) check_checkpoint(checkpoint_(name("checkpoint ", memory.round)));
             if (memory.round % 11 == 5) failures_.take(store_.verify());
         }
         ++maintenance_calls_;
         std::this_thread::sleep_for(std::chrono::milliseconds(2));
     }
 
-    void check_checkpoint(const std::string& directory)
-        requires on_disk
-    {
-        failures_.must(store_.checkpoint(directory));
-        auto copy = Store::open(directory, options);
+    void check_checkpoint(const kvilt::Result<Store>& copy) {
         if (!copy) return failures_.fail("a checkpoint: " + copy.error().message());
         for (std::size_t pair = 0; pair < pairs; ++pair) {
             const std::string left = name("left ", pair);
@@ -333,12 +333,8 @@ private:
         failures_.check(sum && *sum && std::stoull(**sum) == raised_.load(), "compare_and_set has lost a step");
     }
 
-public:
-    typename Store::Options options{}; // for opening checkpoints
-
-private:
     Store& store_;
-    std::string directory_;
+    Checkpoint checkpoint_;
     std::uint64_t seed_;
     FailureRecorder failures_{};
     std::atomic<bool> done_{false};
@@ -362,8 +358,13 @@ void stress(const typename Store::Options& options, std::size_t writes = 1'500) 
                 return Store::open(options);
         }();
         if (!opened) FAIL(opened.error().message());
-        Stress<Store> stress(*opened, directory.path(), seed);
-        stress.options = options;
+        typename Stress<Store>::Checkpoint checkpoint;
+        if constexpr (!std::constructible_from<Store, const typename Store::Options&>)
+            checkpoint = [&](const std::string& name) -> kvilt::Result<Store> {
+                KVILT_TRY(opened->checkpoint(directory / name.c_str()));
+                return Store::open(directory / name.c_str(), options);
+            };
+        Stress<Store> stress(*opened, seed, checkpoint);
         const std::string broken = stress.run(writes);
         CHECK_MESSAGE(broken == "", broken << "\n" << campaign::replay(seed));
         const kvilt::Stats stats = opened->stats();

@@ -147,8 +147,7 @@ inline std::string replay(std::uint64_t seed) {
 // Expects that no seed breaks the promise. If one does, shrinks and prints it.
 template <class Ring>
 sim::RingTally expect_no_violation(const Campaign<Ring>& of) {
-    const sim::RingTally tally =
-        run(Campaign<Ring>{of.make, of.promise, std::max<std::uint64_t>(1, of.seeds / crash_every())}, true);
+    const sim::RingTally tally = run(Campaign<Ring>{of.make, of.promise, sampled_seeds(of.seeds)}, true);
     if (tally.broken == 0) return tally;
     const std::string told = sim::RingTester<typename Ring::Parts>(of.make, of.promise).shrunk(tally.first_broken);
     FAIL_CHECK(told << "\n" << replay(tally.first_broken));

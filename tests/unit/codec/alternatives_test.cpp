@@ -1,11 +1,11 @@
 // Checks that a stored variant alternative is either read as that same alternative or rejected.
 #include <kvilt/detail/codec/alternatives.hpp>
 #include <kvilt/detail/codec/schema_resolution.hpp>
-#include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../databases/every_store.hpp"
 #include "../error_of.hpp"
 #include <algorithm>
 #include <array>
@@ -142,7 +142,7 @@ TEST_CASE("the schema of a variant uses the unqualified names of structs and enu
           "variant(()|i32|Coin=enum i32|Tagged={}|Inner={}|)");
 }
 
-TEST_CASE("alternatives with the same name are told apart by their template arguments or their scope") {
+TEST_CASE_ON(every_store, "alternatives with the same name are told apart by their template arguments or their scope") {
     using first::Deposit;
     using first::Withdrawal;
     CHECK(detail::codec::schema_text_of<std::variant<Amount<In>, Amount<Out>, Order<Side::buy>, Order<Side::sell>>>() ==
@@ -154,7 +154,7 @@ TEST_CASE("alternatives with the same name are told apart by their template argu
 
     using Old = std::variant<Amount<In>, Amount<Out>, std::vector<Deposit>, std::vector<Withdrawal>>;
     using Swapped = std::variant<std::vector<Withdrawal>, Amount<Out>, std::vector<second::Deposit>, Amount<In>>;
-    Store<> store;
+    Database store = site.open();
     {
         auto book = Map<int, Old>::open(store, "book").value();
         book.put(1, Amount<In>{5}).value();
@@ -171,10 +171,10 @@ TEST_CASE("alternatives with the same name are told apart by their template argu
     CHECK(match({cents("Amount")}, {{"Amount.Note", "{text:string,}"}, cents("Amount.In")})[0] == 1);
 }
 
-TEST_CASE("a deposit in a nested variant is never read as a withdrawal") {
+TEST_CASE_ON(every_store, "a deposit in a nested variant is never read as a withdrawal") {
     using first::Withdrawal;
     using Stored = std::variant<first::Deposit, Withdrawal>;
-    Store<> store;
+    Database store = site.open();
     Map<int, Entry<first::Deposit, Withdrawal>>::open(store, "book")
         .value()
         .put(1, {{Stored(first::Deposit{5})}})
@@ -188,7 +188,7 @@ TEST_CASE("a deposit in a nested variant is never read as a withdrawal") {
     CHECK(index_as(Entry<Withdrawal, Remark, second::Deposit>()).value() == 2);
 }
 
-TEST_CASE("a variant stored without names by kvilt 0.6 can still be read and compared") {
+TEST_CASE_ON(every_store, "a variant stored without names by kvilt 0.6 can still be read and compared") {
     using Change = std::variant<first::Deposit, first::Withdrawal>;
     const std::string shape = "variant({cents:i64,}|{cents:i64,}|)";
     detail::codec::SchemaHash hash;
@@ -196,7 +196,7 @@ TEST_CASE("a variant stored without names by kvilt 0.6 can still be read and com
     std::string stored(Bytes{detail::ValueBytes<Change>(first::Withdrawal{7})});
     detail::coding::store(stored.data(), hash.value());
 
-    Store<> store;
+    Database store = site.open();
     store.put("k", stored).value();
     CHECK(store.get<Change>("k").value()->index() == 1);
     CHECK(!store.compare_and_set("k", Change(first::Deposit{7}), "new").value());
@@ -210,8 +210,8 @@ TEST_CASE("a variant stored without names by kvilt 0.6 can still be read and com
     CHECK(body == stored.substr(4));
 }
 
-TEST_CASE("compare_and_set() reports a stored value of another type") {
-    Store<> store;
+TEST_CASE_ON(every_store, "compare_and_set() reports a stored value of another type") {
+    Database store = site.open();
     store.put("k", first::Deposit{7}).value();
     CHECK(store.compare_and_set("k", std::vector<int>{7}, "new").error() == Errc::incompatible);
     CHECK(store.get<first::Deposit>("k").value().has_value());

@@ -1,10 +1,10 @@
 // Tests durations and time points as keys and values.
 #include <kvilt/map.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../databases/every_store.hpp"
 #include <chrono>
 #include <limits>
 
@@ -62,8 +62,8 @@ TEST_CASE("the schema of a chrono type records its kind and unit") {
     CHECK(!detail::codec::PartOfKey<std::chrono::steady_clock::time_point>);
 }
 
-TEST_CASE("chrono types work in table keys and in indexed rows") {
-    Store<> store;
+TEST_CASE_ON(every_store, "chrono types work in table keys and in indexed rows") {
+    Database store = site.open();
     auto calls = Calls::open(store, "calls").value();
     const sys_seconds noon = std::chrono::sys_days(std::chrono::year(2026) / 12 / 23) + 12h;
     calls.put({"ann", noon, 1500ms, 0.5s}).value();
@@ -75,8 +75,8 @@ TEST_CASE("chrono types work in table keys and in indexed rows") {
     CHECK(calls.by<&Call::length>(2s).first().value()->at == noon + 1h);
 }
 
-TEST_CASE("a duration may widen its representation but not change its unit") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a duration may widen its representation but not change its unit") {
+    Database store = site.open();
     {
         auto map = Map<int, OlderCall>::open(store, "calls").value();
         map.put(1, {std::chrono::duration<std::int32_t, std::milli>(-7)}).value();
@@ -91,8 +91,8 @@ TEST_CASE("a duration may widen its representation but not change its unit") {
           std::string::npos);
 }
 
-TEST_CASE("a duration cannot become a time point") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a duration cannot become a time point") {
+    Database store = site.open();
     Map<int, CoarserCall>::open(store, "calls").value();
     struct TimedCall {
         sys_seconds length{};

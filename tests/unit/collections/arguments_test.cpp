@@ -1,10 +1,10 @@
 // Tests bounds, limits, keys and values whose types differ from the collection's types.
-#include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../databases/every_store.hpp"
 #include <chrono>
 #include <cstdint>
 #include <optional>
@@ -43,8 +43,8 @@ struct Alarm {
 
 } // namespace
 
-TEST_CASE("a bound outside the range of the key type sorts before or after all keys") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a bound outside the range of the key type sorts before or after all keys") {
+    Database store = site.open();
     auto map = Map<std::uint8_t, int>::open(store, "map").value();
     Map<std::uint8_t, int>::open(store, "next").value().put(1, 1).value();
     const std::vector<int> keys{0, 1, 100, 255};
@@ -63,9 +63,9 @@ TEST_CASE("a bound outside the range of the key type sorts before or after all k
     CHECK(count_of(map.query().from(-1)) == 4);
 }
 
-TEST_CASE("integers nested in composite or chrono types do not wrap around") {
+TEST_CASE_ON(every_store, "integers nested in composite or chrono types do not wrap around") {
     using namespace std::chrono;
-    Store<> store;
+    Database store = site.open();
     auto pairs = Map<std::pair<std::uint8_t, std::uint8_t>, int>::open(store, "pairs").value();
     for (const int a : {1, 2})
         for (const int b : {0, 255}) pairs.put(std::pair(a, b), 0).value();
@@ -90,8 +90,8 @@ TEST_CASE("integers nested in composite or chrono types do not wrap around") {
     CHECK(events.query().count().value() == 2);
 }
 
-TEST_CASE("a value convertible to string_view is stored by its own codec if it has one") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a value convertible to string_view is stored by its own codec if it has one") {
+    Database store = site.open();
     auto texts = Map<int, Text>::open(store, "texts").value();
     texts.put(1, {"hello", 3}).value();
     CHECK(texts.get(1).value()->language == 3);

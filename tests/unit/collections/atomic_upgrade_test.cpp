@@ -1,37 +1,19 @@
 // Tests upgrades of several collections, and the amount of work that passes over many rows take.
-#include <kvilt/kvilt.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../databases/every_store.hpp"
 #include "../../from_environment.hpp"
 #include "two_versions.hpp"
-#include "world.hpp"
 #include <thread>
 
 using namespace kvilt;
 using namespace kvilt::testing;
-using namespace collections_test;
 using namespace two_versions;
 
 namespace {
 
-template <class S>
-S open_in(MemoryWorld& world, bool syncs = false, bool read_only = false) {
-    const Environment environment = world.environment();
-    if constexpr (std::same_as<S, Database>)
-        return S::open("store", {.sync_every_write = syncs, .read_only = read_only, .environment = &environment})
-            .value();
-    else
-        return S::open("store",
-                       {.log = {.sync = syncs ? Sync::every_write : Sync::never},
-                        .partition = {.shards = 3},
-                        .read_only = read_only},
-                       environment)
-            .value();
-}
-
-template <class S>
-std::size_t pairs_in(S& store) {
+std::size_t pairs_in(Database& store) {
     const auto& backend = detail::BackendAccess::backend(store);
     std::size_t pairs = 0;
     for (std::size_t shard = 0; shard < backend.shard_count(); ++shard)
@@ -46,9 +28,8 @@ constexpr std::size_t new_pairs = 4 * user_count + 2 * 3 + 1;
 } // namespace
 
 // https://github.com/opsmill/infrahub/issues/6948: the schema changes although a migration fails.
-TEST_CASE("a failed upgrade of several collections changes none of them") {
-    MemoryWorld world;
-    auto db = open_in<Database>(world);
+TEST_CASE_ON(local, "a failed upgrade of several collections changes none of them") {
+    Database db = site.open();
     fill(db);
     auto log = Numbers::open(db, "log").value();
     const auto error_after = [&](std::function<Result<void>(Transaction<>&)> action) {
@@ -84,18 +65,18 @@ TEST_CASE("a failed upgrade of several collections changes none of them") {
 }
 
 // https://github.com/nextgenhealthcare/connect/issues/875: an interrupted upgrade can never be repeated.
-TEST_CASE_TEMPLATE("after a crash at any point of an upgrade one version sees all data", S, Database, HashedTrees) {
-    const std::uint64_t every = from_environment("KVILT_UPGRADE_CRASH_EVERY", std::same_as<S, Database> ? 1 : 3);
+TEST_CASE_ON(unreplicated, "after a crash at any point of an upgrade one version sees all data") {
+    const std::uint64_t every = from_environment("KVILT_UPGRADE_CRASH_EVERY", site.kind() == databases::disk ? 1 : 3);
     std::array<int, 2> outcomes{};
     const auto check = [&](MemoryWorld& crashed, bool rolls_back) {
         bool is_old = false;
         {
-            S reader = open_in<S>(crashed, false, true);
+            Database reader = site.open_in(crashed, "store", {.read_only = true});
             is_old = check_old_version(reader);
             if (!is_old) check_new_version(reader);
         }
         ++outcomes[is_old];
-        S store = open_in<S>(crashed);
+        Database store = site.open_in(crashed);
         if (is_old && rolls_back) {
             CHECK(check_old_version(store));
             fill(store);
@@ -106,7 +87,7 @@ TEST_CASE_TEMPLATE("after a crash at any point of an upgrade one version sees al
     };
     for (const bool syncs : {true, false}) {
         MemoryWorld world;
-        S store = open_in<S>(world, syncs);
+        Database store = site.open_in(world, "store", {.sync_every_write = syncs});
         fill(store);
         std::vector<std::unique_ptr<MemoryWorld>> images;
         std::uint64_t calls = 0;
@@ -122,12 +103,12 @@ TEST_CASE_TEMPLATE("after a crash at any point of an upgrade one version sees al
     CHECK((outcomes[0] > 0 && outcomes[1] > 0));
 }
 
-TEST_CASE("handles that were opened before an interrupted upgrade could be cleaned up accept every write") {
+TEST_CASE_ON(disk, "handles that were opened before an interrupted upgrade could be cleaned up accept every write") {
     int unmoved = 0;
     for (std::uint64_t call = 1;; ++call) {
         CAPTURE(call);
         MemoryWorld world;
-        auto db = open_in<Database>(world, true);
+        Database db = site.open_in(world, "store", {.sync_every_write = true});
         fill(db);
         world.inject({.kind = CallKind::sync, .call = call, .for_ever = true});
         if (new_version(db) && db.erase("absent")) break;
@@ -171,12 +152,10 @@ struct City {
 };
 } // namespace numbered
 
-TEST_CASE("a failed upgrade uses up no ids") {
+TEST_CASE_ON(local, "a failed upgrade uses up no ids") {
     using namespace numbered;
     using NumberedCities = Table<numbered::City, PrimaryKey<&numbered::City::id>, AutoIncrement>;
-    MemoryWorld world;
-    const Environment environment = world.environment();
-    auto db = Database::open("store", {.environment = &environment}).value();
+    Database db = site.open();
     for (int n = 0; n < 3; ++n) Map<int, Before>::open(db, "people").value().put(n, {n}).value();
     for (const bool fails : {true, false}) {
         const auto add_city = migration<1>([&](const Before& before, Transaction<>& t) -> Result<After> {
@@ -190,9 +169,8 @@ TEST_CASE("a failed upgrade uses up no ids") {
     CHECK(NumberedCities::open(db, "cities").value().query().first().value()->id == 1);
 }
 
-TEST_CASE("a failed migration names the collection and the row") {
-    MemoryWorld world;
-    auto db = open_in<Database>(world);
+TEST_CASE_ON(local, "a failed migration names the collection and the row") {
+    Database db = site.open();
     fill(db);
     const auto refusal = failure(Errc::invalid_argument, "migrate", "too large");
     CHECK(new_version(db, {[&](Transaction<>&) { return Result<void>(refusal); }}).error().subject ==
@@ -204,9 +182,8 @@ TEST_CASE("a failed migration names the collection and the row") {
           "a row (key \"pears\") of stock: too large");
 }
 
-TEST_CASE("threads that start the same upgrade apply it once") {
-    MemoryWorld world;
-    auto db = open_in<Database>(world);
+TEST_CASE_ON(local, "threads that start the same upgrade apply it once") {
+    Database db = site.open();
     fill(db);
     std::thread other;
     bool has_opened = false;
@@ -219,10 +196,10 @@ TEST_CASE("threads that start the same upgrade apply it once") {
     check_new_version(db);
 }
 
-TEST_CASE("passes over many rows take few records and syncs") {
+TEST_CASE_ON(disk, "passes over many rows take few records and syncs") {
     constexpr std::uint64_t rows = 1'200;
-    MemoryWorld world;
-    auto db = open_in<Database>(world, true);
+    MemoryWorld& world = site.simulate();
+    Database db = site.open_in(world, "store", {.sync_every_write = true});
     fill(db, rows);
     const auto records_per_row = [&](const std::function<void()>& work) {
         const auto records = db.stats().sequence;

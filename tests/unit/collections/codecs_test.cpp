@@ -8,10 +8,10 @@
 
 #include <doctest/doctest.h>
 
+#include "../../databases/every_store.hpp"
 #include "../../from_environment.hpp"
 #include "../error_of.hpp"
 #include "coded_types.hpp"
-#include "world.hpp"
 #include <algorithm>
 #include <functional>
 #include <map>
@@ -50,7 +50,7 @@ template <class Name>
 using Logins = Table<Login<Name>, PrimaryKey<&Login<Name>::id>, UniqueIndex<&Login<Name>::name>>;
 
 template <class Key, class Value>
-Result<void> opens_as(InMemory& store, const char* name) {
+Result<void> opens_as(Database& store, const char* name) {
     KVILT_TRY(Map<Key, Value>::open(store, name));
     return {};
 }
@@ -58,9 +58,9 @@ Result<void> opens_as(InMemory& store, const char* name) {
 } // namespace
 
 // An index without terminators sorted "a" after "a\0": https://github.com/HelixDB/helix-db/issues/1065
-TEST_CASE("queries over descending and case-insensitive fields match a model") {
+TEST_CASE_ON(every_store, "queries over descending and case-insensitive fields match a model") {
     sim::detail::DeterministicRandom random(from_environment("KVILT_SEED", 1));
-    InMemory store;
+    Database store = site.open();
     auto table = Ranking::open(store, "ranking").value();
     std::map<std::pair<CaseInsensitive, Descending<std::uint8_t>>, Ranked> model;
     const auto some_rank = [&] { return static_cast<int>(random.below(7)) * 85 - 85; }; // from -85 to 425
@@ -79,7 +79,7 @@ TEST_CASE("queries over descending and case-insensitive fields match a model") {
         std::ranges::sort(rows, std::less<>(), [](const Ranked& row) { return std::tie(row.tag, row.name, row.rank); });
         return rows;
     };
-    for (std::uint64_t step = from_environment("KVILT_CAMPAIGN", 300); step > 0; --step) {
+    for (std::uint64_t step = from_environment("KVILT_CAMPAIGN", site.scaled(300U)); step > 0; --step) {
         const Ranked added{awkward_text(random), static_cast<std::uint8_t>(some_rank()), awkward_text(random)};
         table.put(added).value();
         model[{added.name, added.rank}] = added;
@@ -104,8 +104,8 @@ TEST_CASE("queries over descending and case-insensitive fields match a model") {
 }
 
 // Inverting a string's bytes alone leaves "a" before "aa": https://github.com/Mithril-mine/libmdbx/issues/287
-TEST_CASE("a descending string can be the whole key of a map") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a descending string can be the whole key of a map") {
+    Database store = site.open();
     auto map = Map<Descending<std::string>, CaseInsensitive>::open(store, "map").value();
     for (const char* key : {"a", "", "b", "aa"}) map.put(key, "Value").value();
     const auto keys = [](const auto& query) {
@@ -120,8 +120,8 @@ TEST_CASE("a descending string can be the whole key of a map") {
     CHECK(map.get("aa").value()->value == "Value");
 }
 
-TEST_CASE("an indexed string can become case-insensitive without a migration") {
-    InMemory store;
+TEST_CASE_ON(local, "an indexed string can become case-insensitive without a migration") {
+    Database store = site.open();
     Logins<std::string>::open(store, "logins").value().put({1, "Ann"}).value();
     {
         auto logins = Logins<CaseInsensitive>::open(store, "logins").value();
@@ -132,9 +132,17 @@ TEST_CASE("an indexed string can become case-insensitive without a migration") {
     CHECK(error_of(Logins<std::string>::open(store, "logins")) == Errc::incompatible);
 }
 
+TEST_CASE_ON(postgres, "on a shared store a program that cannot keep a unique index may read but not write") {
+    Database store = site.open();
+    Logins<CaseInsensitive>::open(store, "logins").value().put({1, "Ann"}).value();
+    auto earlier = Logins<std::string>::open(store, "logins").value();
+    CHECK(earlier.get(1).value()->name == "Ann");
+    CHECK(error_of(earlier.put({2, "ann"})) == Errc::incompatible);
+}
+
 // redb confused a nested user type with a built-in type of the same name: https://github.com/cberner/redb/pull/1298
-TEST_CASE("a collection does not open with another codec") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a collection does not open with another codec") {
+    Database store = site.open();
     opens_as<Plain, Plain>(store, "map").value();
     CHECK(error_of(opens_as<Other, Plain>(store, "map")) == Errc::incompatible);
     CHECK(error_of(opens_as<Plain, Other>(store, "map")) == Errc::incompatible);
@@ -148,8 +156,8 @@ TEST_CASE("a collection does not open with another codec") {
     CHECK(error_of(opens_as<Plain, Login<std::optional<std::string>>>(store, "nested")) == Errc::incompatible);
 }
 
-TEST_CASE("an index that another key codec built is not used") {
-    InMemory store;
+TEST_CASE_ON(local, "an index that another key codec built is not used") {
+    Database store = site.open();
     Logins<Plain>::open(store, "logins").value().put({1, {"ann"}}).value();
     using Reversed = Logins<Descending<Plain>>; // the same rows, but other index keys
     CHECK(error_of(Reversed::open(store, "logins")) == Errc::incompatible);
@@ -159,19 +167,19 @@ TEST_CASE("an index that another key codec built is not used") {
     CHECK(logins.verify().value() == 2);
 }
 
-TEST_CASE("an undeclared index on rows with a custom codec does not block writes") {
+TEST_CASE_ON(local, "an undeclared index on rows with a custom codec does not block writes") {
     using Indexed = Table<Plain, PrimaryKey<&Plain::text>, Index<&Plain::text>>;
-    InMemory store;
+    Database store = site.open();
     CHECK(Indexed::open(store, "rows"));
     CHECK(Table<Plain, PrimaryKey<&Plain::text>>::open(store, "rows").value().put({"ann"}));
     CHECK(Indexed::open(store, "rows").value().verify().value() == 1);
 }
 
-TEST_CASE("an empty name opens what kvilt 0.13 wrote with an unnamed codec") {
+TEST_CASE_ON(every_store, "an empty name opens what kvilt 0.13 wrote with an unnamed codec") {
     CHECK(detail::codec::key_schema_text_of<Unnamed>() == "user()");
     CHECK(detail::codec::describe_value_type<Login<Unnamed>>().text == "{id:i32,name:user(),}");
 
-    InMemory store;
+    Database store = site.open();
     opens_as<Unnamed, Unnamed>(store, "map").value();
     for (const auto& named : {opens_as<Plain, Unnamed>(store, "map"), opens_as<Unnamed, Plain>(store, "map")}) {
         REQUIRE(error_of(named) == Errc::incompatible);
@@ -179,8 +187,8 @@ TEST_CASE("an empty name opens what kvilt 0.13 wrote with an unnamed codec") {
     }
 }
 
-TEST_CASE("byte spans are stored as raw bytes") {
-    InMemory store;
+TEST_CASE_ON(every_store, "byte spans are stored as raw bytes") {
+    Database store = site.open();
     std::array<std::uint8_t, 2> key{0, 0xfe};
     const std::vector<std::byte> value{std::byte{'a'}, std::byte{0}};
     store.put(std::span(key), std::span(value)).value();
@@ -193,8 +201,8 @@ TEST_CASE("byte spans are stored as raw bytes") {
     CHECK(store.get(std::span(key)).value() == to_bytes(key));
 }
 
-TEST_CASE("a codec that assigns to its buffer stays within its map") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a codec that assigns to its buffer stays within its map") {
+    Database store = site.open();
     store.put("c", "a plain key").value();
     auto map = Map<Plain, Plain>::open(store, "map").value();
     for (const char* const text : {"a", "b", "c"}) map.put(Plain{text}, Plain{text}).value();

@@ -10,9 +10,9 @@
 
 #include <doctest/doctest.h>
 
+#include "../../databases/every_store.hpp"
 #include "coded_types.hpp"
 #include "hostile_types.hpp"
-#include "world.hpp"
 
 using namespace kvilt;
 using namespace collections_test;
@@ -88,8 +88,8 @@ TEST_CASE("every codec works as a key, as a value and in every kind of index") {
     CHECK(prefix<Descending<CaseInsensitive>>("A").contains(key<Descending<CaseInsensitive>>("ab")));
 }
 
-TEST_CASE("no function from the namespace of a user's type is called") {
-    InMemory store;
+TEST_CASE_ON(every_store, "no function from the namespace of a user's type is called") {
+    Database store = site.open();
     auto tracks = Tracks::open(store, "tracks").value();
     tracks.put({hostile::Color::red, "/no/such/file"}).value();
     CHECK(tracks.put({hostile::Color::green, "/no/such/file"}).error() == Errc::exists);
@@ -100,13 +100,12 @@ TEST_CASE("no function from the namespace of a user's type is called") {
 }
 
 // https://github.com/pingcap/tidb/issues/50125: a query on the first field missed the rows with an empty array.
-TEST_CASE("a query prefers the index on exactly its fields") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a query prefers the index on exactly its fields") {
+    Database store = site.open();
     auto tracks = Tracks::open(store, "tracks").value();
     const hostile::Label album;
     tracks.put({hostile::Color::red, "a", album, {4, 5}}).value();
     tracks.put({hostile::Color::green, "b", album, {}}).value();
-    CHECK(tracks.erase(tracks.by<&Track::album>(album), {.sync = true}).error() == Errc::invalid_option); // no WAL
     CHECK(tracks.by<&Track::album>(album).count().value() == 2);
     CHECK(tracks.by<&Track::album>(album, 4).count().value() == 1);
     CHECK(tracks.by(kvilt::Index<&Track::album>(), album).from(hostile::Color::green).first().value()->file == "b");

@@ -1,10 +1,10 @@
 // Tests a process that holds several handles to one map or table, with different types or indexes.
 #include <kvilt/map.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../databases/every_store.hpp"
 #include "orders.hpp"
 #include <functional>
 #include <optional>
@@ -24,12 +24,12 @@ struct Paid {
     std::string state{}; // was status
     std::int64_t cents = 0;
 };
-using Bills = Table<Paid, PrimaryKey<&Paid::user, &Paid::id>, kvilt::Index<&Paid::state>, Store<>>;
+using Bills = Table<Paid, PrimaryKey<&Paid::user, &Paid::id>, kvilt::Index<&Paid::state>, Database>;
 
 } // namespace
 
-TEST_CASE("a table's indexes cannot change while a writer unaware of them exists") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a table's indexes cannot change while a writer unaware of them exists") {
+    Database store = site.open();
     auto plain = std::optional(Plain::open(store, "orders").value());
     plain->put({"ann", 1, "open"}).value();
     CHECK(Orders::open(store, "orders").error().message() ==
@@ -52,8 +52,8 @@ TEST_CASE("a table's indexes cannot change while a writer unaware of them exists
     CHECK(Plain::open(store, "orders").value().contains("ann", 4).value());
 }
 
-TEST_CASE("a map cannot be dropped while a handle or a batch refers to it") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a map cannot be dropped while a handle or a batch refers to it") {
+    Database store = site.open();
     auto map = std::optional(Map<int, int>::open(store, "map").value());
     auto copy = map;
     Batch batch;
@@ -68,8 +68,8 @@ TEST_CASE("a map cannot be dropped while a handle or a batch refers to it") {
     CHECK(!drop_map(store, "map").value());
 }
 
-TEST_CASE("an old schema is not retired while a handle could still write it") {
-    Store<> store;
+TEST_CASE_ON(every_store, "an old schema is not retired while a handle could still write it") {
+    Database store = site.open();
     struct Old {
         std::string url{};
     };
@@ -93,8 +93,8 @@ TEST_CASE("an old schema is not retired while a handle could still write it") {
     CHECK(Map<int, New>::open(store, "links").value().get(1).value()->target == "a");
 }
 
-TEST_CASE("two threads may concurrently open a table that has a conversion function") {
-    Store<> store;
+TEST_CASE_ON(every_store, "two threads may concurrently open a table that has a conversion function") {
+    Database store = site.open();
     Orders::open(store, "orders").value().put({"ann", 1, "open"}).value();
     std::optional<Bills> second;
     bool nested = false;

@@ -1,12 +1,10 @@
 // Tests maps: names and types, key conversions, ranges, concurrency, read-only stores and forks.
 #include <kvilt/map.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
-#include "../env/temporary_directory.hpp"
-#include "world.hpp"
+#include "../../databases/every_store.hpp"
 #include <atomic>
 #include <thread>
 
@@ -17,7 +15,6 @@
 
 using namespace kvilt;
 using namespace kvilt::testing;
-using namespace collections_test;
 
 namespace {
 
@@ -47,8 +44,8 @@ void run_threads(std::size_t count, Act act) {
 
 } // namespace
 
-TEST_CASE("opening a map with a different key type fails and names both types") {
-    InMemory store;
+TEST_CASE_ON(every_store, "opening a map with a different key type fails and names both types") {
+    Database store = site.open();
     auto map = Map<std::string, std::uint64_t>::open(store, "counts").value();
     map.put("a", 1).value();
     const auto refused = Map<std::uint32_t, std::uint64_t>::open(store, "counts");
@@ -60,8 +57,8 @@ TEST_CASE("opening a map with a different key type fails and names both types") 
     CHECK(map_names(store).value() == std::vector<std::string>{"counts"});
 }
 
-TEST_CASE("more than 247 maps in one store stay separate") {
-    InMemory store;
+TEST_CASE_ON(unreplicated, "more than 247 maps in one store stay separate") {
+    Database store = site.open();
     using Numbers = Map<int, int>;
     for (int n = 0; n < 600; ++n) Numbers::open(store, std::to_string(n)).value().put(1, n).value();
     for (int n = 0; n < 600; ++n) {
@@ -75,10 +72,10 @@ TEST_CASE("more than 247 maps in one store stay separate") {
     CHECK(detail::collections::row_prefix(~std::uint64_t{0}) < detail::rows_end);
 }
 
-TEST_CASE("renaming a map keeps its entries and dropping it erases them") {
-    InMemory store;
+TEST_CASE_ON(every_store, "renaming a map keeps its entries and dropping it erases them") {
+    Database store = site.open();
     auto map = std::optional(Map<int, std::string>::open(store, "old").value());
-    for (int n = 0; n < 10'000; ++n) map->put(n, std::string(100, 'x')).value();
+    for (int n = 10'000 - site.scaled(10'000); n < 10'000; ++n) map->put(n, std::string(100, 'x')).value();
     rename_map(store, "old", "new").value();
     CHECK(rename_map(store, "old", "other").error() == Errc::not_found);
     CHECK(Map<std::string, int>::open(store, "old").has_value());
@@ -95,8 +92,8 @@ TEST_CASE("renaming a map keeps its entries and dropping it erases them") {
     while (rows.next()) CHECK(detail::collections::is_catalogue_key(rows.key()));
 }
 
-TEST_CASE("an update function decides whether to write and may create or erase the value") {
-    InMemory store;
+TEST_CASE_ON(every_store, "an update function decides whether to write and may create or erase the value") {
+    Database store = site.open();
     auto map = Map<std::string, int>::open(store, "map").value();
     map.put("a", 1).value();
     const auto refuse = [](int& value) {
@@ -116,8 +113,8 @@ TEST_CASE("an update function decides whether to write and may create or erase t
     CHECK(!map.contains("a").value());
 }
 
-TEST_CASE("an argument that no key can equal finds nothing and cannot be put") {
-    InMemory store;
+TEST_CASE_ON(every_store, "an argument that no key can equal finds nothing and cannot be put") {
+    Database store = site.open();
     auto map = Map<std::uint8_t, int>::open(store, "bytes").value();
     map.put(255, 1).value();
     CHECK(map.get(255L).value() == 1);
@@ -131,8 +128,8 @@ TEST_CASE("an argument that no key can equal finds nothing and cannot be put") {
     CHECK(keys_in(map.scan()) == "255 ");
 }
 
-TEST_CASE("scans select keys by range and by leading fields or prefix") {
-    InMemory store;
+TEST_CASE_ON(every_store, "scans select keys by range and by leading fields or prefix") {
+    Database store = site.open();
     auto index = Map<IndexKey, int>::open(store, "index").value();
     for (const char* url : {"http://a", "https://a", "https://b", "https"}) index.put({Index::by_url, url}, 1).value();
     index.put(std::tuple(Index::by_user, "https://user"), 1).value();
@@ -163,9 +160,8 @@ TEST_CASE("scans select keys by range and by leading fields or prefix") {
     CHECK(pairs.query(257).begin() == std::default_sentinel);
 }
 
-TEST_CASE_TEMPLATE("one batch changes several maps and the store's own keys", S, SharedTree, MergedTrees) {
-    World world;
-    auto store = world.open<S>();
+TEST_CASE_ON(every_store, "one batch changes several maps and the store's own keys") {
+    Database store = site.open();
     auto urls = Map<int, std::string>::open(store, "urls").value();
     auto names = Map<std::string, int>::open(store, "names").value();
     names.put("old", 1).value();
@@ -179,7 +175,7 @@ TEST_CASE_TEMPLATE("one batch changes several maps and the store's own keys", S,
     CHECK(keys_in(names.scan()) == "a ");
     CHECK(store.get("own").value() == "key");
 
-    InMemory other;
+    Database other = site.open("other");
     CHECK(other.apply(batch).error() == Errc::invalid_argument);
     const auto foreign = Map<int, std::string>::open(other, "urls").value();
     batch.in(foreign).put(8, "https://b").value();
@@ -189,8 +185,8 @@ TEST_CASE_TEMPLATE("one batch changes several maps and the store's own keys", S,
     CHECK(other.apply(batch));
 }
 
-TEST_CASE("an update that throws leaves the value unchanged") {
-    InMemory store;
+TEST_CASE_ON(every_store, "an update that throws leaves the value unchanged") {
+    Database store = site.open();
     auto map = Map<int, int>::open(store, "numbers").value();
     map.put(1, 1).value();
     const auto fail = [](int& value) {
@@ -201,21 +197,18 @@ TEST_CASE("an update that throws leaves the value unchanged") {
     CHECK(map.get(1).value() == 1);
 }
 
-TEST_CASE("a map stays open while its store is moved") {
-    World world;
-    auto store = world.open<SharedTree>();
+TEST_CASE_ON(every_store, "a map stays open while its store is moved") {
+    Database store = site.open();
     auto map = Map<int, int>::open(store, "numbers").value();
-    const SharedTree moved = std::move(store);
+    const Database moved = std::move(store);
     map.put(1, 2, {.sync = true}).value();
     CHECK(map.get(1).value() == 2);
 }
 
-TEST_CASE_TEMPLATE("threads that create the same map concurrently share it and lose no write", S, SharedTree,
-                   MergedTrees) {
-    World world;
-    auto store = world.open<S>({.memory_bytes_max = 64_MiB});
+TEST_CASE_ON(every_store, "threads that create the same map concurrently share it and lose no write") {
+    Database store = site.open();
     constexpr int threads = 4;
-    constexpr int changes = 500;
+    const int changes = site.scaled(500);
     run_threads(threads, [&] {
         auto counts = Map<std::string, int>::open(store, "counts").value();
         (void)counts.put_if_absent("all", 0).value();
@@ -225,11 +218,10 @@ TEST_CASE_TEMPLATE("threads that create the same map concurrently share it and l
     CHECK(map_names(store).value().size() == 1);
 }
 
-TEST_CASE_TEMPLATE("each queue entry is taken by exactly one thread", S, SharedTree, MergedTrees) {
-    World world;
-    auto store = world.open<S>({.memory_bytes_max = 64_MiB});
+TEST_CASE_ON(every_store, "each queue entry is taken by exactly one thread") {
+    Database store = site.open();
     auto queue = Map<std::uint64_t, std::uint64_t>::open(store, "queue").value();
-    constexpr std::uint64_t jobs = 1'000;
+    const std::uint64_t jobs = site.scaled(1'000U);
     for (std::uint64_t job = 0; job < jobs; ++job) queue.put(job, job).value();
     std::atomic<std::uint64_t> sum = 0;
     std::atomic<std::uint64_t> count = 0;
@@ -246,25 +238,24 @@ TEST_CASE_TEMPLATE("each queue entry is taken by exactly one thread", S, SharedT
     CHECK(sum == jobs * (jobs - 1) / 2);
 }
 
-TEST_CASE_TEMPLATE("a read-only store opens existing maps but cannot create new ones", S, SharedTree, MergedTrees) {
-    World world;
+TEST_CASE_ON(unreplicated, "a read-only store opens existing maps but cannot create new ones") {
     {
-        auto store = world.open<S>();
+        Database store = site.open();
         Map<int, int>::open(store, "numbers").value().put(1, 2).value();
     }
-    auto store = world.open<S>({.read_only = true});
+    Database store = site.open("store", {.read_only = true});
     auto map = Map<int, int>::open(store, "numbers").value();
     CHECK(map.get(1).value() == 2);
     CHECK(map.put(1, 3).error() == Errc::read_only);
     CHECK(Map<int, int>::open(store, "others").error() == Errc::read_only);
 }
 
-TEST_CASE("a copy taken during map creation never assigns that map's entries to another map") {
+TEST_CASE_ON(shards, "a copy taken during map creation never assigns that map's entries to another map") {
     for (const std::string shard : {"0", "1", "2"}) {
-        World world;
-        auto store = world.open<MergedTrees>({.partition = {.shards = 3}});
+        MemoryWorld world;
+        Database store = site.open_in(world);
         bool created = false;
-        world.memory().on_call([&](const Call& call) {
+        world.on_call([&](const Call& call) {
             if (created || !call.path.starts_with("copy/shard-" + shard)) return;
             created = true;
             auto map = Map<int, std::string>::open(store, "created").value();
@@ -272,16 +263,15 @@ TEST_CASE("a copy taken during map creation never assigns that map's entries to 
         });
         store.checkpoint("copy").value();
         REQUIRE(created);
-        Environment environment = world.memory().environment();
-        auto copy = MergedTrees::open("copy", {.partition = {.shards = 3}}, environment).value();
+        world.on_call({});
+        Database copy = site.open_in(world, "copy");
         CHECK(!Map<std::string, int>::open(copy, "new").value().pop_first().value());
     }
 }
 
 #ifndef _WIN32
-TEST_CASE("a forked child cannot change the maps of its parent") {
-    const TemporaryDirectory directory;
-    auto store = SharedTree::open(directory / "store").value();
+TEST_CASE_ON(every_store, "a forked child cannot change the maps of its parent") {
+    Database store = site.open();
     auto map = Map<int, int>::open(store, "numbers").value();
     map.put(1, 1).value();
     const pid_t child = ::fork();

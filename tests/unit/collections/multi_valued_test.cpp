@@ -1,15 +1,14 @@
 // Tests multi-valued indexes and indexes on computed keys.
 #include <kvilt/codec/descending.hpp>
 #include <kvilt/detail/collections/schema/row_fields.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/memory_world/manual_clock.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../databases/every_store.hpp"
 #include "../error_of.hpp"
-#include "world.hpp"
 #include <set>
 #include <stdexcept>
 
@@ -17,8 +16,6 @@ namespace multi_valued_test {
 
 using namespace kvilt;
 using namespace kvilt::testing;
-using collections_test::Expiring;
-using collections_test::InMemory;
 
 struct Post {
     int id = 0;
@@ -78,7 +75,7 @@ std::string pages_of(Query query, std::size_t limit) {
     }
 }
 
-std::string indexes_of(InMemory& store) {
+std::string indexes_of(Database& store) {
     const auto stored = detail::collections::catalogue_of(store).value().find("posts").value();
     std::string text;
     for (const detail::collections::CatalogueIndex& index : stored.entry.indexes) text += index.members;
@@ -86,8 +83,8 @@ std::string indexes_of(InMemory& store) {
 }
 
 // https://github.com/rethinkdb/docs/issues/580: a repeated element returned its row twice.
-TEST_CASE("a multi-valued index has one entry for each distinct element") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a multi-valued index has one entry for each distinct element") {
+    Database store = site.open();
     auto posts = Tagged::open(store, "posts").value();
     posts.put({1, {"a", "b", "a"}, "x", {1, 5}}).value();
     posts.put({2, {"b"}, "x", {5, 9}}).value();
@@ -110,8 +107,8 @@ TEST_CASE("a multi-valued index has one entry for each distinct element") {
 
 // https://github.com/HarperFast/harper/issues/2434: range queries returned a row once per matching element.
 // https://github.com/sebastienros/yessql/issues/428: removing the duplicates afterwards broke counts and pages.
-TEST_CASE("a row that matches a query twice is returned and counted and erased once") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a row that matches a query twice is returned and counted and erased once") {
+    Database store = site.open();
     auto posts = Tagged::open(store, "posts").value();
     posts.put({1, {"a", "c", "z"}}).value();
     posts.put({2, {"b", "d", "e"}}).value();
@@ -131,8 +128,8 @@ TEST_CASE("a row that matches a query twice is returned and counted and erased o
     CHECK(posts.verify().value() == 0);
 }
 
-TEST_CASE("a unique multi-valued index rejects a shared element but treats bytes as one value") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a unique multi-valued index rejects a shared element but treats bytes as one value") {
+    Database store = site.open();
     auto posts = UniquelyTagged::open(store, "posts").value();
     posts.put({.id = 1, .tags = {"a", "b", "a"}, .digest = {1, 2}}).value();
     const auto refused = posts.put({.id = 2, .tags = {"c", "b"}, .digest = {2, 3}});
@@ -145,11 +142,11 @@ TEST_CASE("a unique multi-valued index rejects a shared element but treats bytes
     CHECK(posts.verify().value() == 2);
 }
 
-TEST_CASE("a program that does not declare a multi-valued index maintains it until it drops it") {
+TEST_CASE_ON(every_store, "a program that does not declare a multi-valued index maintains it until it drops it") {
     struct Untagged {
         int id = 0;
     };
-    InMemory store;
+    Database store = site.open();
     Tagged::open(store, "posts").value().put({1, {"a"}, "x", {1}}).value();
     {
         auto plain = Posts<>::open(store, "posts").value();
@@ -168,12 +165,12 @@ TEST_CASE("a program that does not declare a multi-valued index maintains it unt
     CHECK(indexes_of(store) == "{title:string,scores[]:i32,}");
 }
 
-TEST_CASE("widening the elements of a multi-valued field disables the narrower index") {
+TEST_CASE_ON(every_store, "widening the elements of a multi-valued field disables the narrower index") {
     struct Wide {
         int id = 0;
         std::set<std::int64_t> scores{};
     };
-    InMemory store;
+    Database store = site.open();
     Tagged::open(store, "posts").value().put({1, {"a"}, "x", {1}}).value();
     CHECK(Table<Wide, PrimaryKey<&Wide::id>>::open(store, "posts").value().put({1, {1LL << 40}}).has_value());
 }
@@ -186,24 +183,24 @@ struct Scored {
 template <class Score>
 using ByScore = Table<Scored<Score>, PrimaryKey<&Scored<Score>::id>, kvilt::Index<&Scored<Score>::score>>;
 
-TEST_CASE("widening a descending field disables the narrower index") {
-    InMemory store;
+TEST_CASE_ON(every_store, "widening a descending field disables the narrower index") {
+    Database store = site.open();
     ByScore<int>::open(store, "posts").value().put({1, 5}).value();
     CHECK(ByScore<std::int64_t>::open(store, "posts").value().put({2, 1LL << 40}).has_value());
     CHECK(detail::collections::stored_schema_text_of("{a:user(kvilt descending (user(kvilt path),optional(i8),)),}") ==
           "{a:(string,optional(i8),),}");
 }
 
-TEST_CASE("an index that kvilt 0.13 built on a whole vector is replaced") {
-    InMemory store;
+TEST_CASE_ON(every_store, "an index that kvilt 0.13 built on a whole vector is replaced") {
+    Database store = site.open();
     Posts<kvilt::Index<WholeVector{}>>::open(store, "posts").value().put({1, {"a", "b"}}).value();
     const auto posts = Tagged::open(store, "posts").value();
     CHECK(ids_of(posts.by<&Post::tags>("b")) == "1");
     CHECK(indexes_of(store) == "{tags[]:string,}{title:string,scores[]:i32,}");
 }
 
-TEST_CASE("a computed index is rebuilt when its version changes and only then") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a computed index is rebuilt when its version changes and only then") {
+    Database store = site.open();
     const auto generation = [&] { return detail::collections::catalogue_of(store)->find("posts")->entry.generation; };
     {
         auto posts = FirstFolded::open(store, "posts").value();
@@ -232,9 +229,9 @@ TEST_CASE("a computed index is rebuilt when its version changes and only then") 
     CHECK(rolled_back.verify().value() == 3);
 }
 
-TEST_CASE("a program that lacks the function of a computed index disables it unless it is unique or in use") {
+TEST_CASE_ON(local, "a program that lacks the function of a computed index disables it unless it is unique or in use") {
     using ByLength = Posts<kvilt::Index<title_length>>;
-    InMemory store;
+    Database store = site.open();
     auto newer = std::optional(ByLength::open(store, "lengths").value());
     CHECK(error_of(Posts<>::open(store, "lengths")->put({1})) == Errc::incompatible);
     newer.reset();
@@ -255,8 +252,8 @@ TEST_CASE("a program that lacks the function of a computed index disables it unl
     CHECK(plain.put({2}).has_value());
 }
 
-TEST_CASE("two functions cannot share the name and version of a computed key") {
-    InMemory store;
+TEST_CASE_ON(every_store, "two functions cannot share the name and version of a computed key") {
+    Database store = site.open();
     using Twins = Posts<kvilt::Index<first_folded>, kvilt::Index<computed<"folded", 1, title_of>>>;
     CHECK(error_of(Twins::open(store, "posts")) == Errc::invalid_argument);
 }
@@ -268,11 +265,11 @@ struct OtherDefaults {
 };
 constexpr auto other_length = computed<"length", 1, [](const OtherDefaults& row) { return row.title.size(); }>;
 
-TEST_CASE("changing a default does not change the entries of old rows") {
+TEST_CASE_ON(every_store, "changing a default does not change the entries of old rows") {
     struct Bare {
         int id = 0;
     };
-    InMemory store;
+    Database store = site.open();
     for (const char* name : {"tags", "lengths"})
         Table<Bare, PrimaryKey<&Bare::id>>::open(store, name)->put({1}).value();
     CHECK(Tagged::open(store, "tags").has_value());
@@ -282,8 +279,8 @@ TEST_CASE("changing a default does not change the entries of old rows") {
     CHECK(Table<OtherDefaults, Key, kvilt::Index<other_length>>::open(store, "lengths")->verify().has_value());
 }
 
-TEST_CASE("an explicit transaction does not query an index that was built after its first read") {
-    InMemory store;
+TEST_CASE_ON(every_store, "an explicit transaction does not query an index that was built after its first read") {
+    Database store = site.open();
     Posts<>::open(store, "posts").value().put({1, {"a"}}).value();
     auto t = begin_transaction(store).value();
     CHECK(!t.get("first read").value());
@@ -298,10 +295,10 @@ TEST_CASE("an explicit transaction does not query an index that was built after 
     CHECK(ids_of(t.in(posts).by<&Post::tags>("a")) == "1");
 }
 
-TEST_CASE("all entries of a row follow its TTL") {
+TEST_CASE_ON(every_store, "all entries of a row follow its TTL") {
     using namespace std::chrono_literals;
-    ManualClock clock;
-    Expiring store({.conflict = {.clock = &clock}});
+    ManualClock& clock = site.simulate().clock();
+    Database store = site.open();
     auto posts = Tagged::open(store, "posts").value();
     posts.put({1, {"a", "b"}}, {.expires_in = 10s}).value();
     CHECK(posts.update(1, [](Post& post) { post.tags = {"b", "c"}; }, {.expires_in = 30s}).value());
@@ -311,9 +308,9 @@ TEST_CASE("all entries of a row follow its TTL") {
     CHECK(posts.verify().value() == 0);
 }
 
-TEST_CASE("open() notices a computed key whose function has changed without its version") {
+TEST_CASE_ON(local, "open() notices a computed key whose function has changed without its version") {
     using Edited = Posts<UniqueIndex<computed<"folded", 1, title_of>>, kvilt::Index<title_length>>;
-    InMemory store;
+    Database store = site.open();
     for (int id = 0; id < 40; ++id) FirstFolded::open(store, "posts").value().put({id, {}, std::to_string(id)}).value();
     CHECK(Edited::open(store, "posts")); // the functions agree on digits
     FirstFolded::open(store, "posts").value().put({40, {}, "Capital"}).value();

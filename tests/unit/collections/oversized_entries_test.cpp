@@ -1,19 +1,17 @@
 // Checks that an oversized entry fails its whole commit on every write path.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/map.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
 
-#include "world.hpp"
+#include "../../databases/every_store.hpp"
 #include <string>
 
 using namespace kvilt;
 using namespace kvilt::testing;
-using namespace collections_test;
 
 namespace {
 
@@ -27,9 +25,8 @@ const std::string too_long(70'000, 'a');
 
 } // namespace
 
-TEST_CASE("a batch with an oversized key fails even after its records are copied") {
-    MemoryWorld world;
-    auto store = SharedTree::open("store", {}, world.environment()).value();
+TEST_CASE_ON(unreplicated, "a batch with an oversized key fails even after its records are copied") {
+    Database store = site.open();
     Batch batch;
     batch.put("short", "1");
     SUBCASE("put") { batch.put(too_long, "2"); }
@@ -51,9 +48,8 @@ TEST_CASE("a batch with an oversized key fails even after its records are copied
     CHECK(store.apply(batch));
 }
 
-TEST_CASE("a row whose index entry is oversized is never written") {
-    MemoryWorld world;
-    auto store = SharedTree::open("store", {}, world.environment()).value();
+TEST_CASE_ON(disk, "a row whose index entry is oversized is never written") {
+    Database store = site.open();
     auto users = Users::open(store, "users").value();
     const User user{1, too_long};
     CHECK(users.put(user).error() == Errc::invalid_argument);
@@ -66,9 +62,8 @@ TEST_CASE("a row whose index entry is oversized is never written") {
     CHECK(users.verify().value() == 0);
 }
 
-TEST_CASE("the bounds of an erased range may be longer than a key") {
-    MemoryWorld world;
-    auto store = SharedTree::open("store", {}, world.environment()).value();
+TEST_CASE_ON(local, "the bounds of an erased range may be longer than a key") {
+    Database store = site.open();
     const std::string below(key_bytes_max, 'a');
     const std::string above = below.substr(1) + 'b';
     store.put(below, "").value();

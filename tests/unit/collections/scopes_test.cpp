@@ -1,11 +1,11 @@
 // Tests maps and tables in snapshots, transactions and batches, and the queries they have in common.
 #include <kvilt/map.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../databases/every_store.hpp"
 #include <cstdint>
 #include <functional>
 #include <optional>
@@ -43,19 +43,8 @@ std::string values_of(const auto& query) {
 
 } // namespace
 
-TEST_CASE("the last template argument of a collection is its store") {
-    Store<> store;
-    Map<std::string, int, Store<>> words = Words::open(store, "words").value();
-    Table<Seat, SeatKey, UniqueIndex<&Seat::guest>, Store<>> seats = Seats::open(store, "seats").value();
-    words.put("a", 1).value();
-    seats.put({1, 1, "ann"}).value();
-    static_assert(std::is_same_v<Words, Map<std::string, int, Database>>);
-    CHECK(decltype(words)::open(store, "words").value().get("a").value() == 1);
-    CHECK(decltype(seats)::open(store, "seats").value().contains(1, 1).value());
-}
-
-TEST_CASE("a snapshot shows collections and their indexes as of its creation") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a snapshot shows collections and their indexes as of its creation") {
+    Database store = site.open();
     auto words = Words::open(store, "words").value();
     auto seats = Seats::open(store, "seats").value();
     words.put("a", 1).value();
@@ -79,15 +68,15 @@ TEST_CASE("a snapshot shows collections and their indexes as of its creation") {
     CHECK(guests_of(by_guest) == "ann bob ");
     CHECK(old_seats.verify().value() == 2);
 
-    Store<> other;
+    Database other = site.open("other");
     CHECK_THROWS_AS((void)other.snapshot().in(words), Exception);
     store.close().value();
     CHECK(old_words.get("a").error() == Errc::closed);
     CHECK(by_guest.count().error() == Errc::closed);
 }
 
-TEST_CASE("a query on a snapshot does not erase entries it never returned") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a query on a snapshot does not erase entries it never returned") {
+    Database store = site.open();
     auto words = Words::open(store, "words").value();
     auto seats = Seats::open(store, "seats").value();
     const auto empty = store.snapshot();
@@ -98,8 +87,8 @@ TEST_CASE("a query on a snapshot does not erase entries it never returned") {
     CHECK(words.contains("a").value());
 }
 
-TEST_CASE("a snapshot older than an index cannot query that index") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a snapshot older than an index cannot query that index") {
+    Database store = site.open();
     PlainSeats::open(store, "seats").value().put({1, 1, "ann"}).value();
     const auto before = store.snapshot();
     const auto seats = Seats::open(store, "seats").value();
@@ -108,14 +97,14 @@ TEST_CASE("a snapshot older than an index cannot query that index") {
     CHECK(store.snapshot().in(seats).by<&Seat::guest>().count().value() == 1);
 }
 
-TEST_CASE("a snapshot can query an index after the table's definition has changed") {
+TEST_CASE_ON(every_store, "a snapshot can query an index after the table's definition has changed") {
     struct PricedSeat {
         std::uint8_t row = 0;
         std::uint8_t number = 0;
         std::string guest{};
         int cents = 0;
     };
-    Store<> store;
+    Database store = site.open();
     auto seats = Seats::open(store, "seats").value();
     seats.put({1, 1, "ann"}).value();
     const auto before = store.snapshot();
@@ -124,13 +113,13 @@ TEST_CASE("a snapshot can query an index after the table's definition has change
     CHECK(guests_of(before.in(seats).by<&Seat::guest>()) == "ann ");
 }
 
-TEST_CASE("a transaction that ignores a failed write commits nothing") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a transaction that ignores a failed write commits nothing") {
+    Database store = site.open();
     auto bytes = Map<std::uint8_t, int>::open(store, "bytes").value();
     auto seats = Seats::open(store, "seats").value();
     seats.put({1, 1, "ann"}).value();
-    const auto error_after = [&](const std::function<void(Transaction<Store<>>&)>& fail) {
-        const auto done = transact(store, [&](Transaction<Store<>>& t) {
+    const auto error_after = [&](const std::function<void(Transaction<>&)>& fail) {
+        const auto done = transact(store, [&](Transaction<>& t) {
             t.in(bytes).put(1, 1);
             fail(t);
             t.in(bytes).put(2, 2);
@@ -154,12 +143,12 @@ TEST_CASE("a transaction that ignores a failed write commits nothing") {
     CHECK(bytes.query().count().value() == 0);
 }
 
-TEST_CASE("a transaction can continue after a conditional write violates a unique index") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a transaction can continue after a conditional write violates a unique index") {
+    Database store = site.open();
     auto seats = Seats::open(store, "seats").value();
     seats.put({1, 1, "ann"}).value();
     seats.put({1, 2, "bob"}).value();
-    transact(store, [&](Transaction<Store<>>& t) {
+    transact(store, [&](Transaction<>& t) {
         CHECK(t.in(seats).put_if_absent({2, 1, "ann"}).error() == Errc::exists);
         CHECK(t.in(seats).update(1, 2, [](Seat& seat) { seat.guest = "ann"; }).error() == Errc::exists);
         CHECK(t.in(seats).put_if_absent({2, 2, "carl"}).value());
@@ -168,8 +157,8 @@ TEST_CASE("a transaction can continue after a conditional write violates a uniqu
     CHECK(seats.verify().value() == 3);
 }
 
-TEST_CASE("a range has the same bounds in a store and in a map") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a range has the same bounds in a store and in a map") {
+    Database store = site.open();
     auto words = Words::open(store, "words").value();
     int number = 0;
     for (const char* word : {"", "a", "ab", "abc", "b"}) {
@@ -191,8 +180,8 @@ TEST_CASE("a range has the same bounds in a store and in a map") {
     check(words.query("ab"), between("ab", "ab"), "2");
 }
 
-TEST_CASE("a query on a map can be paginated and erased") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a query on a map can be paginated and erased") {
+    Database store = site.open();
     auto words = Words::open(store, "words").value();
     for (int n = 1; n <= 5; ++n) words.put(std::string(static_cast<std::size_t>(n), 'a'), n).value();
     for (const bool reversed : {false, true}) {
@@ -218,8 +207,8 @@ TEST_CASE("a query on a map can be paginated and erased") {
     CHECK(Words::open(store, "other").value().erase(words.query()).error() == Errc::invalid_argument);
 }
 
-TEST_CASE("integers in tuples and braces do not wrap around") {
-    Store<> store;
+TEST_CASE_ON(every_store, "integers in tuples and braces do not wrap around") {
+    Database store = site.open();
     auto grid = Map<std::pair<std::uint8_t, std::uint8_t>, int>::open(store, "grid").value();
     auto seats = PlainSeats::open(store, "seats").value();
     int value = 0;
@@ -244,8 +233,8 @@ TEST_CASE("integers in tuples and braces do not wrap around") {
     CHECK(guests_of(seats.query().range(std::pair(1, 1), std::tuple(2, -1))) == "2 3 ");
 }
 
-TEST_CASE("erasing a reversed query of more than one chunk erases exactly the last entries") {
-    Store<> store;
+TEST_CASE_ON(every_store, "erasing a reversed query of more than one chunk erases exactly the last entries") {
+    Database store = site.open();
     auto words = Words::open(store, "words").value();
     for (int n = 1'000; n < 2'200; ++n) words.put(std::to_string(n), n).value();
     words.erase(words.query().reverse().limit(1'198)).value();

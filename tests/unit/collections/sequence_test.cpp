@@ -1,7 +1,6 @@
 // Tests AutoIncrement and insert(), and update_and_get().
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/map.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/memory_world/manual_clock.hpp>
 #include <kvilt/transaction.hpp>
@@ -9,16 +8,13 @@
 #include <boost/hana/define_struct.hpp>
 #include <doctest/doctest.h>
 
+#include "../../databases/every_store.hpp"
 #include "../error_of.hpp"
-#include "world.hpp"
 
 namespace sequence_test {
 
 using namespace kvilt;
 using namespace kvilt::testing;
-using collections_test::Expiring;
-using collections_test::InMemory;
-using collections_test::SharedTree;
 
 struct Ticket {
     std::int8_t id = 0;
@@ -30,10 +26,9 @@ using Coded = Table<Ticket, PrimaryKey<&Ticket::id>, UniqueIndex<&Ticket::code>,
 
 // https://github.com/tursodatabase/turso/issues/3284: ids restarted after all rows were deleted.
 // https://github.com/litedb-org/LiteDB/issues/1691: the last id was reused after a delete and a restart.
-TEST_CASE("an id is not reused after an erase or a clear or a restart or a rename") {
-    collections_test::World world;
+TEST_CASE_ON(every_store, "an id is not reused after an erase or a clear or a restart or a rename") {
     {
-        auto store = world.open<SharedTree>();
+        Database store = site.open();
         auto tickets = Tickets::open(store, "tickets").value();
         CHECK(tickets.insert({}).value() == 1);
         CHECK(tickets.insert({.code = "b"}).value() == 2);
@@ -42,7 +37,7 @@ TEST_CASE("an id is not reused after an erase or a clear or a restart or a renam
         CHECK(tickets.insert({}).value() == 3);
         tickets.clear().value();
     }
-    auto store = world.open<SharedTree>();
+    Database store = site.open();
     rename_table(store, "tickets", "renamed").value();
     CHECK(Tickets::open(store, "renamed").value().insert({}).value() == 4);
     CHECK(Tickets::open(store, "tickets").value().insert({}).value() == 1);
@@ -50,9 +45,8 @@ TEST_CASE("an id is not reused after an erase or a clear or a restart or a renam
 
 // https://github.com/asdine/storm/issues/283: an insert after an import overwrote an imported row.
 // https://github.com/balderdashy/sails/issues/4943: the counter did not keep ahead of explicit ids.
-TEST_CASE("the sequence passes ids that were chosen explicitly even if their rows are gone") {
-    collections_test::World world;
-    auto store = world.open<SharedTree>();
+TEST_CASE_ON(unreplicated, "the sequence passes ids that were chosen explicitly even if their rows are gone") {
+    Database store = site.open();
     auto plain = Plain::open(store, "tickets").value();
     auto tickets = Tickets::open(store, "tickets").value();
     plain.put({-5}).value();
@@ -80,9 +74,8 @@ TEST_CASE("the sequence passes ids that were chosen explicitly even if their row
     CHECK(tickets.insert({}).value() == 51);
 }
 
-TEST_CASE("a program without AutoIncrement maintains the sequence") {
-    collections_test::World world;
-    auto store = world.open<SharedTree>();
+TEST_CASE_ON(unreplicated, "a program without AutoIncrement maintains the sequence") {
+    Database store = site.open();
     auto plain = Plain::open(store, "tickets").value();
     plain.put({5}).value();
     auto tickets = Tickets::open(store, "tickets").value();
@@ -104,10 +97,10 @@ TEST_CASE("a program without AutoIncrement maintains the sequence") {
     CHECK(error_of(load.commit()) == Errc::incompatible);
 }
 
-TEST_CASE("the sequence outlives rows that expire") {
+TEST_CASE_ON(every_store, "the sequence outlives rows that expire") {
     using namespace std::chrono_literals;
-    ManualClock clock;
-    Expiring store({.conflict = {.clock = &clock}});
+    ManualClock& clock = site.simulate().clock();
+    Database store = site.open();
     auto tickets = Tickets::open(store, "tickets").value();
     CHECK(tickets.insert({}, {.expires_in = 1s}).value() == 1);
     clock.advance(2s);
@@ -119,8 +112,8 @@ TEST_CASE("the sequence outlives rows that expire") {
     CHECK(tickets.insert({}).value() == 10);
 }
 
-TEST_CASE("a sequence ends at the largest id instead of wrapping around") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a sequence ends at the largest id instead of wrapping around") {
+    Database store = site.open();
     auto tickets = Tickets::open(store, "tickets").value();
     tickets.put({126}).value();
     CHECK(tickets.insert({}).value() == 127);
@@ -129,8 +122,8 @@ TEST_CASE("a sequence ends at the largest id instead of wrapping around") {
     CHECK(tickets.count().value() == 0);
 }
 
-TEST_CASE("confusing insert() with put() is an error") {
-    InMemory store;
+TEST_CASE_ON(every_store, "confusing insert() with put() is an error") {
+    Database store = site.open();
     auto tickets = Tickets::open(store, "tickets").value();
     CHECK(error_of(tickets.insert({7})) == Errc::invalid_argument);
     CHECK(error_of(tickets.put({.code = "a"})) == Errc::invalid_argument);
@@ -139,8 +132,8 @@ TEST_CASE("confusing insert() with put() is an error") {
     CHECK(tickets.count().value() == 0);
 }
 
-TEST_CASE("an insert in a transaction uses up its id even if it does not commit") {
-    InMemory store;
+TEST_CASE_ON(every_store, "an insert in a transaction uses up its id even if it does not commit") {
+    Database store = site.open();
     auto tickets = Coded::open(store, "tickets").value();
     const auto rolled_back = transact(store, [&](auto& t) -> Result<void> {
         CHECK(t.in(tickets).insert({.code = "a"}).value() == 1);
@@ -157,8 +150,8 @@ TEST_CASE("an insert in a transaction uses up its id even if it does not commit"
     CHECK(tickets.insert({.code = "b"}).value() == 5);
 }
 
-TEST_CASE("transactions that insert and erase rows do not conflict with other inserts") {
-    InMemory store;
+TEST_CASE_ON(every_store, "transactions that insert and erase rows do not conflict with other inserts") {
+    Database store = site.open();
     auto tickets = Coded::open(store, "tickets").value();
     auto first = begin_transaction(store).value();
     auto second = begin_transaction(store).value();
@@ -172,8 +165,8 @@ TEST_CASE("transactions that insert and erase rows do not conflict with other in
     CHECK(tickets.verify().value() == 3);
 }
 
-TEST_CASE("a transaction can mix assigned and chosen ids in either order") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a transaction can mix assigned and chosen ids in either order") {
+    Database store = site.open();
     auto tickets = Tickets::open(store, "tickets").value();
     const auto run = [&](bool commits, auto use) {
         auto t = begin_transaction(store).value();
@@ -197,14 +190,13 @@ TEST_CASE("a transaction can mix assigned and chosen ids in either order") {
     for (int id = 22; id < 60; ++id) run(true, [&](auto& own) { CHECK(own.insert({}).value() == id); });
 }
 
-TEST_CASE("ids that were reserved in advance leave no gap and are never used twice") {
-    collections_test::World world;
+TEST_CASE_ON(every_store, "ids that were reserved in advance leave no gap and are never used twice") {
     std::int8_t last = 0;
     const auto insert_in_transaction = [&](auto& store, auto& tickets) {
         return transact(store, [&](auto& t) { return t.in(tickets).insert({}); });
     };
     {
-        auto store = world.open<SharedTree>();
+        Database store = site.open();
         auto tickets = Tickets::open(store, "tickets").value();
         for (int n = 0; n < 30; ++n) {
             CHECK(insert_in_transaction(store, tickets).value() == ++last);
@@ -214,7 +206,7 @@ TEST_CASE("ids that were reserved in advance leave no gap and are never used twi
         }
         tickets.clear().value();
     }
-    auto store = world.open<SharedTree>();
+    Database store = site.open();
     auto tickets = Tickets::open(store, "tickets").value();
     for (std::int8_t id = insert_in_transaction(store, tickets).value(); id != 127;) {
         REQUIRE(id > std::exchange(last, id));
@@ -239,16 +231,16 @@ struct Contested {
     Intruder intruder{}; // not stored
 };
 
-TEST_CASE("insert() does not take an id that another writer has used and erased in the meantime") {
-    InMemory store;
+TEST_CASE_ON(every_store, "insert() does not take an id that another writer has used and erased in the meantime") {
+    Database store = site.open();
     auto rows = Table<Contested, PrimaryKey<&Contested::id>, AutoIncrement>::open(store, "rows").value();
     Intruder::intrusion = [&] { rows.erase(rows.insert({}).value()).value(); };
     CHECK(rows.insert({}).value() == 2);
     CHECK(rows.count().value() == 1);
 }
 
-TEST_CASE("dropping a table erases its sequence") {
-    InMemory store;
+TEST_CASE_ON(every_store, "dropping a table erases its sequence") {
+    Database store = site.open();
     Tickets::open(store, "tickets").value().insert({}).value();
     const auto has_sequence = [&] {
         return detail::collections::scan_all(detail::BackendAccess::backend(store), prefix(detail::sequence_key_prefix))
@@ -260,8 +252,8 @@ TEST_CASE("dropping a table erases its sequence") {
     CHECK(Tickets::open(store, "tickets").value().insert({}).value() == 1);
 }
 
-TEST_CASE("update_and_get() returns only what it has written") {
-    InMemory store;
+TEST_CASE_ON(every_store, "update_and_get() returns only what it has written") {
+    Database store = site.open();
     auto counts = Map<int, int>::open(store, "counts").value();
     CHECK(counts.update_and_get(1, [](int& n) { ++n; }).value() == std::nullopt);
     CHECK(counts.update_and_get(1, [](std::optional<int>& n) { n = 5; }).value() == 5);

@@ -1,13 +1,12 @@
 // Tests tables: rows and keys, queries with conditions and pagination, and the placement of rows on shards.
 #include <kvilt/map.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 
 #include <doctest/doctest.h>
 
 #include "../../compositions/history/history_generator.hpp"
+#include "../../databases/every_store.hpp"
 #include "orders.hpp"
-#include "world.hpp"
 #include <algorithm>
 #include <set>
 
@@ -41,24 +40,10 @@ std::string names_in(Rows rows) {
     return text;
 }
 
-// Remembers what the store asked it to place.
-struct Watched : partition::HashMod {
-    static inline std::vector<std::string> placed{};
-
-    class Map : public partition::HashMod::Map {
-    public:
-        using partition::HashMod::Map::Map;
-        ShardId shard_of(Bytes key) const {
-            placed.emplace_back(key);
-            return partition::HashMod::Map::shard_of(key);
-        }
-    };
-};
-
 } // namespace
 
-TEST_CASE("a range query finds January's orders") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a range query finds January's orders") {
+    Database store = site.open();
     auto orders = Orders::open(store, "orders").value();
     orders.put({"1001", 20231231, "paid", 5}).value();
     orders.put({"1001", 20240115, "open", 10}).value();
@@ -77,8 +62,8 @@ TEST_CASE("a range query finds January's orders") {
     CHECK(ids_in(orders.scan().reverse()) == "20240115 20240201 20240131 20231231 ");
 }
 
-TEST_CASE("a query can be made step by step") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a query can be made step by step") {
+    Database store = site.open();
     auto orders = Orders::open(store, "orders").value();
     for (const int id : {1, 2, 3, 4, 5}) orders.put({"ann", id}).value();
     auto query = orders.query("ann");
@@ -91,8 +76,8 @@ TEST_CASE("a query can be made step by step") {
     CHECK(ids_in(std::move(query).reverse()) == "2 3 ");
 }
 
-TEST_CASE("an update reports whether it wrote and may create or erase rows") {
-    Store<> store;
+TEST_CASE_ON(every_store, "an update reports whether it wrote and may create or erase rows") {
+    Database store = site.open();
     auto orders = Orders::open(store, "orders").value();
     const auto pay = [](Order& order) {
         if (order.status == "paid") return false;
@@ -122,8 +107,8 @@ TEST_CASE("an update reports whether it wrote and may create or erase rows") {
     CHECK(!orders.take("ann", 1).value());
 }
 
-TEST_CASE("conditions narrow a query and out-of-range integers sort outside all rows") {
-    Store<> store;
+TEST_CASE_ON(every_store, "conditions narrow a query and out-of-range integers sort outside all rows") {
+    Database store = site.open();
     auto messages = Messages::open(store, "messages").value();
     for (const char* thread : {"a", "ab", "b"})
         for (const int number : {0, 1, 300, 65'535})
@@ -152,8 +137,8 @@ TEST_CASE("conditions narrow a query and out-of-range integers sort outside all 
     CHECK(!messages.query(9).first().value());
 }
 
-TEST_CASE("a page token leads to the next page and to no other rows") {
-    Store<> store;
+TEST_CASE_ON(every_store, "a page token leads to the next page and to no other rows") {
+    Database store = site.open();
     auto orders = Orders::open(store, "orders").value();
     auto others = Orders::open(store, "others").value();
     for (int id = 0; id < 10; ++id) {
@@ -197,8 +182,8 @@ TEST_CASE("a page token leads to the next page and to no other rows") {
     CHECK_THROWS_AS((void)orders.query("ann").after("nonsense").begin(), Exception);
 }
 
-TEST_CASE("opening a table with a different key fails and names both keys") {
-    Store<> store;
+TEST_CASE_ON(every_store, "opening a table with a different key fails and names both keys") {
+    Database store = site.open();
     (void)Orders::open(store, "orders").value();
     const auto refused = Table<Order, PrimaryKey<&Order::id, &Order::user>>::open(store, "orders");
     CHECK(refused.error().message() ==
@@ -216,61 +201,7 @@ TEST_CASE("opening a table with a different key fails and names both keys") {
     CHECK(!drop_map(store, "orders").value());
 }
 
-TEST_CASE("dropping a table erases its rows even across hash shards") {
-    World world;
-    auto store = world.open<HashedTrees>();
-    auto orders = std::optional(Orders::open(store, "orders").value());
-    auto kept = Orders::open(store, "kept").value();
-    auto map = Map<int, int>::open(store, "map").value();
-    for (int n = 0; n < 1'000; ++n) {
-        orders->put({std::to_string(n), n}).value();
-        kept.put({std::to_string(n), n}).value();
-        map.put(n, n).value();
-    }
-    rename_table(store, "orders", "old").value();
-    CHECK(orders->contains("7", 7).value());
-    orders.reset();
-    CHECK(drop_table(store, "old").value());
-    CHECK(!drop_table(store, "old").value());
-    const auto& node = detail::BackendAccess::backend(store);
-    std::size_t rows = 0;
-    for (std::size_t shard = 0; shard < node.shard_count(); ++shard)
-        for (auto scan = node.shard_cursor(shard, all(), {}); scan.next();)
-            rows += !detail::collections::is_catalogue_key(scan.key());
-    CHECK(rows == 2'000);
-    CHECK(kept.contains("7", 7).value());
-    CHECK(map.contains(7).value());
-}
-
-TEST_CASE("only the partition key selects the shard so a query reads one shard") {
-    Store<memtable::Art<>, log::None, table::None, Watched> store({.partition = {.shards = 16}});
-    auto orders = Orders::open(store, "orders").value();
-    Watched::placed.clear();
-    for (int id = 0; id < 100; ++id) {
-        orders.put({"ann", id}).value();
-        Batch batch;
-        batch.in(orders).put({"bob", id});
-        store.apply(batch).value();
-    }
-    CHECK(std::set(Watched::placed.begin(), Watched::placed.end()).size() == 2);
-    Watched::placed.clear();
-    CHECK(ids_in(orders.query("ann").between(7, 9).reverse()) == "9 8 7 ");
-    CHECK(Watched::placed.size() == 1);
-
-    const auto& node = detail::BackendAccess::backend(store);
-    std::size_t shards_with_rows = 0;
-    for (std::size_t shard = 0; shard < node.shard_count(); ++shard) {
-        std::size_t rows = 0;
-        for (auto scan = node.shard_cursor(shard, prefix(kvilt::detail::CollectionAccess::row_prefix(orders)), {});
-             scan.next();)
-            ++rows;
-        CHECK(rows % 100 == 0);
-        shards_with_rows += rows != 0;
-    }
-    CHECK(shards_with_rows <= 2);
-}
-
-TEST_CASE("rows sort like the tuples of their keys") {
+TEST_CASE_ON(every_store, "rows sort like the tuples of their keys") {
     struct Random {
         std::int16_t a = 0;
         std::string b;
@@ -278,12 +209,11 @@ TEST_CASE("rows sort like the tuples of their keys") {
         double d = 0;
     };
     const auto key = [](const Random& row) { return std::tuple(row.a, row.b, row.c, row.d); };
-    World world;
-    auto store = world.open<MergedTrees>();
+    Database store = site.open();
     auto table =
         Table<Random, PrimaryKey<&Random::a, &Random::b, &Random::c, &Random::d>>::open(store, "random").value();
     std::set<decltype(key(Random()))> keys;
-    for (std::uint64_t n = 0; n < 5'000; ++n) {
+    for (std::uint64_t n = 0; n < site.scaled(5'000U); ++n) {
         history::RandomNumbers draw(mix(7, n));
         Random row{static_cast<std::int16_t>(draw.below(5) * 16'000 - 32'000), std::string(draw.below(3), '\0'), {}, 0};
         for (char& c : row.b) c = "\0\1a\xfe\xff"[draw.below(5)];

@@ -1,7 +1,9 @@
 // Two versions of a program. The new one migrates two collections and creates a third in one upgrade().
 #pragma once
 
-#include <kvilt/kvilt.hpp>
+#include <kvilt/map.hpp>
+#include <kvilt/table.hpp>
+#include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
 

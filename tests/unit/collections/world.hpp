@@ -1,5 +1,4 @@
-// The store types that the collection and transaction tests share. Each new type recompiles the engine and every map
-// and table on it, so add a type only for behaviour that these do not cover.
+// The store types of the few collection and transaction tests that cannot run on a Database.
 #pragma once
 
 #include <kvilt/env/thread_executor.hpp>
@@ -14,10 +13,7 @@ using namespace kvilt::testing;
 using test_stores::SharedTree;
 
 using InMemory = test_stores::ArtInMemory;
-using Expiring = assemble<conflict::Expiring>;
-using Followed = Store<memtable::Art<>, log::WithHistory<log::Mapped>>;
 using HashedTrees = test_stores::HashShards<SharedTree>;
-using MergedTrees = test_stores::MergedShards<SharedTree>;
 
 // Real threads in a world in memory.
 class World {
@@ -28,7 +24,6 @@ public:
         environment.executor = &threads_;
         return S::open("store", options, environment).value();
     }
-    MemoryWorld& memory() { return world_; }
 
 private:
     MemoryWorld world_{{.file_bytes_max = 64_MiB}};

@@ -3,6 +3,7 @@
 #include <kvilt/change_feed.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
+#include <kvilt/salvage.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
@@ -493,4 +494,28 @@ TEST_CASE("on a full disk history is trimmed to make room for the reserved space
     world.set_capacity(world.used_bytes());
     CHECK(store.put("key", "value"));
     CHECK(world.files().exists("store/ballast").value());
+}
+
+TEST_CASE("a log-only replica can continue from a checkpoint, but not after salvage") {
+    using test_stores::HashLog;
+    MemoryWorld world;
+    const auto open_log = [&](const char* directory) {
+        return HashLog::open(directory, {}, world.environment()).value();
+    };
+    auto source = open<Shards>(world, {.partition = {.shards = 3}});
+    auto replica = open_log("replica");
+    const auto write = [&](const Commit& commit) { return apply(replica, commit, "at"); };
+    source.put("first", "").value();
+    replica.put("stray", "").value();
+    CHECK(error_of(copy_and_subscribe(source, write)) == Errc::exists);
+    replica.erase("stray").value();
+    auto feed = copy_and_subscribe(source, write).value();
+    source.put("next", "").value();
+    const Commit next = feed.next().value().value();
+    replica.checkpoint("checkpoint").value();
+    replica = open_log("checkpoint");
+    CHECK(write(next));
+    salvage<HashLog>("replica", "salvaged", {}, {.environment = world.environment()}).value();
+    replica = open_log("salvaged");
+    CHECK(error_of(write(next)) == Errc::history_unavailable);
 }

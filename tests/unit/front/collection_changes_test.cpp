@@ -1,14 +1,13 @@
 // Tests how the typed change feed reports TTLs, and dropped and renamed collections.
 #include <kvilt/change_feed.hpp>
 #include <kvilt/map.hpp>
-#include <kvilt/salvage.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../../databases/every_store.hpp"
 #include "../../from_environment.hpp"
-#include "../../stores.hpp"
 #include "../error_of.hpp"
 #include <random>
 
@@ -18,15 +17,12 @@ using namespace kvilt;
 using namespace kvilt::testing;
 using namespace std::chrono_literals;
 
-using Source = test_stores::MergedShards<test_stores::SharedFeedTree>;
-using Counts = Map<std::string, int, Source>;
+using Counts = Map<std::string, int>;
 using Expiry = std::optional<std::chrono::system_clock::time_point>;
 
-Source open_source(MemoryWorld& world, const char* directory = "source", std::size_t shards = 3) {
-    return Source::open(directory, {.partition = {.shards = shards}}, world.environment()).value();
-}
+const DatabaseOptions with_feed{.change_feed = true};
 
-Counts open_counts(Source& store, std::string_view name) { return Counts::open(store, name).value(); }
+Counts open_counts(Database& store, std::string_view name) { return Counts::open(store, name).value(); }
 
 // The visitor of docs/guides/change_feed.md.
 struct Mirror {
@@ -71,10 +67,10 @@ struct Lease {
 };
 
 // https://github.com/scylladb/scylladb/issues/8380: no event tells a subscriber that a row has expired.
-TEST_CASE("a subscriber mirrors a map with its TTLs and the mirror expires without further commits") {
-    MemoryWorld world;
-    auto source = open_source(world);
-    auto target = open_source(world, "target");
+TEST_CASE_ON(unreplicated, "a subscriber mirrors a map with its TTLs and the mirror expires without further commits") {
+    MemoryWorld& world = site.simulate();
+    Database source = site.open("source", with_feed);
+    Database target = site.open("target", with_feed);
     auto counts = open_counts(source, "counts");
     auto copy = open_counts(target, "counts");
     for (const char* key : {"copied", "extended", "kept", "made permanent"})
@@ -97,10 +93,10 @@ TEST_CASE("a subscriber mirrors a map with its TTLs and the mirror expires witho
     CHECK(!copy.get("kept").value());
 }
 
-TEST_CASE("a table's subscriber sees a change of the TTL alone and then the drop of the table") {
+TEST_CASE_ON(unreplicated, "a table's subscriber sees a change of the TTL alone and then the drop of the table") {
     using Leases = Table<Lease, PrimaryKey<&Lease::id>, Index<&Lease::holder>>;
-    MemoryWorld world;
-    auto source = open_source(world);
+    MemoryWorld& world = site.simulate();
+    Database source = site.open("source", with_feed);
     auto feed = subscribe(source).value();
     std::vector<Expiry> seen;
     const auto note = [&](const std::tuple<int>&, const std::optional<Lease>&, Expiry at) { seen.push_back(at); };
@@ -120,9 +116,8 @@ TEST_CASE("a table's subscriber sees a change of the TTL alone and then the drop
     CHECK(followed.error().subject.starts_with("leases was dropped"));
 }
 
-TEST_CASE("the error of a visitor ends the visit of a commit") {
-    MemoryWorld world;
-    auto source = open_source(world);
+TEST_CASE_ON(unreplicated, "the error of a visitor ends the visit of a commit") {
+    Database source = site.open("source", with_feed);
     auto counts = open_counts(source, "counts");
     auto feed = subscribe(source).value();
     Batch batch;
@@ -145,9 +140,8 @@ TEST_CASE("the error of a visitor ends the visit of a commit") {
 
 // https://github.com/cockroachdb/cockroach/issues/117518: a feed keeps naming a table that has been renamed.
 // https://github.com/pingcap/tiflow/issues/12286: a feed fails for good when two tables swap their names.
-TEST_CASE("a running subscriber is told about renames and keeps following the same rows") {
-    MemoryWorld world;
-    auto source = open_source(world, "source", 1);
+TEST_CASE_ON(disk, "a running subscriber is told about renames and keeps following the same rows") {
+    Database source = site.open("source", with_feed);
     auto first = open_counts(source, "a");
     auto second = open_counts(source, "b");
     auto feed = subscribe(source).value();
@@ -179,9 +173,8 @@ TEST_CASE("a running subscriber is told about renames and keeps following the sa
 }
 
 // https://github.com/estuary/connectors/issues/1884: a table is dropped and recreated, or replaced by a staging table.
-TEST_CASE("a subscriber that resumes learns that its collection was replaced") {
-    MemoryWorld world;
-    auto source = open_source(world);
+TEST_CASE_ON(unreplicated, "a subscriber that resumes learns that its collection was replaced") {
+    Database source = site.open("source", with_feed);
     open_counts(source, "counts").put("old", 1).value();
     open_counts(source, "staging").put("staged", 1).value();
     const std::string position = subscribe(source).value().position();
@@ -215,10 +208,10 @@ TEST_CASE("a subscriber that resumes learns that its collection was replaced") {
     }
 }
 
-TEST_CASE("a handle on a replica reports the drop of its collection and refuses to ignore the successor") {
-    MemoryWorld world;
-    auto source = open_source(world);
-    auto replica = open_source(world, "replica");
+TEST_CASE_ON(unreplicated,
+             "a handle on a replica reports the drop of its collection and refuses to ignore the successor") {
+    Database source = site.open("source", with_feed);
+    Database replica = site.open("replica", with_feed);
     open_counts(source, "counts");
     auto feed = copy_and_subscribe(source, [&](const Commit& commit) { return apply(replica, commit, "at"); }).value();
     auto counts = Counts::open_existing(replica, "counts").value();
@@ -237,10 +230,9 @@ TEST_CASE("a handle on a replica reports the drop of its collection and refuses 
     CHECK(text == "drop:counts reopen new ");
 }
 
-TEST_CASE("a drop or rename between open() and subscribe() is reported") {
-    MemoryWorld world;
-    auto source = open_source(world);
-    auto replica = open_source(world, "replica");
+TEST_CASE_ON(unreplicated, "a drop or rename between open() and subscribe() is reported") {
+    Database source = site.open("source", with_feed);
+    Database replica = site.open("replica", with_feed);
     open_counts(source, "counts");
     auto upstream = copy_and_subscribe(source, [&](const Commit& part) { return apply(replica, part, "at"); }).value();
     const auto catch_up = [&] {
@@ -266,11 +258,11 @@ TEST_CASE("a drop or rename between open() and subscribe() is reported") {
     CHECK(text == "new ");
 }
 
-TEST_CASE("a replica refuses a commit that would leave it different from its source") {
-    MemoryWorld world;
-    auto source = open_source(world);
-    auto replica = open_source(world, "replica", 2);
-    auto other = open_source(world, "other");
+TEST_CASE_ON(unreplicated, "a replica refuses a commit that would leave it different from its source") {
+    MemoryWorld& world = site.simulate();
+    Database source = site.open("source", with_feed);
+    Database replica = site.open("replica", with_feed);
+    Database other = site.open("other", with_feed);
     open_counts(source, "counts").put("a", 1, {.expires_in = 1h}).value();
     const auto write = [&](const Commit& commit) { return apply(replica, commit, "at"); };
     auto feed = copy_and_subscribe(source, write).value();
@@ -290,7 +282,7 @@ TEST_CASE("a replica refuses a commit that would leave it different from its sou
     SUBCASE("but not from a later position after the same commits") {
         expected.reset();
         source.close().value();
-        source = open_source(world);
+        source = site.open("source", with_feed);
         feed = subscribe(source, subscribe(source, feed.position()).value().position()).value();
     }
     SUBCASE("but not after maintenance, a repeated commit or a refused call") {
@@ -310,17 +302,16 @@ TEST_CASE("a replica refuses a commit that would leave it different from its sou
         replica.compact().value();
     }
     replica.close().value();
-    replica = open_source(world, "replica", 2);
+    replica = site.open("replica", with_feed);
     source.put("next", "").value();
     CHECK(write_next(feed) == expected);
     CHECK(replica.contains("next").value() == !expected);
 }
 
 // https://github.com/HarperFast/harper/issues/2193: a new copy after a gap destroys rows that only the replica has.
-TEST_CASE("an initial copy needs an empty replica and all of its chunks") {
-    MemoryWorld world;
-    auto source = open_source(world, "source", 1);
-    auto replica = open_source(world, "replica", 1);
+TEST_CASE_ON(disk, "an initial copy needs an empty replica and all of its chunks") {
+    Database source = site.open("source", with_feed);
+    Database replica = site.open("replica", with_feed);
     for (const char* key : {"a", "b"}) source.put(key, std::string(256_KiB, 'x')).value(); // one chunk each
     int chunks = 0;
     const auto write = [&](const Commit& part) { return ++chunks == 2 ? Result<void>() : apply(replica, part, "at"); };
@@ -334,10 +325,9 @@ TEST_CASE("an initial copy needs an empty replica and all of its chunks") {
     CHECK(error_of(copy_and_subscribe(source, write)) == Errc::exists);
 }
 
-TEST_CASE("opening a collection does not spoil an initial copy") {
-    MemoryWorld world;
-    auto source = open_source(world, "source", 1);
-    auto replica = open_source(world, "replica", 1);
+TEST_CASE_ON(disk, "opening a collection does not spoil an initial copy") {
+    Database source = site.open("source", with_feed);
+    Database replica = site.open("replica", with_feed);
     source.put("first chunk", std::string(256_KiB, 'x')).value();
     open_counts(source, "counts");
     CHECK(copy_and_subscribe(source, [&](const Commit& part) {
@@ -348,29 +338,7 @@ TEST_CASE("opening a collection does not spoil an initial copy") {
     CHECK(Counts::open(replica, "own"));
 }
 
-TEST_CASE("a log-only replica can continue from a checkpoint, but not after salvage") {
-    using test_stores::HashLog;
-    MemoryWorld world;
-    const auto open = [&](const char* directory) { return HashLog::open(directory, {}, world.environment()).value(); };
-    auto source = open_source(world);
-    auto replica = open("replica");
-    const auto write = [&](const Commit& commit) { return apply(replica, commit, "at"); };
-    source.put("first", "").value();
-    replica.put("stray", "").value();
-    CHECK(error_of(copy_and_subscribe(source, write)) == Errc::exists);
-    replica.erase("stray").value();
-    auto feed = copy_and_subscribe(source, write).value();
-    source.put("next", "").value();
-    const Commit next = feed.next().value().value();
-    replica.checkpoint("checkpoint").value();
-    replica = open("checkpoint");
-    CHECK(write(next));
-    salvage<HashLog>("replica", "salvaged", {}, {.environment = world.environment()}).value();
-    replica = open("salvaged");
-    CHECK(error_of(write(next)) == Errc::history_unavailable);
-}
-
-void change_at_random(Source& source, std::mt19937_64& random) {
+void change_at_random(Database& source, std::mt19937_64& random) {
     const std::string name = random() % 3 == 0 ? "other" : "counts";
     const std::string key = std::to_string(random() % 12);
     const detail::ExpiringWriteOptions ttl{.expires_in = random() % 3 == 0 ? forever : (1 + random() % 9) * 1min};
@@ -393,14 +361,14 @@ void change_at_random(Source& source, std::mt19937_64& random) {
     }
 }
 
-TEST_CASE("a mirror matches its map across random TTLs, drops, renames and power losses") {
+TEST_CASE_ON(unreplicated, "a mirror matches its map across random TTLs, drops, renames and power losses") {
     std::mt19937_64 random(test_seed());
     auto world = std::make_unique<MemoryWorld>();
     std::string position;
     for (std::uint64_t round = 0; round < from_environment("KVILT_CAMPAIGN", 40); ++round) {
         world->clock().advance(1min); // more than a store's clock can jump after a power loss
-        auto source = open_source(*world);
-        auto target = open_source(*world, "target", 1);
+        Database source = site.open_in(*world, "source", with_feed);
+        Database target = site.open_in(*world, "target");
         for (std::uint64_t n = random() % 30; n > 0; --n) change_at_random(source, random);
         {
             const auto counts = open_counts(source, "counts");

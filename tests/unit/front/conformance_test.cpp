@@ -77,9 +77,7 @@ void test_options_on_disk(const char* name) {
     const Environment environment = world.environment();
     int number = 0;
     Suite<F> suite(name, [&] {
-        if constexpr (std::same_as<S, Database>)
-            return S::open(std::to_string(++number), {.environment = &environment}).value();
-        else if constexpr (std::same_as<S, Shards>)
+        if constexpr (std::same_as<S, Shards>)
             return S::open(std::to_string(++number), {.partition = {.shards = 3}}, environment).value();
         else
             return S::open(std::to_string(++number), {}, environment).value();
@@ -99,13 +97,6 @@ TEST_CASE("shards with a monitor pass the conformance suite") {
     const TemporaryDirectory directory;
     test_all(Suite<conformance::OfStore<Shards>>("`Store`: shards, monitored",
                                                  opener<Shards>(directory, {.partition = {.shards = 3}})));
-}
-
-TEST_CASE("a Database passes the conformance suite") {
-    const TemporaryDirectory directory;
-    int number = 0;
-    const auto open = [&] { return Database::open(directory / std::to_string(++number).c_str()).value(); };
-    test_all(Suite<conformance::OfStore<Database>>("`Database`", open));
 }
 
 TEST_CASE("a snapshot passes the conformance suite") {
@@ -152,8 +143,6 @@ TEST_CASE("a dual store passes the conformance suite") {
 TEST_CASE("the sync option reaches the disk from every front end") {
     test_options_on_disk<conformance::OfStore<Engine>>("engine");
     test_options_on_disk<conformance::OfStore<Shards>>("shards");
-    test_options_on_disk<conformance::OfStore<Database>>("database");
-    test_options_on_disk<conformance::OfTransaction<Database>>("transaction");
     test_options_on_disk<OfDualStore>("dual store");
 }
 

@@ -7,6 +7,9 @@
 
 #include <doctest/doctest.h>
 
+#include "../../../examples/extending/jump.hpp"
+#include "../../../examples/extending/rendezvous.hpp"
+#include "../../quick/model.hpp"
 #include "../../stores.hpp"
 #include "../seed.hpp"
 #include <map>
@@ -289,4 +292,9 @@ TEST_CASE("opening a store rejects a node list that does not fit its replication
     CHECK(refused.error().message().find("leave .nodes out") != std::string::npos);
     CHECK(One::open("one", {.partition = {.nodes = 1}}, world.environment()));
     CHECK(One::open("one", {}, world.environment()));
+}
+
+TEST_CASE("shards with the example partition policies behave like a map") {
+    quick::check_in_memory<assemble<extending::Jump<>>>({.partition = {.nodes = 3}});
+    quick::check_in_memory<assemble<extending::Rendezvous<>>>({.partition = {.nodes = 3}});
 }

@@ -4,7 +4,7 @@
 
 #include <doctest/doctest.h>
 
-#include "../collections/world.hpp"
+#include "../../databases/every_store.hpp"
 #include "../error_of.hpp"
 #include <functional>
 #include <thread>
@@ -15,25 +15,21 @@
 #endif
 
 using namespace kvilt;
-using namespace collections_test;
 
 namespace {
 
-template <class S>
 struct Till {
-    explicit Till(S opened) : store(std::move(opened)) { cents.put(1, "100").value(); }
-    Transaction<S> begin() { return begin_transaction(store).value(); }
+    explicit Till(Database opened) : store(std::move(opened)) { cents.put(1, "100").value(); }
+    Transaction<> begin() { return begin_transaction(store).value(); }
 
-    S store;
-    Map<int, std::string, S> cents = Map<int, std::string>::open(store, "cents").value();
+    Database store;
+    Map<int, std::string> cents = Map<int, std::string>::open(store, "cents").value();
 };
-
-using TillInMemory = Till<InMemory>;
 
 } // namespace
 
-TEST_CASE("an explicit transaction writes only if it is committed") {
-    TillInMemory till{InMemory()};
+TEST_CASE_ON(every_store, "an explicit transaction writes only if it is committed") {
+    Till till(site.open());
     auto t = till.begin();
     t.in(till.cents).put(1, "80");
     t.put("log", "paid");
@@ -67,8 +63,8 @@ TEST_CASE("an explicit transaction writes only if it is committed") {
 }
 
 // In bbolt, beginning the second transaction deadlocks: https://github.com/etcd-io/bbolt/issues/69
-TEST_CASE("of two transactions that are open on one thread, the second to commit gets a conflict") {
-    TillInMemory till{InMemory()};
+TEST_CASE_ON(every_store, "of two transactions that are open on one thread, the second to commit gets a conflict") {
+    Till till(site.open());
     auto first = till.begin();
     auto second = till.begin();
     for (auto* t : {&first, &second}) t->in(till.cents).update(1, [](std::string& cents) { cents += '0'; }).value();
@@ -81,13 +77,12 @@ TEST_CASE("of two transactions that are open on one thread, the second to commit
 }
 
 // In Bolt, a write that grows the file waits for the open transaction: https://github.com/boltdb/bolt/issues/378
-TEST_CASE("the thread of an open transaction can write to the store, flush it and compact it") {
-    World world;
-    Till<SharedTree> till(world.open<SharedTree>());
+TEST_CASE_ON(every_store, "the thread of an open transaction can write to the store, flush it and compact it") {
+    Till till(site.open());
     auto t = till.begin();
     t.in(till.cents).put(2, t.in(till.cents).get(1).value().value());
     for (int n = 10; n < 200; ++n) till.cents.put(n, std::string(1'000, 'x')).value();
-    transact(till.store, [](Transaction<SharedTree>& other) { other.put("other", "write"); }).value();
+    transact(till.store, [](Transaction<>& other) { other.put("other", "write"); }).value();
     bool conflicts = false;
     SUBCASE("unrelated writes") {}
     SUBCASE("a write to a key that it read") { conflicts = till.cents.put(1, "0").has_value(); }
@@ -99,9 +94,8 @@ TEST_CASE("the thread of an open transaction can write to the store, flush it an
 
 // A cursor that outlives its transaction crashed Ruby's LMDB binding: https://github.com/minad/lmdb/issues/11
 // Closing a database with an open transaction crashed upscaledb: https://github.com/cruppstahl/upscaledb/issues/66
-TEST_CASE("the handles of a transaction survive moves, and fail once it has ended") {
-    World world;
-    auto till = std::make_unique<Till<SharedTree>>(world.open<SharedTree>());
+TEST_CASE_ON(every_store, "the handles of a transaction survive moves, and fail once it has ended") {
+    auto till = std::make_unique<Till>(site.open());
     auto first = till->begin();
     auto view = first.in(till->cents);
     auto rows = view.scan();
@@ -128,14 +122,13 @@ TEST_CASE("the handles of a transaction survive moves, and fail once it has ende
 
     static_cast<void>(store.close());
     CHECK(error_of(begin_transaction(store)) == Errc::closed);
-    till = std::make_unique<Till<SharedTree>>(world.open<SharedTree>());
+    till = std::make_unique<Till>(site.open());
     CHECK(till->cents.contains(2).value() == commits);
 }
 
-TEST_CASE("a transaction can move between threads") {
-    World world;
-    Till<SharedTree> till(world.open<SharedTree>());
-    Transaction<SharedTree> t;
+TEST_CASE_ON(every_store, "a transaction can move between threads") {
+    Till till(site.open());
+    Transaction<> t;
     std::thread([&] {
         t = till.begin();
         t.in(till.cents).put(2, t.in(till.cents).get(1).value().value());
@@ -146,12 +139,12 @@ TEST_CASE("a transaction can move between threads") {
     CHECK(till.cents.get(2).value() == "100");
 }
 
-TEST_CASE("the function of transact() cannot begin or end transactions") {
-    TillInMemory till{InMemory()};
+TEST_CASE_ON(every_store, "the function of transact() cannot begin or end transactions") {
+    Till till(site.open());
     auto outer = till.begin();
     outer.put("outer", "write");
-    const auto run = [&](const std::function<void(Transaction<InMemory>&)>& misuse) {
-        return error_of(transact(till.store, [&](Transaction<InMemory>& t) {
+    const auto run = [&](const std::function<void(Transaction<>&)>& misuse) {
+        return error_of(transact(till.store, [&](Transaction<>& t) {
             t.put("inner", "write");
             misuse(t);
         }));
@@ -162,15 +155,15 @@ TEST_CASE("the function of transact() cannot begin or end transactions") {
     CHECK(run([&](auto&) { CHECK(!outer.commit()); }) == Errc::invalid_argument);
     CHECK(!till.store.contains("inner").value());
 
-    Transaction<InMemory> stolen;
+    Transaction<> stolen;
     CHECK(!run([&](auto& t) { stolen = std::move(t); }));
     CHECK(error_of(stolen.put("late", "write")) == Errc::closed);
     CHECK(till.store.contains("inner").value());
     CHECK(outer.commit().has_value());
 }
 
-TEST_CASE("the callbacks of a transaction cannot free the data that they are reading") {
-    TillInMemory till{InMemory()};
+TEST_CASE_ON(every_store, "the callbacks of a transaction cannot free the data that they are reading") {
+    Till till(site.open());
     auto t = till.begin();
     const std::string own(100, 'v');
     t.put("own", own);
@@ -202,9 +195,8 @@ TEST_CASE("the callbacks of a transaction cannot free the data that they are rea
 }
 
 #ifndef _WIN32
-TEST_CASE("a forked child cannot commit the transaction of its parent") {
-    World world;
-    Till<SharedTree> till(world.open<SharedTree>());
+TEST_CASE_ON(every_store, "a forked child cannot commit the transaction of its parent") {
+    Till till(site.open());
     auto t = till.begin();
     t.in(till.cents).put(2, t.in(till.cents).get(1).value().value());
     const pid_t child = ::fork();

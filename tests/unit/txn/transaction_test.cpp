@@ -1,7 +1,5 @@
 // Tests the reads, writes and retries of transactions.
 #include <kvilt/map.hpp>
-#include <kvilt/memtable/hash.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/detail/sim/random.hpp>
 #include <kvilt/testing/laws/cursor.hpp>
@@ -11,10 +9,11 @@
 
 #include <doctest/doctest.h>
 
+#include "../../databases/every_store.hpp"
 #include "../../from_environment.hpp"
-#include "../collections/orders.hpp"
-#include "../collections/world.hpp"
+#include "../collections/index_cases.hpp"
 #include "../error_of.hpp"
+#include "busy_writer.hpp"
 #include <algorithm>
 #include <atomic>
 #include <chrono>
@@ -37,17 +36,10 @@ struct Account {
 
 using Orders = OrdersWith<>;
 
-template <class Rows>
-std::string ids_in(Rows rows) {
-    std::string text;
-    for (const Order& order : rows) text += std::to_string(order.id) + ' ';
-    return text;
-}
-
 } // namespace
 
-TEST_CASE("a transaction reads and writes several maps and keys atomically") {
-    InMemory bank;
+TEST_CASE_ON(every_store, "a transaction reads and writes several maps and keys atomically") {
+    Database bank = site.open();
     const auto accounts = Map<std::string, Account>::open(bank, "accounts").value();
     auto log = Map<int, std::string>::open(bank, "log").value();
     log.put(7, "old").value();
@@ -73,8 +65,8 @@ TEST_CASE("a transaction reads and writes several maps and keys atomically") {
     CHECK(bank.get<long>("count").value() == 2);
 }
 
-TEST_CASE("a transaction retries if and only if its read set changed") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a transaction retries if and only if its read set changed") {
+    Database store = site.open();
     auto map = Map<std::string, int>::open(store, "map").value();
     map.put("read", 1).value();
     store.put("read", "1").value();
@@ -117,8 +109,8 @@ TEST_CASE("a transaction retries if and only if its read set changed") {
     CHECK(runs_of([](auto&) {}, [&] { store.put("new", "").value(); }) == 1);
 }
 
-TEST_CASE("a transaction that always conflicts gives up with a distinct error") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a transaction that always conflicts gives up with a distinct error") {
+    Database store = site.open();
     int runs = 0;
     const auto result = transact(store,
                                  [&](auto& t) {
@@ -135,8 +127,8 @@ TEST_CASE("a transaction that always conflicts gives up with a distinct error") 
     CHECK(!store.get("written").value());
 }
 
-TEST_CASE("a transaction that fails or throws writes nothing") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a transaction that fails or throws writes nothing") {
+    Database store = site.open();
     const auto map = Map<std::uint8_t, int>::open(store, "map").value();
     const auto failed = transact(store, [](auto& t) -> Result<void> {
         t.put("a", 1);
@@ -159,7 +151,7 @@ TEST_CASE("a transaction that fails or throws writes nothing") {
           }).error() == Errc::invalid_argument);
     CHECK(transact(store, [&](auto& t) { t.put("a", 1), t.put(std::string(70'000, 'x'), 1); }).error() ==
           Errc::invalid_argument);
-    InMemory other;
+    Database other = site.open("other");
     const auto foreign = Map<std::uint8_t, int>::open(other, "map").value();
     CHECK_THROWS_AS((void)transact(store, [&](auto& t) { t.in(foreign).put(1, 1); }), Exception);
     CHECK(!store.get("a").value());
@@ -167,8 +159,8 @@ TEST_CASE("a transaction that fails or throws writes nothing") {
     CHECK(transact(store, [](auto&) {}).error() == Errc::closed);
 }
 
-TEST_CASE("a batch that erases a range aborts a transaction") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a batch that erases a range aborts a transaction") {
+    Database store = site.open();
     store.put("a", 1).value();
     const auto done = transact(store, [](auto& t) {
         t.put("b", 2);
@@ -179,9 +171,9 @@ TEST_CASE("a batch that erases a range aborts a transaction") {
     CHECK(!store.get("b").value());
 }
 
-TEST_CASE("a transaction commits if its function returns a successful std::expected<void>") {
+TEST_CASE_ON(every_store, "a transaction commits if its function returns a successful std::expected<void>") {
     enum class Refusal { no_funds };
-    InMemory store;
+    Database store = site.open();
     CHECK(transact(store, [](auto& t) -> std::expected<void, Refusal> {
         t.put("paid", 1);
         return {};
@@ -189,8 +181,8 @@ TEST_CASE("a transaction commits if its function returns a successful std::expec
     CHECK(store.get<int>("paid").value() == 1);
 }
 
-TEST_CASE("a direct read fails its transaction, even if the error is ignored") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a direct read fails its transaction, even if the error is ignored") {
+    Database store = site.open();
     auto map = Map<int, int>::open(store, "map").value();
     auto orders = Orders::open(store, "orders").value();
     const auto query = orders.query("ann");
@@ -208,7 +200,7 @@ TEST_CASE("a direct read fails its transaction, even if the error is ignored") {
         [&] { (void)query.count().value(); },
     };
     for (const auto& read : reads) {
-        const auto bypass = [&](Transaction<InMemory>& t) {
+        const auto bypass = [&](Transaction<>& t) {
             CHECK_THROWS_AS(read(), Exception);
             t.put("key", "value");
         };
@@ -216,14 +208,14 @@ TEST_CASE("a direct read fails its transaction, even if the error is ignored") {
         CHECK_NOTHROW(read());
     }
     const auto before = store.snapshot();
-    CHECK(transact(store, [&](Transaction<InMemory>&) {
+    CHECK(transact(store, [&](Transaction<>&) {
         CHECK(!before.get("key").value());
         CHECK(!before.in(map).get(1).value());
     }));
 }
 
-TEST_CASE("a conversion function may read directly while a transaction reads its row") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a conversion function may read directly while a transaction reads its row") {
+    Database store = site.open();
     store.put("rate", 100L).value();
     Map<std::string, int>::open(store, "accounts").value().put("ann", 2).value();
     const auto to_cents = [&](int euros) { return Account{euros * store.get<long>("rate").value().value()}; };
@@ -231,60 +223,56 @@ TEST_CASE("a conversion function may read directly while a transaction reads its
     CHECK(transact(store, [&](auto& t) { return t.in(accounts).get("ann"); }).value() == Account{200});
 }
 
-TEST_CASE("operations that would bypass a running transaction are rejected") {
-    const auto check = [](auto store) {
-        auto map = Map<int, int>::open(store, "map").value();
-        auto orders = Orders::open(store, "orders").value();
-        auto other_store = InMemory();
-        auto other = Map<int, int>::open(other_store, "map").value();
-        map.put(1, 1).value();
-        Batch batch;
-        batch.in(map).put(2, 2).value();
-        CHECK_THROWS_AS((void)transact(store, [&](auto&) { map.put(1, 2).value(); }), Exception);
-        const Result<void> ignored = transact(store, [&](auto& t) {
-            const Result<void> written = map.put(1, 2);
-            CHECK(written.error().message() ==
-                  "write: invalid argument: this call was made inside transact(), but would not be part of the "
-                  "transaction: write through the callback's transaction argument, as in t.in(map).put(key, value); a "
-                  "migration gets one by taking a kvilt::Transaction<Store>& as its second parameter");
-            CHECK(map.put_if_absent(2, 2).error() == Errc::invalid_argument);
-            CHECK(map.update(1, [](int&) {}).error() == Errc::invalid_argument);
-            CHECK(map.erase(1).error() == Errc::invalid_argument);
-            CHECK(map.take(1).error() == Errc::invalid_argument);
-            CHECK(map.pop_first().error() == Errc::invalid_argument);
-            CHECK(orders.put({"ann", 1}).error() == Errc::invalid_argument);
-            CHECK(orders.erase("ann", 1).error() == Errc::invalid_argument);
-            CHECK(store.apply(batch).error() == Errc::invalid_argument);
-            CHECK(store.apply(Batch()).error() == Errc::invalid_argument);
-            CHECK(store.put("raw", "").error() == Errc::invalid_argument);
-            CHECK(store.put_if_absent("raw", "").error() == Errc::invalid_argument);
-            CHECK(store.erase("raw").error() == Errc::invalid_argument);
-            CHECK(store.erase_range(all()).error() == Errc::invalid_argument);
-            CHECK(Orders::open(store, "orders").error() == Errc::invalid_argument);
-            CHECK(drop_map(store, "map").error() == Errc::invalid_argument);
-            CHECK(store.close().error() == Errc::invalid_argument);
-            CHECK(transact(store, [](auto&) {}).error() == Errc::invalid_argument);
-            // Another store has nothing to do with it.
-            other.put(1, 1).value();
-            CHECK(transact(other_store, [&](auto&) { return map.put(1, 2); }).error() == Errc::invalid_argument);
-            CHECK(transact(other_store, [&](auto& inner) { inner.in(other).put(2, 2); }));
-            t.in(map).put(3, 3);
-        });
-        CHECK(error_of(ignored) == Errc::invalid_argument);
-        CHECK(map.get(1).value() == 1);
-        CHECK(!map.get(3).value());
-        CHECK(other.get(2).value() == 2);
-        map.put(1, 2).value(); // also after the exception
-        store.apply(batch).value();
-        CHECK(map.get(2).value() == 2);
-    };
-    check(InMemory());
-    World world;
-    check(world.open<MergedTrees>({.partition = {.shards = 2}}));
+TEST_CASE_ON(every_store, "operations that would bypass a running transaction are rejected") {
+    Database store = site.open();
+    auto map = Map<int, int>::open(store, "map").value();
+    auto orders = Orders::open(store, "orders").value();
+    Database other_store = site.open("other_store");
+    auto other = Map<int, int>::open(other_store, "map").value();
+    map.put(1, 1).value();
+    Batch batch;
+    batch.in(map).put(2, 2).value();
+    CHECK_THROWS_AS((void)transact(store, [&](auto&) { map.put(1, 2).value(); }), Exception);
+    const Result<void> ignored = transact(store, [&](auto& t) {
+        const Result<void> written = map.put(1, 2);
+        CHECK(written.error().message() ==
+              "write: invalid argument: this call was made inside transact(), but would not be part of the "
+              "transaction: write through the callback's transaction argument, as in t.in(map).put(key, value); a "
+              "migration gets one by taking a kvilt::Transaction<Store>& as its second parameter");
+        CHECK(map.put_if_absent(2, 2).error() == Errc::invalid_argument);
+        CHECK(map.update(1, [](int&) {}).error() == Errc::invalid_argument);
+        CHECK(map.erase(1).error() == Errc::invalid_argument);
+        CHECK(map.take(1).error() == Errc::invalid_argument);
+        CHECK(map.pop_first().error() == Errc::invalid_argument);
+        CHECK(orders.put({"ann", 1}).error() == Errc::invalid_argument);
+        CHECK(orders.erase("ann", 1).error() == Errc::invalid_argument);
+        CHECK(store.apply(batch).error() == Errc::invalid_argument);
+        CHECK(store.apply(Batch()).error() == Errc::invalid_argument);
+        CHECK(store.put("raw", "").error() == Errc::invalid_argument);
+        CHECK(store.put_if_absent("raw", "").error() == Errc::invalid_argument);
+        CHECK(store.erase("raw").error() == Errc::invalid_argument);
+        CHECK(store.erase_range(all()).error() == Errc::invalid_argument);
+        CHECK(Orders::open(store, "orders").error() == Errc::invalid_argument);
+        CHECK(drop_map(store, "map").error() == Errc::invalid_argument);
+        CHECK(store.close().error() == Errc::invalid_argument);
+        CHECK(transact(store, [](auto&) {}).error() == Errc::invalid_argument);
+        // Another store has nothing to do with it.
+        other.put(1, 1).value();
+        CHECK(transact(other_store, [&](auto&) { return map.put(1, 2); }).error() == Errc::invalid_argument);
+        CHECK(transact(other_store, [&](auto& inner) { inner.in(other).put(2, 2); }));
+        t.in(map).put(3, 3);
+    });
+    CHECK(error_of(ignored) == Errc::invalid_argument);
+    CHECK(map.get(1).value() == 1);
+    CHECK(!map.get(3).value());
+    CHECK(other.get(2).value() == 2);
+    map.put(1, 2).value(); // also after the exception
+    store.apply(batch).value();
+    CHECK(map.get(2).value() == 2);
 }
 
-TEST_CASE("a batch is applied if all keys have the expected values") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a batch is applied if all keys have the expected values") {
+    Database store = site.open();
     store.put("a", "1").value();
     auto& node = detail::BackendAccess::backend(store);
     Batch batch;
@@ -302,52 +290,13 @@ TEST_CASE("a batch is applied if all keys have the expected values") {
     CHECK(store.get("b").value() == "2");
 }
 
-TEST_CASE("a long transaction succeeds despite many concurrent writes outside its read set") {
-    const auto check = [](auto store) {
-        constexpr bool ordered = decltype(store)::template has<Capability::ordered_keys>;
-        for (int n = 0; n < 100; ++n) store.put("read" + std::to_string(n), n).value();
-        const auto runs_of = [&](const char* changed) {
-            int runs = 0;
-            transact(store, [&](auto& t) {
-                if constexpr (ordered)
-                    for (const auto& [key, value] : t.scan(prefix("read"))) CHECK(!key.empty());
-                CHECK(t.template get<int>("read7").value() == 7);
-                (void)t.get("absent").value();
-                ++runs;
-                std::thread([&] {
-                    for (int n = 0; n < 5'000; ++n)
-                        store.put("other" + std::to_string(n % 500), std::string(200, 'x')).value();
-                    if (runs == 1) store.put(changed, 7).value();
-                }).join();
-                if constexpr (Provides<std::remove_cvref_t<decltype(store)>, Capability::sstables>)
-                    store.flush().value();
-                t.put("written", runs);
-            }).value();
-            return runs;
-        };
-        CHECK(runs_of("other") == 1);
-        CHECK(runs_of("absent") == 2);
-        store.erase("absent").value();
-        CHECK(runs_of("read7") == 1); // the same value again
-        CHECK(runs_of("read70") == (ordered ? 2 : 1));
-    };
-    constexpr log::Options small{.segment_bytes_min = 16_KiB, .segment_bytes_max = 64_KiB};
-    constexpr log::HistoryOptions cleaned{
-        .segment_bytes_min = 16_KiB, .segment_bytes_max = 64_KiB, .history_bytes_max = 1};
-    MemoryWorld world({.file_bytes_max = 64_MiB});
-    check(test_stores::HashInMemory({.log = {.segment_bytes_min = 16_KiB, .segment_bytes_max = 64_KiB}}));
-    check(Followed::open("cleaned", {.log = cleaned}, world.environment()).value());
-    check(SharedTree::open("tree", {.log = small}, world.environment()).value());
-}
-
-TEST_CASE("cross-shard transactions lose no update and are atomic to each other") {
-    World world;
-    auto bank = world.open<MergedTrees>({.partition = {.shards = 4}});
+TEST_CASE_ON(every_store, "concurrent transactions lose no update and are atomic to each other") {
+    Database bank = site.open();
     constexpr int accounts = 8;
     for (int n = 0; n < accounts; ++n) bank.put(kvilt::key<int>(n), 100L).value();
     std::atomic<int> wrong = 0;
     const auto work = [&](unsigned seed) {
-        for (unsigned n = 0; n < 3'000; ++n) {
+        for (unsigned n = 0; n < site.scaled(fewer_if_sanitized(3'000)); ++n) {
             seed = seed * 1'103'515'245 + 12'345;
             const int from = static_cast<int>(seed >> 16) % accounts;
             const int to = static_cast<int>(seed >> 20) % accounts;
@@ -369,93 +318,67 @@ TEST_CASE("cross-shard transactions lose no update and are atomic to each other"
     CHECK(wrong == 0);
 }
 
-TEST_CASE("tables support transactions even across unordered shards") {
-    const auto check = [](auto store) {
-        auto orders = Orders::open(store, "orders").value();
-        for (const int id : {1, 3, 5}) orders.put({"ann", id, "open", 10}).value();
-        int runs = 0;
-        transact(store, [&](auto& t) {
-            CHECK(t.in(orders).get("ann", 3).value() == Order{"ann", 3, "open", 10});
-            t.in(orders).put({"ann", 4, "open", 7});
-            t.in(orders).erase("ann", 3);
-            CHECK(ids_in(t.in(orders).query("ann").from(2).reverse()) == (runs == 0 ? "5 4 " : "5 4 2 "));
-            CHECK(t.in(orders).update("ann", 5, [](Order& order) { order.cents = 0; }).value());
-            const auto write = [&] {
-                orders.put({"bob", 2, "open", 1}).value(); // in another partition
-                orders.put({"ann", 2, "open", 1}).value();
-            };
-            if (++runs == 1) std::thread(write).join();
-        }).value();
-        CHECK(runs == 2);
-        CHECK(ids_in(orders.query("ann")) == "1 2 4 5 ");
-        CHECK(orders.get("ann", 5).value()->cents == 0);
-    };
-    check(InMemory());
-    World world;
-    check(world.open<HashedTrees>({.partition = {.shards = 3}}));
+TEST_CASE_ON(every_store, "a transaction reads its own rows and retries if a row joins its query") {
+    index_cases::check_table_in_transaction(site.open());
 }
 
-TEST_CASE("random operations in transactions match std::map") {
-    const auto check = [](auto store) {
-        sim::detail::DeterministicRandom random(1);
-        std::map<int, int> stored;
-        for (int n = 0; n < 400; ++n) {
-            std::map<int, int> pairs = stored;
-            const auto result = transact(store, [&](auto& t) -> Result<void> {
-                for (std::uint64_t step = random.below(12); step > 0; --step) {
-                    const int key = static_cast<int>(random.below(20));
-                    const int end = static_cast<int>(random.below(21));
-                    const auto change = [&](int which) {
-                        if (random.below(2) == 0) {
-                            t.put(kvilt::key<int>(which), n);
-                            pairs[which] = n;
-                        } else {
-                            t.erase(kvilt::key<int>(which));
-                            pairs.erase(which);
-                        }
-                    };
-                    change(key);
-                    // Later changes do not matter to a scan.
-                    std::vector<std::pair<int, int>> expected;
-                    for (const auto& pair : pairs)
-                        if (pair.first >= key && pair.first < end) expected.emplace_back(pair);
-                    std::vector<std::pair<int, int>> found;
-                    const auto visit = [&](const auto& pair) {
-                        found.emplace_back(pair);
-                        if (random.below(2) == 0) change(static_cast<int>(random.below(20)));
-                    };
+TEST_CASE_ON(every_store, "random operations in transactions match std::map") {
+    Database store = site.open();
+    sim::detail::DeterministicRandom random(1);
+    std::map<int, int> stored;
+    for (int n = 0; n < site.scaled(400); ++n) {
+        std::map<int, int> pairs = stored;
+        const auto result = transact(store, [&](auto& t) -> Result<void> {
+            for (std::uint64_t step = random.below(12); step > 0; --step) {
+                const int key = static_cast<int>(random.below(20));
+                const int end = static_cast<int>(random.below(21));
+                const auto change = [&](int which) {
                     if (random.below(2) == 0) {
-                        for (const auto& pair :
-                             t.template scan<int, int>(range(kvilt::key<int>(key), kvilt::key<int>(end))))
-                            visit(pair);
+                        t.put(kvilt::key<int>(which), n);
+                        pairs[which] = n;
                     } else {
-                        std::reverse(expected.begin(), expected.end());
-                        for (const auto& pair :
-                             t.template scan<int, int>(range(kvilt::key<int>(key), kvilt::key<int>(end))).reverse())
-                            visit(pair);
+                        t.erase(kvilt::key<int>(which));
+                        pairs.erase(which);
                     }
-                    REQUIRE(found == expected);
-                    const auto present = pairs.find(end);
-                    REQUIRE(t.template get<int>(kvilt::key<int>(end)).value() ==
-                            (present == pairs.end() ? std::nullopt : std::optional(present->second)));
+                };
+                change(key);
+                // Later changes do not matter to a scan.
+                std::vector<std::pair<int, int>> expected;
+                for (const auto& pair : pairs)
+                    if (pair.first >= key && pair.first < end) expected.emplace_back(pair);
+                std::vector<std::pair<int, int>> found;
+                const auto visit = [&](const auto& pair) {
+                    found.emplace_back(pair);
+                    if (random.below(2) == 0) change(static_cast<int>(random.below(20)));
+                };
+                if (random.below(2) == 0) {
+                    for (const auto& pair :
+                         t.template scan<int, int>(range(kvilt::key<int>(key), kvilt::key<int>(end))))
+                        visit(pair);
+                } else {
+                    std::reverse(expected.begin(), expected.end());
+                    for (const auto& pair :
+                         t.template scan<int, int>(range(kvilt::key<int>(key), kvilt::key<int>(end))).reverse())
+                        visit(pair);
                 }
-                if (random.below(4) == 0) return failure(Errc::not_found, "give up");
-                return {};
-            });
-            if (result) stored = std::move(pairs);
-            std::map<int, int> now;
-            for (const auto& pair : store.template scan<int, int>(all())) now.emplace(pair);
-            REQUIRE(now == stored);
-        }
-    };
-    check(InMemory());
-    World world;
-    check(world.open<MergedTrees>({.partition = {.shards = 3}}));
+                REQUIRE(found == expected);
+                const auto present = pairs.find(end);
+                REQUIRE(t.template get<int>(kvilt::key<int>(end)).value() ==
+                        (present == pairs.end() ? std::nullopt : std::optional(present->second)));
+            }
+            if (random.below(4) == 0) return failure(Errc::not_found, "give up");
+            return {};
+        });
+        if (result) stored = std::move(pairs);
+        std::map<int, int> now;
+        for (const auto& pair : store.template scan<int, int>(all())) now.emplace(pair);
+        REQUIRE(now == stored);
+    }
 }
 
-TEST_CASE("a transaction function can abort with its own error and the caller receives it") {
+TEST_CASE_ON(every_store, "a transaction function can abort with its own error and the caller receives it") {
     enum class Refusal { no_funds };
-    InMemory store;
+    Database store = site.open();
     const auto pay = [&](bool covered) {
         return transact(store, [&](auto& t) -> std::expected<bool, Refusal> {
             t.put("paid", 1);
@@ -505,37 +428,9 @@ TEST_CASE("a transaction function can abort with its own error and the caller re
     CHECK(hide(std::type_identity<Clear>()) == 0);
 }
 
-// ---- progress
+// ---- progress. Only a local store can hold back other writers to guarantee it.
 
 namespace {
-
-// Calls `write` in a loop on a thread of its own.
-class BusyWriter {
-public:
-    template <class Write>
-    explicit BusyWriter(Write write)
-        : thread_([this, write] {
-              for (; !stop_; ++writes_) write();
-          }) {}
-    ~BusyWriter() {
-        stop_ = true;
-        thread_.join();
-    }
-
-    int writes() const { return writes_; }
-
-    // Waits for a whole further write, but not for long: the writer may be held back.
-    void await_write() const {
-        const int end = writes_ + 2;
-        for (int naps = 0; naps < 30 && writes_ < end; ++naps)
-            std::this_thread::sleep_for(std::chrono::milliseconds(1));
-    }
-
-private:
-    std::atomic<bool> stop_ = false;
-    std::atomic<int> writes_ = 0;
-    std::thread thread_;
-};
 
 struct Session {
     int id = 0;
@@ -546,15 +441,14 @@ using Sessions = Table<Session, PrimaryKey<&Session::id>, kvilt::Index<&Session:
 
 } // namespace
 
-TEST_CASE("a transaction commits even if another thread keeps changing its read set") {
-    World world;
-    auto store = world.open<MergedTrees>({.partition = {.shards = 4}});
+TEST_CASE_ON(local, "a transaction commits even if another thread keeps changing its read set") {
+    Database store = site.open();
     Batch batch;
     for (int key = 0; key < 8; ++key) batch.put(kvilt::key<int>(key), 0);
     store.apply(batch).value();
     bool batches = false;
     SUBCASE("by puts") {}
-    SUBCASE("by cross-shard batches") { batches = true; }
+    SUBCASE("by batches") { batches = true; }
     const BusyWriter writer([&] { (batches ? store.apply(batch) : store.put(kvilt::key<int>(3), 0)).value(); });
     const auto add_up = [&](auto& t) {
         int count = 0;
@@ -568,9 +462,8 @@ TEST_CASE("a transaction commits even if another thread keeps changing its read 
     for (const int end = writer.writes() + 2; writer.writes() < end;) std::this_thread::yield(); // it continues
 }
 
-TEST_CASE("a function that waits for another writer neither deadlocks nor overwrites it") {
-    World world;
-    auto store = world.open<MergedTrees>({.partition = {.shards = 2}});
+TEST_CASE_ON(every_store, "a function that waits for another writer neither deadlocks nor overwrites it") {
+    Database store = site.open();
     store.put("count", 0).value();
     int runs = 0;
     const auto raise = [&](auto& t) {
@@ -583,78 +476,9 @@ TEST_CASE("a function that waits for another writer neither deadlocks nor overwr
     CHECK(store.get<int>("count").value() == 14);
 }
 
-TEST_CASE("time spent waiting for a lease to expire does not lengthen the next lease") {
-    constexpr std::chrono::milliseconds lease(20);
-    detail::engine::WriteGate<threads::Many> gate;
-    const auto begin = detail::engine::LeaseClock::now();
-    const detail::WorkTimer timer;
-    gate.close(lease);
-    std::thread([&] { CHECK((!gate.admits() && gate.wait_if_turned_away())); }).join();
-    const auto work = timer.elapsed();
-    CHECK(work + lease <= detail::engine::LeaseClock::now() - begin); // holds on a machine of any speed
-}
-
-namespace {
-
-using TreePolicies =
-    detail::engine::EnginePolicies<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, conflict::Overwrite>;
-
-// An engine in which something happens before each lookup of a revalidation.
-struct InterruptedEngine : detail::engine::Engine<TreePolicies> {
-    using Engine::Engine;
-
-    template <class Use>
-    Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use use) const {
-        interrupt();
-        return Engine::read(key, at, use);
-    }
-
-    void write_and_free_log() {
-        write("other", "1", Always(), {}).value();
-        flush().value();
-        write("other", "2", Always(), {}).value();
-    }
-
-    std::function<void()> interrupt{};
-};
-
-} // namespace
-
-TEST_CASE("a commit finishes even if flushes keep freeing the log it validates against") {
-    MemoryWorld world({.file_bytes_max = 64_MiB});
-    const auto options = detail::engine_options<SharedTree::Composition, TreePolicies>({});
-    auto recovery = detail::engine::Recovery<TreePolicies>::begin(options, "store", world.environment()).value();
-    const auto node = std::make_unique<InterruptedEngine>(recovery.finish().value());
-    const auto commit = [&] {
-        detail::engine::OptimisticCommit<InterruptedEngine> attempt(*node);
-        attempt.snapshot();
-        detail::engine::ReadSet reads;
-        reads.add("read");
-        Batch batch;
-        batch.put("written", "");
-        node->write_and_free_log();
-        return attempt.commit(batch, reads, {}).value();
-    };
-    int lookups = 0;
-    SUBCASE("it succeeds by holding back the flushing thread") {
-        const BusyWriter writer([&] { node->write_and_free_log(); });
-        node->interrupt = [&] { writer.await_write(); };
-        bool committed = false;
-        for (int attempt = 0; attempt < 5 && !committed; ++attempt) committed = commit(); // a lease may run out
-        CHECK(committed);
-    }
-    SUBCASE("it reports a conflict if that does not help") {
-        node->interrupt = [&] {
-            if (++lookups < 100) node->write_and_free_log();
-        };
-        CHECK(!commit());
-        CHECK(lookups == 4); // two revalidations, each at the old and the new snapshot
-    }
-}
-
-TEST_CASE("a transaction commits even if a scanned row expires during every attempt") {
-    ManualClock clock;
-    Expiring store({.conflict = {.clock = &clock}});
+TEST_CASE_ON(local, "a transaction commits even if a scanned row expires during every attempt") {
+    ManualClock& clock = site.simulate().clock();
+    Database store = site.open();
     for (int key = 1; key <= 100; ++key)
         store.put(kvilt::key<int>(key), 1, {.expires_in = std::chrono::seconds(key)}).value();
     const auto count = transact(store, [&](auto& t) {
@@ -670,13 +494,13 @@ TEST_CASE("a transaction commits even if a scanned row expires during every atte
 
 // ---- tables
 
-TEST_CASE("a row that expires during a transaction keeps its index entries until the end") {
-    ManualClock clock;
-    Expiring store({.conflict = {.clock = &clock}});
+TEST_CASE_ON(every_store, "a row that expires during a transaction keeps its index entries until the end") {
+    ManualClock& clock = site.simulate().clock();
+    Database store = site.open();
     auto sessions = Sessions::open(store, "sessions").value();
     sessions.put({1, 7}, {.expires_in = std::chrono::seconds(1)}).value();
     std::vector<std::size_t> found;
-    transact(store, [&](Transaction<Expiring>& t) {
+    transact(store, [&](Transaction<>& t) {
         auto own = t.in(sessions);
         own.put({2, 7}, {.expires_in = std::chrono::seconds(1)}).value();
         own.put({3, 7}, {.expires_in = std::chrono::seconds(0)}).value();
@@ -689,9 +513,8 @@ TEST_CASE("a row that expires during a transaction keeps its index entries until
     CHECK(sessions.verify().value() == 0);
 }
 
-TEST_CASE("verify() within a transaction across shards counts each written row once") {
-    World world;
-    auto store = world.open<MergedTrees>({.partition = {.shards = 4}});
+TEST_CASE_ON(every_store, "verify() within a transaction counts each written row once") {
+    Database store = site.open();
     auto sessions = Sessions::open(store, "sessions").value();
     for (int id = 0; id < 10; ++id) sessions.put({id, id % 3}).value();
     transact(store, [&](auto& t) {
@@ -704,11 +527,10 @@ TEST_CASE("verify() within a transaction across shards counts each written row o
     CHECK(sessions.verify().value() == 0);
 }
 
-TEST_CASE("clear() across shards finds an entry that moves between them") {
-    World world;
-    auto store = world.open<MergedTrees>({.partition = {.shards = 16}});
+TEST_CASE_ON(every_store, "clear() finds an entry that keeps moving to another key or shard") {
+    Database store = site.open();
     auto jobs = Map<int, int>::open(store, "jobs").value();
-    for (std::uint64_t round = from_environment("KVILT_STEPS", 100); round > 0; --round) {
+    for (std::uint64_t round = from_environment("KVILT_STEPS", site.scaled(100U)); round > 0; --round) {
         jobs.put(0, 1).value();
         std::atomic<int> key = 0;
         {
@@ -727,20 +549,12 @@ TEST_CASE("clear() across shards finds an entry that moves between them") {
 
 // ---- large transactions
 
-TEST_CASE("a read set does not grow when the same keys are read repeatedly") {
-    detail::engine::ReadSet reads;
-    reads.add("first");
-    for (int n = 0; n < 20'000; ++n) reads.add(std::to_string(n % 10));
-    CHECK(reads.keys().size() == 11);
-    CHECK(reads.contains("first"));
-}
-
-TEST_CASE("a large transaction commits the last write to each key") {
+TEST_CASE_ON(local, "a large transaction commits the last write to each key") {
     constexpr int keys = 24'000; // more than 16 MiB, so that the commit uses up its batch
     const auto value_of = [](int n) {
         return std::string(n % 100 == 0 ? 5'000U : 800U, static_cast<char>('a' + n % 26));
     };
-    InMemory store;
+    Database store = site.open();
     transact(store, [&](auto& t) {
         for (int n = 0; n < keys; ++n) t.put(key<int>(n), t.get(key<int>(n)).value().value_or(value_of(n)));
         for (int n = 0; n < keys; n += 7) t.put(key<int>(n), value_of(n + 1));
@@ -752,195 +566,44 @@ TEST_CASE("a large transaction commits the last write to each key") {
     CHECK(wrong == 0);
 }
 
-TEST_CASE("a write set keeps only the versions that an open scan sees") {
-    kvilt::detail::WriteSet writes;
-    const auto versions = [&] {
-        int count = 0;
-        for (const LogRecord* write = writes.find("key", writes.last()); write != nullptr; write = write->older())
-            ++count;
-        return count;
-    };
-    writes.write("key", "first");
-    const kvilt::detail::WriteSet::Reader outer(writes);
-    std::optional<kvilt::detail::WriteSet::Reader> previous;
-    for (int n = 0; n < 1'000; ++n) {
-        const kvilt::detail::WriteSet::Reader inner(writes);
-        writes.write("key", std::to_string(n));
-        previous = inner; // scans that overlap
-    }
-    CHECK(versions() == 4);
-    CHECK(writes.find("key", outer.at())->value() == "first");
-    previous.reset();
-    writes.write("key", "last");
-    CHECK(versions() == 2);
+TEST_CASE_ON(every_store, "the cursors of a transaction satisfy the laws") {
+    Database store = site.open();
+    laws::CursorTest test{.seed = from_environment("KVILT_SEED", 1)};
+    for (const std::string& key : laws::cursor_test_keys())
+        if (key.size() != 2) store.put(key, test.entries[key] = "stored").value();
+    CHECK(transact(store, [&](auto& t) { return laws::check_scans(t, test); }).value() == "");
 }
 
-namespace {
-
-// The node of a store, which counts the steps of its scans.
-struct CountingNode {
-    using Node = detail::collections::BackendOf<InMemory>;
-    using ReadPoint = Node::ReadPoint;
-    struct Cursor : Node::ScanCursor {
-        std::size_t* steps;
-        bool next() { return ++*steps, Node::ScanCursor::next(); }
-        bool prev() { return ++*steps, Node::ScanCursor::prev(); }
-    };
-    Cursor cursor(Range range, ReadAt<ReadPoint> at, KeySpace rows) const {
-        return {node->cursor(std::move(range), at, rows), &steps};
-    }
-
-    const Node* node;
-    mutable std::size_t steps = 0;
-};
-
-} // namespace
-
-TEST_CASE("each queue pop within a transaction has constant cost") {
-    constexpr std::size_t entries = 1'000;
-    InMemory store;
-    for (std::size_t n = 0; n < entries; ++n) store.put(kvilt::key<std::size_t>(n), "").value();
-    for (const bool reverse : {false, true})
-        for (const std::size_t kept : {std::size_t{0}, std::size_t{1}}) { // at the front, where the scans begin
-            const CountingNode node{&detail::BackendAccess::backend(store)};
-            const detail::SnapshotGuard snapshot(*node.node);
-            kvilt::detail::WriteSet writes;
-            detail::engine::ReadSet reads;
-            std::size_t taken = 0;
-            for (;; ++taken) {
-                kvilt::detail::TransactionScan<CountingNode, CountingNode::Cursor, false> scan(
-                    {&node, snapshot.mark(), &writes, kvilt::detail::WriteSet::Reader(writes)}, reads, {},
-                    range(key<std::size_t>(0), key<std::size_t>(entries)));
-                const auto step = [&] { return reverse ? scan.prev() : scan.next(); };
-                if ((kept == 1 && !step()) || !step()) break;
-                writes.write(scan.key(), std::nullopt);
-            }
-            CHECK(taken == entries - kept);
-            CHECK(node.steps < 8 * entries);
-        }
-}
-
-TEST_CASE("the read set of a cursor covers exactly the keys that its steps have passed") {
+TEST_CASE_ON(every_store, "scans that skip a transaction's own erases match std::map") {
     const std::uint64_t seed = from_environment("KVILT_SEED", 1);
     INFO("KVILT_SEED=", seed);
-    laws::detail::TestRandom random(seed);
-    const std::vector<std::string> keys = laws::cursor_test_keys();
-    const auto index_of = [&](Bytes key) {
-        return static_cast<std::size_t>(std::lower_bound(keys.begin(), keys.end(), key) - keys.begin());
-    };
-    InMemory store;
-    kvilt::detail::WriteSet writes;
-    for (std::size_t n = 0; n < keys.size(); ++n) {
-        if (random.one_in(4)) store.put(keys[n], "stored").value();
-        if (n >= 50 && n < 90)
-            writes.write(keys[n], std::nullopt); // later cursors skip this run
-        else if (random.one_in(4))
-            writes.write(keys[n], random.one_in(2) ? std::optional<Bytes>("own") : std::nullopt);
-    }
-    const CountingNode node{&detail::BackendAccess::backend(store)};
-    const detail::SnapshotGuard snapshot(*node.node);
-    for (int round = 0; round < 300; ++round) {
-        const std::size_t from = random.below(keys.size());
-        const std::size_t to = from + random.below(keys.size() - from);
-        detail::engine::ReadSet reads;
-        kvilt::detail::TransactionScan<CountingNode, CountingNode::Cursor, false> scan(
-            {&node, snapshot.mark(), &writes, kvilt::detail::WriteSet::Reader(writes)}, reads, {},
-            {keys[from], keys[to]});
-        std::vector<bool> passed(keys.size());
-        std::size_t above = from, below = to; // where next() and prev() begin to look
-        for (std::size_t moves = random.below(12); moves > 0; --moves) {
-            if (random.one_in(3)) {
-                const std::size_t sought = random.below(keys.size());
-                scan.seek(keys[sought]);
-                above = below = std::clamp(sought, from, to);
-                continue;
+    Database store = site.open();
+    constexpr int keys = 300;
+    sim::detail::DeterministicRandom random(seed);
+    const auto below = [&](int end) { return static_cast<int>(random.below(static_cast<std::uint64_t>(end))); };
+    std::map<int, int> model;
+    for (int key = 0; key < keys; key += 1 + below(2)) store.put(kvilt::key<int>(key), model[key] = -1).value();
+    transact(store, [&](auto& t) {
+        const auto change = [&](int value) {
+            const int key = below(keys);
+            if (below(5) != 0) return t.put(kvilt::key<int>(key), model[key] = value).value();
+            for (int erased = key; erased < key + 40; ++erased) t.erase(kvilt::key<int>(erased)), model.erase(erased);
+        };
+        for (int step = static_cast<int>(from_environment("KVILT_STEPS", site.scaled(1'000U))); step > 0; --step) {
+            if (below(2) == 0) change(step);
+            const int from = below(4) == 0 ? 0 : below(keys);
+            const int to = below(4) == 0 ? keys : from + below(keys);
+            std::vector<std::pair<int, int>> expected(model.lower_bound(from), model.lower_bound(to));
+            std::vector<std::pair<int, int>> found;
+            auto scan = t.template scan<int, int>(range(kvilt::key<int>(from), kvilt::key<int>(to)));
+            const bool reverse = below(2) == 0;
+            if (reverse) std::ranges::reverse(expected);
+            if (below(8) == 0) change(step); // the scan does not see it
+            for (const auto& entry : reverse ? std::move(scan).reverse() : std::move(scan)) {
+                found.emplace_back(entry);
+                if (below(50) == 0) change(step);
             }
-            const bool forward = random.one_in(2);
-            const bool found = forward ? scan.next() : scan.prev();
-            const std::size_t low = found ? index_of(scan.key()) : forward ? to : from;
-            const std::size_t high = found ? low + 1 : low;
-            for (std::size_t n = forward ? above : low; n < (forward ? high : below); ++n) passed[n] = true;
-            below = low;
-            above = high;
+            REQUIRE(found == expected);
         }
-        reads.sort();
-        std::vector<bool> read;
-        for (const std::string& key : keys) read.push_back(reads.contains(key));
-        REQUIRE(read == passed);
-    }
-}
-
-TEST_CASE("the cursors of a transaction satisfy the laws") {
-    const auto check = [](auto store) {
-        laws::CursorTest test{.seed = from_environment("KVILT_SEED", 1)};
-        for (const std::string& key : laws::cursor_test_keys())
-            if (key.size() != 2) store.put(key, test.entries[key] = "stored").value();
-        CHECK(transact(store, [&](auto& t) { return laws::check_scans(t, test); }).value() == "");
-    };
-    check(InMemory());
-    World world;
-    check(world.open<MergedTrees>({.partition = {.shards = 3}}));
-}
-
-TEST_CASE("scans that skip a transaction's own erases match std::map") {
-    const std::uint64_t seed = from_environment("KVILT_SEED", 1);
-    INFO("KVILT_SEED=", seed);
-    const auto check = [&](auto store) {
-        constexpr int keys = 300;
-        sim::detail::DeterministicRandom random(seed);
-        const auto below = [&](int end) { return static_cast<int>(random.below(static_cast<std::uint64_t>(end))); };
-        std::map<int, int> model;
-        for (int key = 0; key < keys; key += 1 + below(2)) store.put(kvilt::key<int>(key), model[key] = -1).value();
-        transact(store, [&](auto& t) {
-            const auto change = [&](int value) {
-                const int key = below(keys);
-                if (below(5) != 0) return t.put(kvilt::key<int>(key), model[key] = value).value();
-                for (int erased = key; erased < key + 40; ++erased)
-                    t.erase(kvilt::key<int>(erased)), model.erase(erased);
-            };
-            for (int step = static_cast<int>(from_environment("KVILT_STEPS", 1'000)); step > 0; --step) {
-                if (below(2) == 0) change(step);
-                const int from = below(4) == 0 ? 0 : below(keys);
-                const int to = below(4) == 0 ? keys : from + below(keys);
-                std::vector<std::pair<int, int>> expected(model.lower_bound(from), model.lower_bound(to));
-                std::vector<std::pair<int, int>> found;
-                auto scan = t.template scan<int, int>(range(kvilt::key<int>(from), kvilt::key<int>(to)));
-                const bool reverse = below(2) == 0;
-                if (reverse) std::ranges::reverse(expected);
-                if (below(8) == 0) change(step); // the scan does not see it
-                for (const auto& entry : reverse ? std::move(scan).reverse() : std::move(scan)) {
-                    found.emplace_back(entry);
-                    if (below(50) == 0) change(step);
-                }
-                REQUIRE(found == expected);
-            }
-        }).value();
-    };
-    check(InMemory());
-    World world;
-    check(world.open<MergedTrees>({.partition = {.shards = 3}}));
-}
-
-TEST_CASE("a query of one shard is revalidated by value once the log no longer has the commits since the snapshot") {
-    World world;
-    auto store = world.open<HashedTrees>({.partition = {.shards = 3}});
-    auto orders = Orders::open(store, "orders").value();
-    const auto runs_if_written = [&](const Order& order) {
-        int runs = 0;
-        transact(store, [&](auto& t) {
-            const std::string ids = ids_in(t.in(orders).query("ann"));
-            if (++runs == 1) {
-                std::thread([&] {
-                    orders.put(order).value();
-                    store.flush().value();
-                }).join();
-            }
-            t.put("ids", ids);
-        }).value();
-        return runs;
-    };
-    orders.put({"ann", 1, "open", 10}).value();
-    CHECK(runs_if_written({"ann", 1, "open", 10}) == 1); // the same row again
-    CHECK(runs_if_written({"ann", 2, "open", 10}) == 2);
-    CHECK(store.get("ids").value() == "1 2 ");
+    }).value();
 }

@@ -113,7 +113,7 @@ private:
 TEST_CASE("single keys are linearizable despite node and network faults between requests") {
     const std::uint64_t chosen = from_environment("KVILT_SEED", 0);
     const std::uint64_t first = chosen == 0 ? 1 : chosen;
-    const std::uint64_t seeds = chosen == 0 ? shortened(100) : 1;
+    const std::uint64_t seeds = chosen == 0 ? sampled_seeds(100) : 1;
     std::uint64_t answered = 0;
     std::uint64_t fault_runs = 0;
     for (std::uint64_t seed = first; seed < first + seeds; ++seed) {

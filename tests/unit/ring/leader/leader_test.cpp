@@ -366,3 +366,14 @@ TEST_CASE("an empty catch-up page and linearizable requests with Ack::async are 
     CHECK(store.put("k", "v", {.level = ConsistencyLevel::linearizable}).error() == Errc::invalid_argument);
     CHECK(store.get("k", {.level = ConsistencyLevel::linearizable}).error() == Errc::invalid_argument);
 }
+
+TEST_CASE("conflict::Version lets one of two conditional writes win") {
+    MemoryWorld world;
+    auto store = ring::Versioned::open("ring", {.partition = {.nodes = 3}}, world.environment()).value();
+    store.put("counter", "0").value();
+    const auto read = store.fetch("counter").value();
+    CHECK(store.put("another", "1", {.context = read.context}).error() == Errc::invalid_argument);
+    CHECK(store.put("counter", "1", {.context = read.context}).has_value());
+    CHECK(store.put("counter", "2", {.context = read.context}).error() == Errc::conflict);
+    CHECK(store.get("counter").value() == "1");
+}

@@ -2,6 +2,7 @@
 #include <kvilt/map.hpp>
 #include <kvilt/ring/multi_leader.hpp>
 
+#include "../../../quick/model.hpp"
 #include "../ring.hpp"
 #include <algorithm>
 #include <set>
@@ -235,4 +236,8 @@ TEST_CASE("sites reject level linearizable and also level two if they have one r
         CHECK(Single::write_plan(level, {}).error() == Errc::invalid_argument);
         CHECK(Single::read_plan(level, {}).error() == Errc::invalid_argument);
     }
+}
+
+TEST_CASE("a two-site ring behaves like a map") {
+    quick::check_on_disk<Sites>({.partition = {.nodes = at_two_sites(6)}});
 }

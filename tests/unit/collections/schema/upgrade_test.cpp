@@ -2,8 +2,6 @@
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/change_feed.hpp>
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
-#include <kvilt/dual_store.hpp>
-#include <kvilt/kvilt.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/memory_world.hpp>
@@ -11,78 +9,37 @@
 
 #include <doctest/doctest.h>
 
-#include "../seed.hpp"
-#include "world.hpp"
+#include "../../../databases/every_store.hpp"
+#include "../../seed.hpp"
+#include "../users.hpp"
 #include <random>
 #include <variant>
 
 using namespace kvilt;
 using namespace kvilt::testing;
-using namespace collections_test;
+using namespace user_versions;
 
 namespace {
 
-struct User {
-    std::int32_t id = 0;
-    std::string name{};
-    std::int32_t cents = 0;
-};
-struct NotedUser {
-    std::int32_t id = 0;
-    std::string name{};
-    std::int32_t cents = 0;
-    std::string note{};
-};
-struct RichUser {
-    std::int32_t id = 0;
-    std::string name{};
-    std::int64_t cents = 0;
-};
-struct TitledUser {
-    std::int32_t id = 0;
-    std::string title{};
-    std::int32_t cents = 0;
-};
-
-template <class Row, class... Indexes>
-using Users = Table<Row, PrimaryKey<&Row::id>, Indexes...>;
-template <class Value>
-using ById = Map<int, Value>;
-
-TitledUser to_titled(const User& user) { return {user.id, user.name, user.cents}; }
-
-template <class S>
-void add_users(S& store, int count) {
-    auto users = Users<User>::open(store, "users").value();
-    for (int id = 0; id < count; ++id) users.put({id, "user " + std::to_string(id), id}).value();
-}
-
-// All pairs of the store except the catalogue.
-template <class S>
-std::map<std::string, std::string> stored_rows(S& store) {
-    std::map<std::string, std::string> rows;
-    for (auto scan = detail::BackendAccess::backend(store).cursor(all(), {}, KeySpace::all); scan.next();)
-        if (!detail::collections::is_catalogue_key(scan.key())) rows.emplace(scan.key(), scan.value());
-    return rows;
-}
-
 // Writes a catalogue as kvilt 0.6.0 did.
-void put_legacy_list(InMemory& store, const detail::collections::LegacyList& list) {
+void put_legacy_list(Database& store, const detail::collections::LegacyList& list) {
     detail::BackendAccess::backend(store)
         .write(detail::map_catalogue_key, Bytes(detail::ValueBytes<detail::collections::LegacyList>(list)), Always(),
-               {})
+               WriteOptions())
         .value();
 }
 template <class Value>
-void put_legacy_row(InMemory& store, std::uint64_t map, int key, const Value& value) {
+void put_legacy_row(Database& store, std::uint64_t map, int key, const Value& value) {
     const std::string row = detail::collections::row_prefix(map) + kvilt::key<int>(key);
-    detail::BackendAccess::backend(store).write(row, Bytes(detail::ValueBytes<Value>(value)), Always(), {}).value();
+    detail::BackendAccess::backend(store)
+        .write(row, Bytes(detail::ValueBytes<Value>(value)), Always(), WriteOptions())
+        .value();
 }
 
 } // namespace
 
-TEST_CASE("a failed upgrade changes no row and the old program keeps working") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a failed upgrade changes no row and the old program keeps working") {
+    Database store = site.open();
     add_users(store, 20);
     Users<User>::open(store, "users").value().put({12, "user 3"}).value();
     const auto before = stored_rows(store);
@@ -110,38 +67,13 @@ TEST_CASE("a failed upgrade changes no row and the old program keeps working") {
     CHECK(Users<TitledUser>::open(store, "users", migration<1>(to_titled)).value().get(15).value()->title == "user 15");
 }
 
-TEST_CASE("an upgrade that runs out of space releases the space it used") {
-    InMemory store({.memory_bytes_max = 1_MiB});
-    auto users = std::optional(Users<User>::open(store, "users").value());
-    for (int id = 0; id < 80; ++id) users->put({id, std::string(4'000, 'x')}).value();
-    users.reset();
-    const auto before = stored_rows(store);
-    SUBCASE("an index") { CHECK(Users<User, Index<&User::name>>::open(store, "users").error() == Errc::full); }
-    SUBCASE("a migration") {
-        CHECK(Users<TitledUser>::open(store, "users", migration<1>(to_titled)).error() == Errc::full);
-    }
-    CHECK(stored_rows(store).size() == before.size());
-    CHECK(Users<User>::open(store, "users").value().put({80, "ann"}));
-}
-
-TEST_CASE("an upgrade that leaves no room to record its cancellation erases its keys first") {
-    InMemory store({.memory_bytes_max = 1_MiB});
-    auto users = std::optional(Users<User>::open(store, "users").value());
-    for (int id = 0; id < 4'000; ++id) users->put({id, std::string(30, 'x')}).value(); // smaller than a catalogue entry
-    users.reset();
-    REQUIRE(!Users<User, Index<&User::name>>::open(store, "users").has_value());
-    CHECK(detail::collections::catalogue_of(store)->find("users")->entry.upgrader.empty());
-    CHECK(stored_rows(store).size() == 4'000);
-    CHECK(Users<User>::open(store, "users").value().put({-1, "ann"}));
-}
-
-TEST_CASE("a disk that fills up during a migration leaves the table readable by one of the two programs") {
+TEST_CASE_ON(disk, "a disk that fills up during a migration leaves the table readable by one of the two programs") {
     const auto pad = migration<1>([](const User& user) { return TitledUser{user.id, std::string(10'000, 'x')}; });
     int cancelled = 0;
     int unfinished = 0;
     for (std::uint64_t capacity = 200_KiB; capacity < 2_MiB; capacity += 200_KiB) {
         MemoryWorld world;
-        auto store = SharedTree::open("store", {}, world.environment()).value();
+        Database store = site.open_in(world);
         add_users(store, 50);
         world.set_capacity(capacity);
         if (auto titled = Users<TitledUser>::open(store, "users", pad)) {
@@ -158,15 +90,15 @@ TEST_CASE("a disk that fills up during a migration leaves the table readable by 
     CHECK(unfinished > 0);
 }
 
-TEST_CASE("a table accepts writes after an unnumbered function has removed its last index") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a table accepts writes after an unnumbered function has removed its last index") {
+    Database store = site.open();
     Users<User, Index<&User::name>>::open(store, "users").value().put({1, "ann"}).value();
     CHECK(Users<TitledUser>::open(store, "users", to_titled).value().put({2, "bob"}));
     CHECK(Users<TitledUser>::open(store, "users").value().get(1).value()->title == "ann");
     CHECK(stored_rows(store).size() == 2);
 }
 
-TEST_CASE("a field written with its default value keeps that value alongside unknown fields") {
+TEST_CASE_ON(every_store, "a field written with its default value keeps that value alongside unknown fields") {
     struct Unpaid {
         std::int32_t id = 0;
         std::int32_t cents = 0;
@@ -179,16 +111,16 @@ TEST_CASE("a field written with its default value keeps that value alongside unk
         std::int32_t id = 0;
         std::string name{};
     };
-    InMemory store;
+    Database store = site.open();
     ById<Named>::open(store, "users").value().put(1, {1, "ann"}).value();
     ById<Unpaid>::open(store, "users").value().put(1, {1, 0}).value();
     CHECK(ById<Priced>::open(store, "users").value().get(1).value()->cents == 0);
     CHECK(ById<Named>::open(store, "users").value().get(1).value()->name == "ann");
 }
 
-TEST_CASE("an older program preserves unknown fields and indexes") {
+TEST_CASE_ON(every_store, "an older program preserves unknown fields and indexes") {
     using Noted = Users<NotedUser, Index<&NotedUser::note, &NotedUser::cents>>;
-    InMemory store;
+    Database store = site.open();
     add_users(store, 1);
     auto newer = Noted::open(store, "users").value();
     for (int id = 1; id < 5; ++id) newer.put({id, "ann", 1, "call back"}).value();
@@ -221,10 +153,9 @@ TEST_CASE("an older program preserves unknown fields and indexes") {
     CHECK(stored_rows(store).empty());
 }
 
-TEST_CASE("a bulk load preserves unknown fields and fills unknown indexes") {
+TEST_CASE_ON(disk, "a bulk load preserves unknown fields and fills unknown indexes") {
     using Indexed = Users<User, Index<&User::name>>;
-    MemoryWorld world;
-    auto store = SharedTree::open("store", {}, world.environment()).value();
+    Database store = site.open();
     Users<NotedUser>::open(store, "noted").value().put({1, "ann", 5, "call back"}).value();
     const auto indexed = Indexed::open(store, "indexed").value();
     BulkLoad load(store);
@@ -241,7 +172,8 @@ TEST_CASE("a bulk load preserves unknown fields and fills unknown indexes") {
     CHECK(indexed.verify().value() == 2);
 }
 
-TEST_CASE("an index on fields of any built-in type is maintained by a program that does not declare it") {
+TEST_CASE_ON(every_store,
+             "an index on fields of any built-in type is maintained by a program that does not declare it") {
     enum class Colour : std::int8_t { red = -1 };
     struct Place {
         std::uint16_t x = 258;
@@ -260,7 +192,7 @@ TEST_CASE("an index on fields of any built-in type is maintained by a program th
         std::string name{};
         std::int32_t cents = 0;
     };
-    InMemory store;
+    Database store = site.open();
     const auto indexed = Users<Wide, Index<&Wide::real, &Wide::small, &Wide::flag, &Wide::colour, &Wide::age>,
                                UniqueIndex<&Wide::tags, &Wide::maybe, &Wide::nested>>::open(store, "rows")
                              .value();
@@ -272,7 +204,8 @@ TEST_CASE("an index on fields of any built-in type is maintained by a program th
     CHECK(indexed.verify().value() == 3);
 }
 
-TEST_CASE("unknown fields are kept in nested structs; a write that would lose them in a container is rejected") {
+TEST_CASE_ON(every_store,
+             "unknown fields are kept in nested structs; a write that would lose them in a container is rejected") {
     struct Town {
         std::string name{};
     };
@@ -289,7 +222,7 @@ TEST_CASE("unknown fields are kept in nested structs; a write that would lose th
         LargeTown from{};
         std::vector<LargeTown> stops{};
     };
-    InMemory store;
+    Database store = site.open();
     auto newer = ById<LongTrip>::open(store, "trips").value();
     newer.put(1, {{"Rome", 1}, {{"Pisa", 2}}}).value();
     auto older = ById<Trip>::open(store, "trips").value();
@@ -301,9 +234,9 @@ TEST_CASE("unknown fields are kept in nested structs; a write that would lose th
     CHECK(older.get(1).value()->days == 3);
 }
 
-TEST_CASE("a put that keeps unknown fields removes the TTL and a migration keeps it") {
+TEST_CASE_ON(every_store, "a put that keeps unknown fields removes the TTL and a migration keeps it") {
     using namespace std::chrono_literals;
-    Expiring store;
+    Database store = site.open();
     for (const int id : {1, 2}) ById<NotedUser>::open(store, "users").value().put(id, {}, {.expires_in = 1h}).value();
     ById<User>::open(store, "users").value().put(1, {}).value();
     const auto users = ById<TitledUser>::open(store, "users", migration<1>(to_titled)).value();
@@ -311,12 +244,12 @@ TEST_CASE("a put that keeps unknown fields removes the TTL and a migration keeps
     CHECK(*users.ttl(2).value() <= 1h);
 }
 
-TEST_CASE("migrations run once per row and in order from any stored version") {
+TEST_CASE_ON(every_store, "migrations run once per row and in order from any stored version") {
     int calls = 0;
     const auto to_cents = migration<1>([&](User user) { return ++calls, user.cents *= 100, user; });
     const auto add_fee = migration<2>([&](User user) { return user.cents += 1, user; });
     const auto rename = migration<3>(to_titled);
-    InMemory store;
+    Database store = site.open();
     add_users(store, 5);
     SUBCASE("none") {}
     SUBCASE("the first") { CHECK(Users<User>::open(store, "users", to_cents).value().get(2).value()->cents == 200); }
@@ -333,16 +266,16 @@ TEST_CASE("migrations run once per row and in order from any stored version") {
     CHECK(Users<TitledUser>::open(store, "new", to_cents, add_fee, rename).value().get(1).value()->cents == 7);
 }
 
-TEST_CASE("a nondeterministic migration leaves a unique index consistent") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a nondeterministic migration leaves a unique index consistent") {
+    Database store = site.open();
     add_users(store, 5);
     int next = 0;
     const auto number = migration<1>([&](User user) { return user.cents = ++next, user; });
     CHECK(Users<User, UniqueIndex<&User::cents>>::open(store, "users", number).value().verify().value() == 5);
 }
 
-TEST_CASE("a migration can drop a field unless its result type still has it") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a migration can drop a field unless its result type still has it") {
+    Database store = site.open();
     ById<NotedUser>::open(store, "users").value().put(1, {1, "ann", 5, "secret"}).value();
     const auto forgetful = [](const User& user) { return NotedUser{user.id, user.name, user.cents}; };
     CHECK(ById<NotedUser>::open(store, "users", migration<1>(forgetful)).error() == Errc::incompatible);
@@ -350,7 +283,7 @@ TEST_CASE("a migration can drop a field unless its result type still has it") {
     CHECK(!stored_rows(store).begin()->second.contains("secret"));
 }
 
-TEST_CASE("an unnumbered function converts each row once or the map fails to open") {
+TEST_CASE_ON(every_store, "an unnumbered function converts each row once or the map fails to open") {
     struct Units {
         int price = 0;
         std::string currency{};
@@ -369,7 +302,7 @@ TEST_CASE("an unnumbered function converts each row once or the map fails to ope
     };
     const auto to_cents = [](const Units& old) { return Cents{old.price * 100}; };
     const auto to_noted = [](const Units& old) { return NotedCents{old.price * 100}; };
-    InMemory store;
+    Database store = site.open();
     SUBCASE("after a conversion") {
         ById<Units>::open(store, "items").value().put(1, {5}).value();
         ById<Cents>::open(store, "items", to_cents).value().migrate().value();
@@ -400,9 +333,8 @@ TEST_CASE("an unnumbered function converts each row once or the map fails to ope
     }
 }
 
-TEST_CASE("a write prepared before a definition change is not committed unchanged") {
-    MemoryWorld world;
-    auto store = SharedTree::open("store", {}, world.environment()).value();
+TEST_CASE_ON(unreplicated, "a write prepared before a definition change is not committed unchanged") {
+    Database store = site.open();
     auto older = std::optional(Users<User>::open(store, "users").value());
     Batch batch;
     batch.in(*older).put({1, "batch"});
@@ -424,9 +356,9 @@ TEST_CASE("a write prepared before a definition change is not committed unchange
     }
 }
 
-TEST_CASE("a table opened while its store was read-only records its type before its first write") {
-    MemoryWorld world;
-    auto store = SharedTree::open("store", {}, world.environment()).value();
+TEST_CASE_ON(disk, "a table opened while its store was read-only records its type before its first write") {
+    MemoryWorld& world = site.simulate();
+    Database store = site.open();
     Users<User, Index<&User::name>>::open(store, "users").value();
     world.inject({.kind = CallKind::sync});
     REQUIRE(!store.sync());
@@ -439,9 +371,8 @@ TEST_CASE("a table opened while its store was read-only records its type before 
     CHECK(Users<User, Index<&User::name>>::open(store, "users").value().verify().value() == 2);
 }
 
-TEST_CASE("a subscriber reads rows of retired types or gets a gap error") {
-    MemoryWorld world;
-    auto store = Followed::open("store", {}, world.environment()).value();
+TEST_CASE_ON(unreplicated, "a subscriber reads rows of retired types or gets a gap error") {
+    Database store = site.open("store", {.change_feed = true});
     const std::string position = subscribe(store).value().position();
     add_users(store, 3);
     const auto count_changes = [&]<class Table>(const Table& table) -> Result<int> {
@@ -459,10 +390,9 @@ TEST_CASE("a subscriber reads rows of retired types or gets a gap error") {
           Errc::history_unavailable);
 }
 
-TEST_CASE("a collection that a replica opens early is the same collection as the original's") {
-    MemoryWorld world;
-    auto original = Followed::open("store", {}, world.environment()).value();
-    InMemory replica;
+TEST_CASE_ON(unreplicated, "a collection that a replica opens early is the same collection as the original's") {
+    Database original = site.open("store", {.change_feed = true});
+    Database replica = site.open("replica");
     auto feed = subscribe(original).value();
     CHECK(Users<User>::open_existing(replica, "users").error() == Errc::not_found);
     CHECK(ById<User>::open_existing(replica, "users").error() == Errc::not_found);
@@ -480,12 +410,11 @@ TEST_CASE("a collection that a replica opens early is the same collection as the
     CHECK(Indexed::open_existing(replica, "users").value().verify().value() == 2);
 }
 
-TEST_CASE("a replica leaves upgrades to the original until it is promoted") {
+TEST_CASE_ON(unreplicated, "a replica leaves upgrades to the original until it is promoted") {
     using Indexed = Users<User, Index<&User::name>>;
     using Titled = Users<TitledUser, UniqueIndex<&TitledUser::title>>;
-    MemoryWorld world;
-    auto original = Followed::open("store", {}, world.environment()).value();
-    InMemory replica;
+    Database original = site.open("store", {.change_feed = true});
+    Database replica = site.open("replica");
     auto feed = subscribe(original).value();
     const auto catch_up = [&](auto after_each) {
         while (const auto commit = feed.next().value()) apply(replica, *commit, "position").value(), after_each();
@@ -510,9 +439,8 @@ TEST_CASE("a replica leaves upgrades to the original until it is promoted") {
     }
 }
 
-TEST_CASE("a subscriber's collection does not read the catalogue of a closed store") {
-    MemoryWorld world;
-    auto store = Followed::open("store", {}, world.environment()).value();
+TEST_CASE_ON(unreplicated, "a subscriber's collection does not read the catalogue of a closed store") {
+    Database store = site.open("store", {.change_feed = true});
     const auto older = ById<User>::open(store, "users").value();
     auto newer = ById<NotedUser>::open(store, "users").value();
     auto feed = subscribe(store).value();
@@ -522,19 +450,8 @@ TEST_CASE("a subscriber's collection does not read the catalogue of a closed sto
     CHECK(older.visit_changes(commit, [](int, const auto&) {}).error() == Errc::closed);
 }
 
-TEST_CASE("a migration through a DualStore converts the rows of every shard") {
-    World world;
-    auto from = world.open<HashedTrees>({.partition = {.shards = 4}});
-    InMemory to;
-    for (int id = 0; id < 40; ++id) ById<User>::open(from, "users").value().put(id, {id, "ann"}).value();
-    auto both = write_to_both(from, to).value();
-    CHECK(ById<TitledUser>::open(both, "users", to_titled).value().migrate().value() == 40);
-    const auto copied = ById<TitledUser>::open_existing(to, "users").value();
-    for (int id = 0; id < 40; ++id) CHECK(copied.get(id).value()->title == "ann");
-}
-
-TEST_CASE("a program whose type has a field that a conversion removed cannot open the map") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a program whose type has a field that a conversion removed cannot open the map") {
+    Database store = site.open();
     ById<User>::open(store, "users").value().put(1, {1, "ann"}).value();
     ById<TitledUser>::open(store, "users", to_titled).value().migrate().value();
     const auto outdated = ById<NotedUser>::open(store, "users"); // a type that the catalogue has never recorded
@@ -542,7 +459,8 @@ TEST_CASE("a program whose type has a field that a conversion removed cannot ope
     CHECK(outdated.error().subject.contains("removed the field `name`"));
 }
 
-TEST_CASE("an older program preserves an unknown variant field and does not overwrite a row it cannot parse") {
+TEST_CASE_ON(every_store,
+             "an older program preserves an unknown variant field and does not overwrite a row it cannot parse") {
     struct PayingUser {
         std::int32_t id = 0;
         std::variant<std::int32_t, std::string> account{};
@@ -550,7 +468,7 @@ TEST_CASE("an older program preserves an unknown variant field and does not over
         std::string name{};
         std::int32_t cents = 0;
     };
-    InMemory store;
+    Database store = site.open();
     auto newer = ById<PayingUser>::open(store, "users").value();
     newer.put(1, {1, "DE42", "call back"}).value();
     const auto [key, row] = *stored_rows(store).begin();
@@ -560,33 +478,20 @@ TEST_CASE("an older program preserves an unknown variant field and does not over
     CHECK(newer.get(1).value()->note == "call back");
 
     const std::string truncated = row.substr(0, row.size() - 1);
-    detail::BackendAccess::backend(store).write(key, Bytes(truncated), Always(), {}).value();
+    detail::BackendAccess::backend(store).write(key, Bytes(truncated), Always(), WriteOptions()).value();
     CHECK(older.put(1, {1, "bob"}).error() == Errc::corruption);
     CHECK(stored_rows(store).at(key) == truncated);
 }
 
-TEST_CASE("a table queried through a DualStore is read from the right shard and its indexes forbid writes") {
-    World world;
-    auto from = world.open<HashedTrees>({.partition = {.shards = 4}});
-    InMemory to;
-    add_users(from, 10);
-    Users<User, Index<&User::name>>::open(from, "users").value();
-    auto both = write_to_both(from, to).value();
-    auto users = Users<User>::open(both, "users").value();
-    for (int id = 0; id < 10; ++id) CHECK(users.query(id).count().value() == 1);
-    CHECK(users.put({10, "ann"}).error() == Errc::incompatible);
-    CHECK(!users.get(10).value());
-}
-
-TEST_CASE("the collections in a catalogue of kvilt 0.6.0 are listed by kind") {
-    InMemory store;
+TEST_CASE_ON(every_store, "the collections in a catalogue of kvilt 0.6.0 are listed by kind") {
+    Database store = site.open();
     put_legacy_list(store, {2, {{"counts", 1, "map", "i32", "i32"}, {"users", 2, "table", "i32", "{id:i32}"}}});
     CHECK(map_names(store).value() == std::vector<std::string>{"counts"});
     CHECK(table_names(store).value() == std::vector<std::string>{"users"});
 }
 
-TEST_CASE("catalogue I/O for one map does not grow with the number of maps") {
-    InMemory store;
+TEST_CASE_ON(disk, "catalogue I/O for one map does not grow with the number of maps") {
+    Database store = site.open();
     detail::collections::LegacyList list{.numbers = 300};
     for (std::uint64_t n = 1; n <= list.numbers; ++n)
         list.entries.push_back({"old " + std::to_string(n), n, "map", "i32", "i32"});
@@ -602,8 +507,8 @@ TEST_CASE("catalogue I/O for one map does not grow with the number of maps") {
     CHECK(map_names(store).value().size() == 600);
 }
 
-TEST_CASE("a corrupt catalogue entry or row never causes a crash") {
-    InMemory store;
+TEST_CASE_ON(disk, "a corrupt catalogue entry or row never causes a crash") {
+    Database store = site.open();
     add_users(store, 1);
     Users<NotedUser, UniqueIndex<&NotedUser::note, &NotedUser::cents>>::open(store, "users")
         .value()
@@ -618,10 +523,11 @@ TEST_CASE("a corrupt catalogue entry or row never causes a crash") {
     };
     int written = 0;
     for (int round = 0; round < 400; ++round) {
-        InMemory other;
-        detail::BackendAccess::backend(other).write(entry.key, damaged(*entry.bytes), Always(), {}).value();
+        MemoryWorld world;
+        Database other = site.open_in(world);
+        detail::BackendAccess::backend(other).write(entry.key, damaged(*entry.bytes), Always(), WriteOptions()).value();
         for (const auto& [key, value] : pairs)
-            detail::BackendAccess::backend(other).write(key, damaged(value), Always(), {}).value();
+            detail::BackendAccess::backend(other).write(key, damaged(value), Always(), WriteOptions()).value();
         if (auto users = Users<User>::open(other, "users")) written += users->put({0, "bob"}).has_value();
     }
     CHECK((written > 0 && written < 400));

@@ -1,13 +1,12 @@
 // Tests maps whose rows were written with older schemas.
 #include <kvilt/map.hpp>
-#include <kvilt/store.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/memory_world.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
 
-#include "world.hpp"
+#include "../../../databases/every_store.hpp"
 #include <atomic>
 #include <chrono>
 #include <thread>
@@ -15,7 +14,6 @@
 
 using namespace kvilt;
 using namespace kvilt::testing;
-using namespace collections_test;
 
 namespace {
 
@@ -105,8 +103,8 @@ std::string message_of(const Result<T>& result) {
 
 } // namespace
 
-TEST_CASE("a map reads rows of several schema versions as the current struct") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a map reads rows of several schema versions as the current struct") {
+    Database store = site.open();
     links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
     links_of<second::Link>(store).value().put("b", {"bob", "https://b"}).value();
     auto links = links_of<third::Link>(store).value();
@@ -126,8 +124,8 @@ TEST_CASE("a map reads rows of several schema versions as the current struct") {
     CHECK(links.pop_first().value()->second.hits == 2);
 }
 
-TEST_CASE("an older program reads a newer program's rows without the new fields") {
-    InMemory store;
+TEST_CASE_ON(every_store, "an older program reads a newer program's rows without the new fields") {
+    Database store = site.open();
     struct Rated {
         std::string url;
         std::int32_t hits = 0;
@@ -139,8 +137,8 @@ TEST_CASE("an older program reads a newer program's rows without the new fields"
     CHECK(before.get("a").value() == first::Link{"https://a", 1});
 }
 
-TEST_CASE("an unreadable schema change is rejected by name and nothing is recorded") {
-    InMemory store;
+TEST_CASE_ON(every_store, "an unreadable schema change is rejected by name and nothing is recorded") {
+    Database store = site.open();
     links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
     struct Number {
         std::int64_t url = 0;
@@ -167,8 +165,8 @@ TEST_CASE("an unreadable schema change is rejected by name and nothing is record
     CHECK(entry_of(store).entry.schemas.size() == 1);
 }
 
-TEST_CASE("a function converts rows of its type and older types and leaves newer rows alone") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a function converts rows of its type and older types and leaves newer rows alone") {
+    Database store = site.open();
     struct Oldest {
         std::string url;
     };
@@ -193,8 +191,8 @@ TEST_CASE("a function converts rows of its type and older types and leaves newer
     CHECK(all == "https://a 0 https://b 20 https://c 3 ");
 }
 
-TEST_CASE("a corrupt stored schema is rejected") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a corrupt stored schema is rejected") {
+    Database store = site.open();
     links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
     auto stored = entry_of(store);
     auto damaged = stored.entry;
@@ -205,27 +203,22 @@ TEST_CASE("a corrupt stored schema is rejected") {
     CHECK(links.error().message().starts_with("open map: corruption: links: the stored schema is corrupt at byte 5"));
 }
 
-TEST_CASE("a conversion function may use the store") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a conversion function may use the store") {
+    Database store = site.open();
     links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
     store.put("https://a", "https://b").value();
     const auto follow = [&](const first::Link& old) { return Renamed{store.get(old.url).value().value(), old.hits}; };
     CHECK(links_of<Renamed>(store, follow).value().get("a").value() == Renamed{"https://b", 1});
 }
 
-TEST_CASE_TEMPLATE("rows can be converted eagerly so that the next program needs no conversion function", S, InMemory,
-                   MergedTrees) {
-    MemoryWorld world;
-    auto store = [&] {
-        if constexpr (detail::collections::on_disk<S>)
-            return S::open("store", {.partition = {.shards = 3}}, world.environment()).value();
-        else
-            return S();
-    }();
+TEST_CASE_ON(unreplicated, "rows can be converted eagerly so that the next program needs no conversion function") {
+    Database store = site.open();
     const auto name = [](int n) { return std::to_string(n); };
     {
         auto old = links_of<first::Link>(store).value();
-        for (int n = 0; n < 25'000; ++n) old.put(name(n), {"https://" + name(n), n}).value();
+        Batch batch;
+        for (int n = 0; n < 25'000; ++n) batch.in(old).put(name(n), {"https://" + name(n), n});
+        store.apply(batch).value();
     }
     const auto rename = [](const first::Link& link) { return Renamed{link.url, link.hits}; };
     auto links = links_of<Renamed>(store, rename).value();
@@ -240,9 +233,9 @@ TEST_CASE_TEMPLATE("rows can be converted eagerly so that the next program needs
     CHECK(entry_of(store).entry.schemas[0].state == detail::collections::SchemaState::retired);
 }
 
-TEST_CASE("a sharded checkpoint taken during a conversion can read its rows") {
-    MemoryWorld world;
-    auto store = MergedTrees::open("store", {.partition = {.shards = 2}}, world.environment()).value();
+TEST_CASE_ON(shards, "a sharded checkpoint taken during a conversion can read its rows") {
+    MemoryWorld& world = site.simulate();
+    Database store = site.open("store");
     for (int n = 0; n < 20; ++n) links_of<first::Link>(store).value().put(std::to_string(n), {"old", n}).value();
     auto links = links_of<third::Link>(store).value();
     std::atomic<bool> converted = false;
@@ -259,14 +252,14 @@ TEST_CASE("a sharded checkpoint taken during a conversion can read its rows") {
     store.checkpoint("copy").value();
     other.join();
     world.on_call({});
-    auto copy = MergedTrees::open("copy", {.partition = {.shards = 2}}, world.environment()).value();
+    Database copy = site.open("copy");
     const auto copied = links_of<third::Link>(copy).value();
     for (int n = 0; n < 20; ++n) CHECK(copied.get(std::to_string(n)).value()->hits == n);
 }
 
-TEST_CASE("a converted row keeps its TTL") {
+TEST_CASE_ON(every_store, "a converted row keeps its TTL") {
     using namespace std::chrono_literals;
-    Expiring store;
+    Database store = site.open();
     links_of<first::Link>(store).value().put("a", {"https://a", 1}, {.expires_in = 1h}).value();
     auto links = links_of<third::Link>(store).value();
     CHECK(links.migrate().value() == 1);
@@ -274,8 +267,8 @@ TEST_CASE("a converted row keeps its TTL") {
     CHECK((left > 30min && left <= 1h));
 }
 
-TEST_CASE("a conversion from a type the store never held is rejected unless it is unambiguous") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a conversion from a type the store never held is rejected unless it is unambiguous") {
+    Database store = site.open();
     struct Oldest {
         std::string url;
         std::int16_t hits = 0;
@@ -288,12 +281,12 @@ TEST_CASE("a conversion from a type the store never held is rejected unless it i
     };
     const auto keep_url = [](const first::Link& old) { return Target{old.url}; };
     CHECK(links_of<Target>(store, keep_url).value().get("a").value()->target == "https://a");
-    InMemory fresh;
+    Database fresh = site.open("fresh");
     CHECK(links_of<Renamed>(fresh, rename).value().put("a", {"https://a", 1}));
 }
 
-TEST_CASE("reading a row that its conversion function rejects returns the function's error") {
-    InMemory store;
+TEST_CASE_ON(every_store, "reading a row that its conversion function rejects returns the function's error") {
+    Database store = site.open();
     links_of<first::Link>(store).value().put("a", {"ftp://a", 1}).value();
     const auto refuse = [](const first::Link& old) -> Result<Renamed> {
         return failure(Errc::invalid_argument, "convert link", old.url);
@@ -307,34 +300,31 @@ TEST_CASE("reading a row that its conversion function rejects returns the functi
     CHECK(links.scan().begin() == std::default_sentinel);
 }
 
-TEST_CASE("a read-only store reads its rows as a newer struct") {
-    MemoryWorld world;
+TEST_CASE_ON(unreplicated, "a read-only store reads its rows as a newer struct") {
     {
-        auto store = SharedTree::open("store", {}, world.environment()).value();
+        Database store = site.open();
         links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
     }
-    auto store = SharedTree::open("store", {.read_only = true}, world.environment()).value();
+    Database store = site.open("store", {.read_only = true});
     CHECK(links_of<third::Link>(store).value().get("a").value() == third::Link{7, "https://a", std::nullopt, 1});
 }
 
-TEST_CASE_TEMPLATE("every surviving row is readable after any crash", S, SharedTree, MergedTrees) {
+TEST_CASE_ON(unreplicated, "every surviving row is readable after any crash") {
     struct Fourth { // unlike a third::Link, it does not record the type of the rows
         std::int64_t hits = 0;
         bool starred = false;
     };
     for (std::uint64_t seed = 0; seed < 30; ++seed) {
         MemoryWorld world;
-        typename S::Options options;
-        if constexpr (S::template has<Capability::sharded>) options.partition.shards = 3;
         {
-            auto store = S::open("store", options, world.environment()).value();
+            Database store = site.open_in(world);
             auto old = links_of<first::Link>(store).value();
             for (int n = 0; n < 10; ++n) old.put(std::to_string(n), {"old", n}).value();
             store.sync().value();
             auto links = links_of<third::Link>(store).value();
             for (int n = 5; n < 20; ++n) links.put(std::to_string(n), {1, "new", "ann", n}).value();
             const auto after = world.crash(CrashChoice::seeded(seed, 50));
-            auto recovered = S::open("store", options, after->environment()).value();
+            Database recovered = site.open_in(*after);
             int rows = 0;
             for (const auto& [name, link] : links_of<Fourth>(recovered).value().scan()) {
                 CHECK(std::to_string(link.hits) == name);
@@ -345,7 +335,7 @@ TEST_CASE_TEMPLATE("every surviving row is readable after any crash", S, SharedT
     }
 }
 
-TEST_CASE("a recursive document can be stored and evolved") {
+TEST_CASE_ON(every_store, "a recursive document can be stored and evolved") {
     struct Page {
         std::string title;
         Json body;
@@ -356,15 +346,15 @@ TEST_CASE("a recursive document can be stored and evolved") {
     };
     const Json body{std::map<std::string, Json>{{"name", {std::string("tea")}},
                                                 {"tags", {std::vector<Json>{{true}, {1.5}, {std::monostate()}}}}}};
-    InMemory store;
+    Database store = site.open();
     Map<int, Page>::open(store, "pages").value().put(1, {"one", body}).value();
     const auto page = Map<int, Rated>::open(store, "pages").value().get(1).value();
     CHECK(page->body == body);
     CHECK(page->stars == 2.5);
 }
 
-TEST_CASE("a table holds rows of several schema versions") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a table holds rows of several schema versions") {
+    Database store = site.open();
     auto old = Table<Order, PrimaryKey<&Order::user, &Order::id>>::open(store, "orders").value();
     for (int id = 0; id < 4; ++id) old.put({"ann", id, id * 100}).value();
     using Orders = Table<RatedOrder, PrimaryKey<&RatedOrder::user, &RatedOrder::id>>;
@@ -386,7 +376,7 @@ TEST_CASE("a table holds rows of several schema versions") {
           "type cannot change, because the encoded keys determine the order of the rows");
 }
 
-TEST_CASE("indexes are correct for rows of all schema versions") {
+TEST_CASE_ON(every_store, "indexes are correct for rows of all schema versions") {
     struct Open {
         std::string user;
         std::int32_t id = 0;
@@ -407,7 +397,7 @@ TEST_CASE("indexes are correct for rows of all schema versions") {
     using OldOrders = Table<Order, PrimaryKey<&Order::user, &Order::id>>;
     using OpenOrders = Table<Open, PrimaryKey<&Open::user, &Open::id>, Index<&Open::status>>;
     using NewOrders = Table<New, PrimaryKey<&New::user, &New::id>, Index<&New::status>>;
-    InMemory store;
+    Database store = site.open();
     for (int id = 0; id < 3; ++id) OldOrders::open(store, "orders").value().put({"ann", id, id * 100}).value();
     {
         auto open = OpenOrders::open(store, "orders").value();
@@ -429,11 +419,11 @@ TEST_CASE("indexes are correct for rows of all schema versions") {
     CHECK(loud.verify().value() == 4);
 }
 
-TEST_CASE("an index on a struct stays correct when the initializer of a field in that struct changes") {
+TEST_CASE_ON(every_store, "an index on a struct stays correct when the initializer of a field in that struct changes") {
     using Plain = Table<first::Shop, PrimaryKey<&first::Shop::id>>;
     using Zip1 = Table<ZipShop<1>, PrimaryKey<&ZipShop<1>::id>, Index<&ZipShop<1>::places>>;
     using Zip2 = Table<ZipShop<2>, PrimaryKey<&ZipShop<2>::id>, Index<&ZipShop<2>::places>>;
-    InMemory store;
+    Database store = site.open();
     for (int id : {1, 2}) Plain::open(store, "shops").value().put({id, {"Rome"}, {{"Oslo"}}}).value();
     Zip1::open(store, "shops").value();
     auto shops = Zip2::open(store, "shops").value();
@@ -444,8 +434,8 @@ TEST_CASE("an index on a struct stays correct when the initializer of a field in
     CHECK(shops.verify() == 1U);
 }
 
-TEST_CASE("a transaction reads older rows as the current type") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a transaction reads older rows as the current type") {
+    Database store = site.open();
     links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
     const auto links = links_of<third::Link>(store).value();
     const auto add = [&](auto& t) {

@@ -5,13 +5,12 @@
 
 #include <doctest/doctest.h>
 
+#include "../../../databases/every_store.hpp"
 #include "edited_types.hpp"
-#include "world.hpp"
 #include <chrono>
 
 using namespace kvilt;
 using namespace kvilt::testing;
-using namespace collections_test;
 using namespace edited_types;
 
 namespace {
@@ -46,8 +45,8 @@ Enum role_of(const Named& row) {
 
 } // namespace
 
-TEST_CASE("a renamed field is refused until a migration keeps or erases its values") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a renamed field is refused until a migration keeps or erases its values") {
+    Database store = site.open();
     save(store, Cents{1, "ann", 120});
     const auto rename = migration<1>(renamed("cents", "balance"));
     CHECK(advises(load<Balance>(store), R"(kvilt::migration<1>(kvilt::renamed("cents", "balance")))"));
@@ -81,13 +80,13 @@ TEST_CASE("a renamed field is refused until a migration keeps or erases its valu
     }
 }
 
-TEST_CASE("a rename is noticed despite a new type or a release or tool in between") {
+TEST_CASE_ON(every_store, "a rename is noticed despite a new type or a release or tool in between") {
     struct Text {
         std::string centsText{};
         int id = 0;
         std::string name{};
     };
-    InMemory store;
+    Database store = site.open();
     SUBCASE("another type in the same place, with a common word") {
         struct Total {
             int total_cents = 0;
@@ -115,8 +114,8 @@ TEST_CASE("a rename is noticed despite a new type or a release or tool in betwee
     }
 }
 
-TEST_CASE("edits follow a field whose name changes or is reused") {
-    InMemory store;
+TEST_CASE_ON(every_store, "edits follow a field whose name changes or is reused") {
+    Database store = site.open();
     save(store, Cents{1, "ann", 120});
     SUBCASE("a rename takes the name of a dropped field") {
         CHECK(load<Named>(store, migration<1>(dropped("id"), renamed("cents", "id"))).value().id == 120);
@@ -143,8 +142,8 @@ TEST_CASE("edits follow a field whose name changes or is reused") {
     }
 }
 
-TEST_CASE("a migration that ignores a refused write erases nothing") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a migration that ignores a refused write erases nothing") {
+    Database store = site.open();
     save(store, Cents{1, "ann", 120});
     const auto move_out = migration<1>([&](const Cents& old) {
         static_cast<void>(store.put(old.name, old.cents));
@@ -154,16 +153,16 @@ TEST_CASE("a migration that ignores a refused write erases nothing") {
     CHECK(load<Cents>(store).value().cents == 120);
 }
 
-TEST_CASE("a rename is noticed inside containers and optionals and variants") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a rename is noticed inside containers and optionals and variants") {
+    Database store = site.open();
     save(store, nest(Cents{1, "ann", 120}));
     CHECK(advises(load<Nest<Balance>>(store), R"(renamed("Holder.value.cents", "Holder.value.balance"))"));
     const auto rename = migration<1>(renamed("Holder.value.cents", "Holder.value.balance"));
     CHECK(inside(load<Nest<Balance>>(store, rename).value()).balance == 120);
 }
 
-TEST_CASE("old rows keep the default that a field had when it was added") {
-    InMemory store;
+TEST_CASE_ON(every_store, "old rows keep the default that a field had when it was added") {
+    Database store = site.open();
     SUBCASE("through an index build and a migration") {
         Keyed<Named>::open(store, "t").value().put({1, "ann"}).value();
         const auto first = Keyed<Profile<false>>::open(store, "t").value().get(1).value().value();
@@ -195,16 +194,16 @@ TEST_CASE("old rows keep the default that a field had when it was added") {
     }
 }
 
-TEST_CASE("error codes that kvilt 0.20.0 stored keep their meaning") {
+TEST_CASE_ON(every_store, "error codes that kvilt 0.20.0 stored keep their meaning") {
     enum class OldErrc : std::uint8_t { io = 1, unknown = 14, gap = 17 };
-    InMemory store;
+    Database store = site.open();
     save(store, OldErrc::gap);
     CHECK(load<Errc>(store).value() == Errc::history_unavailable);
     CHECK(load<OldErrc>(store).value() == OldErrc::gap);
 }
 
-TEST_CASE("an enumerator keeps its meaning") {
-    InMemory store;
+TEST_CASE_ON(every_store, "an enumerator keeps its meaning") {
+    Database store = site.open();
     save(store, Role::banned);
     const auto renumber = migration<1>(renumbered());
     CHECK(advises(load<Inserted>(store), "`banned` is stored as 1, but is now 2"));
@@ -237,8 +236,8 @@ TEST_CASE("an enumerator keeps its meaning") {
     }
 }
 
-TEST_CASE("enumerators are checked in containers and keys and indexes") {
-    InMemory store;
+TEST_CASE_ON(every_store, "enumerators are checked in containers and keys and indexes") {
+    Database store = site.open();
     const auto renumber = migration<1>(renumbered());
     save(store, nest(std::vector{Role::banned}));
     CHECK(advises(load<Nest<std::vector<Inserted>>>(store), "field `Holder.value`"));
@@ -263,8 +262,8 @@ TEST_CASE("enumerators are checked in containers and keys and indexes") {
                   "raise the version"));
 }
 
-TEST_CASE("a migration from another branch does not pass for the one that was applied") {
-    InMemory store;
+TEST_CASE_ON(every_store, "a migration from another branch does not pass for the one that was applied") {
+    Database store = site.open();
     save(store, Named{1, "ann"});
     CHECK(load<Cents>(store, migration<1>([](const Named& old) { return Cents{old.id, old.name, 5}; })));
     const auto other = [](const Named& old) { return Holder<Role>{old.id}; };
@@ -281,10 +280,9 @@ TEST_CASE("a migration from another branch does not pass for the one that was ap
     CHECK(load<Holder<Role>>(store, migration<1>(), migration<2>(other)));
 }
 
-TEST_CASE("a removed unique field is refused unless the program can only read") {
-    MemoryWorld world;
+TEST_CASE_ON(unreplicated, "a removed unique field is refused unless the program can only read") {
     {
-        auto store = SharedTree::open("store", {}, world.environment()).value();
+        Database store = site.open();
         Keyed<Cents>::open(store, "t").value().put({1, "ann", 5}).value();
         CHECK(Keyed<Cents, UniqueIndex<&Cents::name, &Cents::cents>>::open(store, "t"));
         CHECK(advises(Keyed<Named>::open(store, "t"), R"(kvilt::migration<1>(kvilt::dropped("cents")))"));
@@ -293,17 +291,17 @@ TEST_CASE("a removed unique field is refused unless the program can only read") 
         CHECK(Keyed<Named>::open(store, "rolled back"));
     }
     {
-        auto store = SharedTree::open("store", {.read_only = true}, world.environment()).value();
+        Database store = site.open("store", {.read_only = true});
         CHECK(Keyed<Named>::open(store, "t"));
         CHECK(Keyed<Named>::open(store, "t", dropped_index({"name", "cents"})));
     }
-    auto store = SharedTree::open("store", {}, world.environment()).value();
+    Database store = site.open();
     auto table = Keyed<Named>::open(store, "t", migration<1>(dropped("cents"))).value();
     for (const int id : {2, 3}) CHECK(table.put({id, "bob"}));
 }
 
-TEST_CASE("an upgrade removes a unique constraint only on request") {
-    InMemory store;
+TEST_CASE_ON(every_store, "an upgrade removes a unique constraint only on request") {
+    Database store = site.open();
     Keyed<Cents, UniqueIndex<&Cents::name, &Cents::cents>>::open(store, "t").value().put({1, "ann", 5}).value();
     const auto rename = migration<1>(renamed("cents", "balance"));
     CHECK(advises(Keyed<Balance>::open(store, "t", rename), R"(kvilt::dropped_index({"name", "balance"}))"));
@@ -323,7 +321,7 @@ TEST_CASE("an upgrade removes a unique constraint only on request") {
     }
 }
 
-TEST_CASE("a store of an earlier release records its enumerators at the first open that can write") {
+TEST_CASE_ON(disk, "a store of an earlier release records its enumerators at the first open that can write") {
     const auto save_without_notes = [](auto& store) {
         save(store, Role::banned);
         auto stored = detail::collections::catalogue_of(store)->find("m").value();
@@ -334,11 +332,12 @@ TEST_CASE("a store of an earlier release records its enumerators at the first op
     const auto has_notes = [](auto& store) {
         return !detail::collections::catalogue_of(store)->find("m")->entry.defaults.empty();
     };
-    InMemory store({.memory_bytes_max = 1_MiB});
+    MemoryWorld& world = site.simulate();
+    Database store = site.open();
     save_without_notes(store);
     SUBCASE("a replica") {
         const std::string marker = detail::collections::catalogue_key(detail::collections::replica_key_prefix, "");
-        detail::BackendAccess::backend(store).write(marker, Bytes("position"), Always(), {}).value();
+        detail::BackendAccess::backend(store).write(marker, Bytes("position"), Always(), WriteOptions()).value();
         store.put("position", "").value();
         CHECK(load<Role>(store));
         CHECK(!has_notes(store));
@@ -347,26 +346,24 @@ TEST_CASE("a store of an earlier release records its enumerators at the first op
         CHECK(advises(load<Inserted>(store), "`banned`"));
     }
     SUBCASE("a full store") {
-        for (int n = 0; store.put(std::to_string(n), std::string(40, 'x'));) ++n;
+        world.set_capacity(4_MiB);
+        for (int n = 0; store.put(std::to_string(n), std::string(400, 'x'));) ++n;
         CHECK(Map<int, Role>::open(store, "m").value().erase(1));
     }
     SUBCASE("a read-only store") {
-        MemoryWorld world;
-        auto writer = SharedTree::open("store", {}, world.environment()).value();
-        save_without_notes(writer);
-        writer.close().value();
-        auto reader = SharedTree::open("store", {.read_only = true}, world.environment()).value();
+        store.close().value();
+        Database reader = site.open("store", {.read_only = true});
         CHECK(load<Role>(reader));
     }
 }
 
-TEST_CASE("times are read with the ticks of either standard library") {
+TEST_CASE_ON(every_store, "times are read with the ticks of either standard library") {
     using namespace std::chrono;
     using Gnu = std::pair<sys_time<nanoseconds>, std::vector<duration<std::int64_t, days::period>>>;
     using Llvm = std::pair<sys_time<microseconds>, std::vector<duration<std::int32_t, days::period>>>;
     const Llvm llvm{Llvm::first_type(-2us), {days(-3)}};
     const Gnu gnu{Gnu::first_type(-2us), {days(-3)}};
-    InMemory store;
+    Database store = site.open();
     save(store, Gnu{gnu.first + 1ns, gnu.second});
     CHECK((load<Llvm>(store).value() == llvm));
     save(store, llvm);
