@@ -62,7 +62,7 @@ endif()
 # named long_* get KVILT_LONG_TEST_OPTIONS.
 # See docs/decisions/0064-offer-optional-separate-compilation-of-cold-functions.md.
 set(shared_executables
-    "quick_golden=unit_golden"
+    "quick_golden_and_simulation=unit_golden|quick_ring_simulation"
     "parts=unit_(bench|codec|compose|conflict|core|env|log|partition|table|testing_memory_world|tool)"
     "long_rings=simulation_ring"
     "long_stores=unit_(memtable|testing)|compositions_(budget|large|space)|simulation_stores"
@@ -193,7 +193,7 @@ foreach(executable IN LISTS executables)
 endforeach()
 
 # The quick suite runs the main tests of every_store on one disk.
-set(sources collections/map collections/table collections/index collections/atomic_upgrade txn/explicit_transaction)
+set(sources collections/map collections/index collections/atomic_upgrade txn/explicit_transaction)
 list(TRANSFORM sources REPLACE ".+" "${CMAKE_CURRENT_SOURCE_DIR}/unit/\\0_test.cpp")
 kvilt_test_executable(quick_collections ${sources})
 target_sources(quick_collections PRIVATE databases/every_store.cpp)

@@ -22,12 +22,12 @@ def main(nm, limits_path, *executables):
         rows = [line.split() for line in file if not line.startswith("#")]
     limits = {name: [int(engines), int(rings)] for name, engines, rings in rows}
     problems = []
-    print(f"{'':24}engines  rings")
+    print(f"{'':28}engines  rings")
     for name, objects in (executable.split("=", 1) for executable in executables):
         if name.startswith("long_"):
             continue
         counts = count(nm, objects.split(","))
-        print(f"{name:24}{counts[0]:7}{counts[1]:7}")
+        print(f"{name:28}{counts[0]:7}{counts[1]:7}")
         if name not in limits:
             problems.append(f"add {name} to {limits_path}")
         elif any(found > limit for found, limit in zip(counts, limits[name])):

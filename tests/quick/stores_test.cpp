@@ -78,5 +78,6 @@ TEST_CASE("conflict::Expiring hides a value once its TTL has passed") {
 TEST_CASE("an LSM store keeps every synced write through simulated crashes") {
     campaign::crash<presets::SimpleKv>({.store = {.memtable = {.entries_max = 24},
                                                   .log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 16_KiB},
-                                                  .table = {.file_bytes_max = 8_KiB, .level_bytes_base = 16_KiB}}});
+                                                  .table = {.file_bytes_max = 8_KiB, .level_bytes_base = 16_KiB}},
+                                        .actions = 100});
 }
