@@ -192,6 +192,11 @@ foreach(executable IN LISTS executables)
     kvilt_test_executable(${executable} ${files_of_${executable}})
 endforeach()
 
+# ASan's fake stacks belong to a thread, and this test's fibers outlive theirs.
+if(TEST unit_store_fiber)
+    set_tests_properties(unit_store_fiber PROPERTIES ENVIRONMENT ASAN_OPTIONS=detect_stack_use_after_return=0)
+endif()
+
 # The quick suite runs the main tests of every_store on one disk.
 set(sources collections/map collections/index collections/atomic_upgrade txn/explicit_transaction)
 list(TRANSFORM sources REPLACE ".+" "${CMAKE_CURRENT_SOURCE_DIR}/unit/\\0_test.cpp")
