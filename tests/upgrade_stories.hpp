@@ -59,11 +59,14 @@ struct Version1 { // adds fields with a unique and a multi-valued index, and no 
     std::optional<std::int32_t> badge{};
     std::vector<std::int32_t> tags{};
 };
-struct Version2 { // from another branch: lacks `group`, `badge` and `tags`, adds `note`, and has no index
+struct Version2 { // adds `note`, reorders the fields, and has no index
     std::string note = initial_note;
     std::int32_t id = 0;
     std::int32_t cents = 0;
     std::string name{};
+    std::vector<std::int32_t> tags{};
+    std::int32_t group = 0;
+    std::optional<std::int32_t> badge{};
 };
 struct Version3 { // has all fields, widens `cents`, and makes names unique
     std::int32_t id = 0;
@@ -449,7 +452,7 @@ private:
             KVILT_TRY(hook());
             return price * 7;
         };
-        return std::pair(kvilt::migration<1>(first), kvilt::migration<2>(second));
+        return std::pair(kvilt::migration<1>(first).uses(Amounts::declare("archive")), kvilt::migration<2>(second));
     }
 
     static void add_prices(Program& program, auto prices) {

@@ -23,12 +23,13 @@ void version_1(kvilt::Database& db, int tea) {
     Prices::open(db, "prices").value().put("tea", tea).value();
 }
 
-const auto move_email = kvilt::migration<1>([](const OldUser& old, kvilt::Transaction<>& t) {
+User without_email(const OldUser& old, kvilt::Transaction<>& t) {
     t.in(Emails::declare("emails")).put(old.email, old.name);
     return User{old.name};
-});
+}
+const auto move_email = kvilt::migration<1>(without_email).uses(Emails::declare("emails"));
 
-const auto to_cents = kvilt::migration<1>([](int euros) -> kvilt::Result<int> {
+const auto to_cents = kvilt::migration<2>([](int euros) -> kvilt::Result<int> {
     if (euros < 0) return kvilt::failure(kvilt::Errc::invalid_argument, "migrate", "a price is negative");
     return 100 * euros;
 });

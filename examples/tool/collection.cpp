@@ -1,5 +1,6 @@
 #include "collection.hpp"
 
+#include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
 
@@ -15,25 +16,21 @@ bool is_table(const Collection& collection) { return collection.kind == "table";
 
 namespace catalogue = kvilt::detail::collections;
 
-// Also reads the catalogue of kvilt 0.6.0, which remains authoritative until it has been fully imported.
-kvilt::Result<std::vector<catalogue::CatalogueEntry>> entries_of(const StoreReader& store) {
-    std::vector<catalogue::CatalogueEntry> entries;
+kvilt::Result<std::vector<catalogue::StoredEntry>> entries_of(const StoreReader& store) {
+    std::vector<catalogue::StoredEntry> entries;
+    std::uint64_t root_flags = 0;
     const std::string key(kvilt::detail::map_catalogue_key);
     if (const auto found = store.scan(kvilt::between(key, key)); found->next()) {
-        KVILT_TRY_ASSIGN(root, catalogue::decode_root(found->value()));
-        KVILT_TRY_ASSIGN(list, catalogue::decode_legacy_list(root));
-        for (const catalogue::LegacyEntry& legacy : list.entries) {
-            KVILT_TRY_ASSIGN(entry, catalogue::import_entry(legacy));
-            entries.push_back(std::move(entry));
-        }
-        if (!root.importing.empty()) return entries;
+        KVILT_TRY(catalogue::decode_root(found->value()));
+        root_flags = catalogue::FlaggedRecord(found->value()).required.to_write;
     } else {
         KVILT_TRY(found->status());
     }
     const auto found = store.scan(kvilt::prefix(catalogue::entry_key_prefix));
     while (found->next()) {
         KVILT_TRY_ASSIGN(entry, catalogue::decode_entry(found->value()));
-        if (!entry.kind.empty()) entries.push_back(std::move(entry));
+        const std::uint64_t flags = root_flags | catalogue::FlaggedRecord(found->value()).required.to_write;
+        if (!entry.kind.empty()) entries.push_back({.entry = std::move(entry), .required = {.to_write = flags}});
     }
     KVILT_TRY(found->status());
     return entries;
@@ -44,9 +41,11 @@ kvilt::Result<std::vector<catalogue::CatalogueEntry>> entries_of(const StoreRead
 kvilt::Result<std::vector<Collection>> Collection::all_of(const StoreReader& store) {
     KVILT_TRY_ASSIGN(entries, entries_of(store));
     std::vector<Collection> all;
-    for (catalogue::CatalogueEntry& entry : entries) {
+    for (catalogue::StoredEntry& stored : entries) {
+        catalogue::CatalogueEntry& entry = stored.entry;
         Collection& one = all.emplace_back();
         one.name = entry.name;
+        one.required = stored.required;
         one.kind = entry.kind;
         one.key = entry.key;
         one.prefix = catalogue::rows_of(entry);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/codec/schema_tree.hpp>
+#include <kvilt/detail/core/required_flags.hpp>
 
 #include "store.hpp"
 
@@ -43,6 +44,7 @@ public:
     std::vector<IndexOfTable> indexes{};
     std::string prefix{};       // the key prefix of the rows
     std::string sequence_key{}; // empty unless the table has AutoIncrement
+    kvilt::detail::RequiredFlags required{};
     bool is_migrating = false;
     bool has_other_fields = false; // rows may have fields that `value` lacks
 

@@ -29,6 +29,7 @@ Result<std::optional<std::string>> value_of(const Store& store, const std::strin
 }
 
 Result<void> check_writable(const Collection& collection) {
+    KVILT_TRY(collection.required.check_write(collection.name));
     if (collection.is_migrating || collection.has_other_fields)
         return refuse_import(
             Errc::incompatible,

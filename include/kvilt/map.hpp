@@ -47,6 +47,7 @@ template <class S>
 /// erases the remaining entries. A ring erases the entries one at a time, which takes linear time.
 ///
 /// @return true if the map was dropped; false if there was no map with this name.
+/// @retval Errc::incompatible A migration links the map to other collections, and upgrade() has not opened it yet.
 /// @retval Errc::locked The map is still in use. Destroy all handles to it, and any batches that write to it, first.
 /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
 /// @retval Errc::closed The store is closed.

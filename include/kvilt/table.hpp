@@ -23,20 +23,7 @@ template <class S>
 [[nodiscard]] Answer<std::vector<std::string>> table_names(S& store) {
     static_cast<void>(detail::collections::CanHoldCollections<S>());
     KVILT_TRY_ASSIGN(catalogue, detail::collections::catalogue_of(store));
-    // The catalogue's directory omits tables that kvilt 0.6.0 created on a ring or copied from a ring, so find those
-    // tables by scanning for their entries.
-    std::vector<std::string> unlisted;
-    if constexpr (detail::collections::Has<S, Capability::ordered_keys>) {
-        auto& backend = detail::BackendAccess::backend(store);
-        const Bytes first = detail::collections::ring_entry_key_prefix;
-        const std::size_t shard =
-            detail::collections::shard_index(backend, detail::collections::catalogue_key(first, ""));
-        auto rows = detail::collections::shard_cursor(backend, shard, prefix(first));
-        while (rows.next())
-            unlisted.emplace_back(rows.key().substr(first.size(), rows.key().size() - first.size() - 2));
-        KVILT_TRY(rows.status());
-    }
-    return catalogue.names("table", std::move(unlisted));
+    return catalogue.names("table");
 }
 
 /// Atomically renames a table. Open handles to the table remain valid.
@@ -60,6 +47,7 @@ template <class S>
 /// the remaining rows. A ring erases the rows one at a time, which takes linear time.
 ///
 /// @return true if the table was dropped; false if there was no table with this name.
+/// @retval Errc::incompatible A migration links the table to other collections, and upgrade() has not opened it yet.
 /// @retval Errc::locked The table is still in use. Destroy all handles to it, and any batches that write to it, first.
 /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
 /// @retval Errc::closed The store is closed.

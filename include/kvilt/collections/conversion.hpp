@@ -1,4 +1,4 @@
-// Schema migrations, unnumbered conversion functions, and opening a collection with them.
+// Schema migrations, and opening a collection with them.
 // docs/guides/schema_migrations.md
 #pragma once
 
@@ -7,6 +7,7 @@
 #include <kvilt/detail/collections/schema/edit_checks.hpp>
 #include <kvilt/detail/collections/schema/upgrade.hpp>
 
+#include <array>
 #include <memory>
 #include <string>
 #include <type_traits>
@@ -16,29 +17,53 @@
 namespace kvilt::inline KVILT_ABI {
 
 /// A numbered schema migration for a map or table. Create one with migration().
-template <std::uint32_t number, class Function>
+template <std::uint32_t number, class Function, class Used = std::nullptr_t>
 struct Migration {
     static_assert(number != 0, "kvilt: migrations are numbered from 1.");
+
+    /// Returns a copy of this migration that may pass these declarations to `t.in()`.
+    ///
+    /// Every migration that takes a Transaction needs this call, without arguments if it uses only plain keys. Declare
+    /// each collection with the type and indexes that it has at this migration's number, and also pass its current
+    /// declaration to the same upgrade(). If a later change makes the type unsuitable, upgrade() fails with
+    /// Errc::incompatible, even in a store that has already applied this migration.
+    template <class... Declarations>
+    [[nodiscard]] auto uses(const Declarations&... declarations) const {
+        static_assert((requires { declarations.as_used(); } && ...),
+                      "kvilt: uses() takes declarations, as in uses(Users::declare(\"users\")), not open handles.");
+        using List = std::array<detail::collections::UsedCollection, sizeof...(Declarations)>;
+        return Migration<number, Function, List>{function, released_as, List{declarations.as_used()...}};
+    }
+
+    /// Returns a copy of this migration that counts as applied in the stores that applied it as `old_number`.
+    ///
+    /// Up to kvilt 0.22, each collection numbered its own migrations. Use this to move one of them to its place in the
+    /// store's order. `open()` fails with Errc::invalid_argument if that would reorder a collection's own migrations.
+    [[nodiscard]] Migration formerly(std::uint32_t old_number) const { return {function, old_number, used}; }
+
     /// Converts one row from the previous schema to the new one, or lists the edits that do so.
     Function function;
+    /// @cond
+    std::uint32_t released_as = number;
+    Used used{};
+    /// @endcond
 };
 
 /// Creates a schema migration to pass to `open()` or `declare()` of a Map or Table.
 ///
-/// `function` takes a row of the previous type and returns a row of the new type, or a Result that holds one. The two
-/// types may be the same. Stored fields that the parameter type lacks are dropped. Number your migrations
-/// consecutively, pass them in order, and never change a migration after releasing it. A newly created collection
-/// starts at the highest number.
+/// `function` takes a row of the previous type, which must have all stored fields, and returns a row of the new type or
+/// a Result that holds one. The two types may be the same. `number` is the migration's place among all migrations of
+/// the store, so give each new one a higher number than any before it. Pass a collection's migrations in order, and
+/// never change one after releasing it. A newly created collection needs none of them.
 ///
 /// `open()` applies each pending migration to every row. The new rows replace the old ones only after every call has
 /// succeeded and all unique indexes have been checked. From then on, programs that lack the migration cannot open the
 /// collection.
 ///
-/// To read or write other collections or plain keys, give `function` a second parameter, `Transaction<S>& t`, and call
-/// `t.in()` with an open handle or with a declaration that you pass to the same upgrade(). These writes commit together
-/// with the upgrade. Until then they are kept in memory, and they may total 2 GiB. This form needs a store that
-/// supports upgrade(). As inside transact(), writing to a collection without `t.in()` fails with
-/// Errc::invalid_argument.
+/// To read or write other collections or plain keys, give `function` a second parameter, `Transaction<S>& t`, and list
+/// the collections with Migration::uses(). It sees them after all migrations with lower numbers, and before all others.
+/// Its writes commit together with the upgrade. Until then they are kept in memory, and they may total 2 GiB. This form
+/// needs a store that supports upgrade(). Using the store or an open handle instead fails with Errc::invalid_argument.
 ///
 /// Rings other than presets::Mirrored, Redis, DualStore and stores with unordered keys cannot migrate during `open()`.
 /// In these stores, `function` runs each time an old row is read, so it must be deterministic and thread-safe.
@@ -53,8 +78,7 @@ Migration<number, Function> migration(Function function) {
 
 /// Creates a migration from renamed(), dropped() and renumbered() edits, which apply in order.
 ///
-/// It needs neither a function nor a copy of the old struct, and otherwise behaves like any other migration. In
-/// particular, it drops all stored fields that the program no longer has.
+/// It needs neither a function nor a copy of the old struct, and otherwise behaves like any other migration.
 ///
 ///     kvilt::migration<1>(kvilt::renamed("cents", "balance_cents"), kvilt::dropped("email"))
 template <std::uint32_t number, std::same_as<SchemaEdit>... More>
@@ -62,7 +86,7 @@ Migration<number, std::vector<SchemaEdit>> migration(SchemaEdit edit, More... mo
     return {{std::move(edit), std::move(more)...}};
 }
 
-/// Creates a placeholder for all migrations up to `number`, so that their code can be deleted from the program.
+/// Creates a placeholder for a collection's migration `number` and its earlier ones, so that their code can be deleted.
 ///
 /// `open()` fails with Errc::incompatible if the collection still has rows that need one of them.
 template <std::uint32_t number>
@@ -110,13 +134,13 @@ struct ValueOf<Result<T>> {
 
 template <class Function>
 inline constexpr std::uint32_t migration_number = 0;
-template <std::uint32_t number, class Function>
-inline constexpr std::uint32_t migration_number<Migration<number, Function>> = number;
+template <std::uint32_t number, class Function, class Used>
+inline constexpr std::uint32_t migration_number<Migration<number, Function, Used>> = number;
 
 template <class Function>
 inline constexpr bool takes_transaction = false;
-template <std::uint32_t number, class Function>
-inline constexpr bool takes_transaction<Migration<number, Function>> =
+template <std::uint32_t number, class Function, class Used>
+inline constexpr bool takes_transaction<Migration<number, Function, Used>> =
     !std::is_void_v<typename ArgumentOf<Function>::Second>;
 
 // Whether open() can rewrite the rows of a collection in a store of type S.
@@ -136,16 +160,14 @@ auto call_with(const Function& function, Old& old, [[maybe_unused]] void* transa
         return function(std::move(old), *static_cast<std::remove_reference_t<Second>*>(transaction));
 }
 
-// Wraps `function` in a Conversion. An unnumbered conversion function must return `Value`, the program's current row
-// type, whereas a numbered migration produces whichever type it declares.
-template <class Value, class S, std::uint32_t number, class Function>
+template <class Value, class S, class Function>
 Conversion conversion_by(Function function) {
     constexpr bool names_its_type = requires { typename ArgumentOf<Function>::type; };
-    static_assert(names_its_type, "kvilt: a conversion function must take one parameter of an explicit type and must "
+    static_assert(names_its_type, "kvilt: a migration function must take one parameter of an explicit type and must "
                                   "not be mutable, as in [](const OldLink& old) { return Link{...}; }");
     using Second = typename ArgumentOf<Function>::Second;
-    static_assert(std::is_void_v<Second> || (number != 0 && std::is_same_v<Second, Transaction<S>&>),
-                  "kvilt: only a kvilt::migration<N>() can have a second parameter, and it must be a "
+    static_assert(std::is_void_v<Second> || std::is_same_v<Second, Transaction<S>&>,
+                  "kvilt: the second parameter of a migration must be a "
                   "kvilt::Transaction<S>&, where S is the type of the store.");
     static_assert(
         std::is_void_v<Second> || upgrades_atomically<S>,
@@ -154,13 +176,10 @@ Conversion conversion_by(Function function) {
     if constexpr (names_its_type) {
         using Old = typename ArgumentOf<Function>::type;
         using Returned = typename ArgumentOf<Function>::Output;
-        using New = std::conditional_t<number == 0, Value, typename ValueOf<Returned>::type>;
+        using New = typename ValueOf<Returned>::type;
         static_assert(codec::has_schema<Old> && codec::has_schema<New> && codec::has_schema<Value>,
-                      "kvilt: conversion functions work only with built-in types and structs. Strings and types with a "
+                      "kvilt: migration functions work only with built-in types and structs. Strings and types with a "
                       "custom ValueCodec are stored without a schema, so old rows could not be told from new ones.");
-        static_assert(number != 0 || ValueCodec<Old>::schema != ValueCodec<New>::schema,
-                      "kvilt: the old and new value types have the same fields, so old rows could not be told from new "
-                      "ones. Pass the function as kvilt::migration<1>(function).");
         auto convert = [function = std::move(function)](Bytes stored, std::string& result,
                                                         void* transaction) -> Result<void> {
             KVILT_TRY_ASSIGN(decoded, ValueCodec<Old>::decode(stored));
@@ -168,31 +187,29 @@ Conversion conversion_by(Function function) {
             ValueCodec<New>::append(result, value);
             return {};
         };
-        return {number,
-                codec::describe_value_type<Old>(),
-                codec::describe_value_type<New>(),
-                std::move(convert),
-                !std::is_void_v<Second>,
-                ValueCodec<Old>::schema,
-                std::is_same_v<Old, New>};
+        return {codec::describe_value_type<Old>(), codec::describe_value_type<New>(), std::move(convert),
+                !std::is_void_v<Second>,           ValueCodec<Old>::schema,           std::is_same_v<Old, New>};
     }
 }
 
-template <class Value, class S, class Function>
-void add_function(Declaration& program, const Function& function) {
-    constexpr std::uint32_t number = migration_number<Function>;
-    program.migration = number;
-    if constexpr (number == 0) {
-        program.conversions.push_back(collections::conversion_by<Value, S, 0>(function));
-        program.assign_stages = assign_stages;
-    } else if constexpr (std::is_same_v<decltype(function.function), std::vector<SchemaEdit>>) {
+template <class Value, class S, std::uint32_t number, class Function, class Used>
+void add_function(Declaration& program, const Migration<number, Function, Used>& migration) {
+    static_assert(takes_transaction<Migration<number, Function>> != std::is_null_pointer_v<Used>,
+                  "kvilt: a migration that takes a transaction, and no other, must list the collections that it passes "
+                  "to t.in(), as in kvilt::migration<2>(function).uses(Users::declare(\"users\")). Its number is its "
+                  "place among the migrations of all collections.");
+    Conversion conversion;
+    if constexpr (std::is_same_v<Function, std::vector<SchemaEdit>>) {
         static_assert(
             codec::has_schema<Value>,
             "kvilt: strings and types with a custom ValueCodec have no fields or enumerators for a migration to edit.");
-        program.conversions.push_back({.number = number, .edits = function.function});
-    } else if constexpr (!std::is_null_pointer_v<decltype(function.function)>) {
-        program.conversions.push_back(collections::conversion_by<Value, S, number>(function.function));
+        conversion.edits = migration.function;
+    } else if constexpr (!std::is_null_pointer_v<Function>) {
+        conversion = collections::conversion_by<Value, S>(migration.function);
     }
+    if constexpr (!std::is_null_pointer_v<Used>)
+        for (const UsedCollection& one : migration.used) conversion.uses.push_back(one);
+    program.add_migration(std::move(conversion), migration.released_as, number);
 }
 
 template <class Value, class S>
@@ -206,7 +223,7 @@ consteval bool are_in_order() {
     std::size_t count = 0;
     ((numbers[count] = migration_number<Functions>, count += !std::is_same_v<Functions, DroppedIndex>), ...);
     for (std::size_t n = 1; n < count; ++n)
-        if (numbers[n] != (numbers[0] == 0 ? 0 : numbers[n - 1] + 1)) return false;
+        if (numbers[n] <= numbers[n - 1]) return false;
     return true;
 }
 
@@ -216,11 +233,12 @@ struct NoIndexes {};
 // `erased` may be null unless `may_upgrade` is set.
 template <class Value, class Indexes, bool may_upgrade, class S, class... Functions>
 void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, const Functions&... functions) {
-    static_assert(
-        are_in_order<Functions...>(),
-        "kvilt: pass migrations with consecutive numbers, in order, and do not mix them with unnumbered functions.");
+    static_assert(((migration_number<Functions> != 0 || std::is_same_v<Functions, DroppedIndex>) && ...),
+                  "kvilt: give the function a number, as in kvilt::migration<1>(function).");
+    static_assert(are_in_order<Functions...>(), "kvilt: pass a collection's migrations in the order of their numbers.");
     BackendOf<S>& backend = detail::BackendAccess::backend(store);
     Declaration& program = opening.program;
+    program.store = detail::identity_of(backend);
     program.maintains_indexes = CommitsRows<BackendOf<S>>;
     constexpr bool is_partitioned = Provides<BackendOf<S>, ext::Trait::partition_commits>;
     program.has_local_indexes = is_partitioned;
@@ -240,7 +258,11 @@ void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, co
         }
         // A row and its staged form would be in different partitions.
         if constexpr (sizeof...(Functions) != 0 && !is_partitioned) work.move_staged = move_staged_rows<>;
-        if constexpr ((takes_transaction<Functions> || ...)) work.begin = UpgradeTransactionOf<S>::begin;
+        if constexpr ((takes_transaction<Functions> || ...)) {
+            work.begin = UpgradeTransactionOf<S>::begin;
+            work.check_order = check_migration_order<>;
+            work.run_in_order = run_migrations_in_order<>;
+        }
     } else if constexpr (rewrites_rows<S> && Provides<BackendOf<S>, ext::Trait::type_erased>) {
         work.backend = &backend.any(); // needs no adapter, so reclaiming an interrupted upgrade costs little code
         work.erase = erase_number<>;

@@ -98,9 +98,9 @@ public:
     ///     Links::open(store, "links", kvilt::migration<1>(rename_url));
     ///
     /// If a migration fails, open() returns its error and leaves the map unchanged. To change several collections in
-    /// one step, call upgrade() instead. See docs/guides/schema_migrations.md for the full rules, including those for
-    /// the unnumbered conversion functions of kvilt 0.6.0. In a remote store, a migration that is interrupted by a
-    /// crash, Errc::unavailable or Errc::outcome_unknown keeps its progress, and the next call continues it.
+    /// one step, call upgrade() instead. See docs/guides/schema_migrations.md for the full rules. In a remote store, a
+    /// migration that is interrupted by a crash, Errc::unavailable or Errc::outcome_unknown keeps its progress, and the
+    /// next call continues it.
     ///
     /// @retval Errc::incompatible The name belongs to a table or to a map with a different key type, some rows cannot
     ///     be read as `Value`, or a newer program has migrated the map. Nothing is changed.
@@ -117,6 +117,8 @@ public:
     }
 
     /// Opens the map called `name` like open(), but does not create it.
+    ///
+    /// `Value` may have any subset of the stored fields, which suits tools that work beside the main program.
     ///
     /// @retval Errc::not_found The store has no map with this name.
     /// @retval Errc::incompatible The stored map does not match this type. See open().
@@ -367,7 +369,7 @@ public:
         return first;
     }
 
-    /// Rewrites rows that were stored with an older schema, so that later programs can drop their conversion functions.
+    /// Rewrites rows that were stored with an older schema, so that later programs can omit their lazy migrations.
     ///
     /// The call scans the whole map, and other threads can keep using the map while it runs. Rows with fields that
     /// `Value` lacks are left unchanged. Afterwards, other processes that use an older type must reopen the map before

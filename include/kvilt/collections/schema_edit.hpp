@@ -44,6 +44,7 @@ struct DroppedIndex {
 /// The index is dropped in the same commit as the other schema changes, so a failed upgrade keeps it. This is not a
 /// migration: it rewrites no rows, may appear anywhere among the migrations, and does not prevent a rollback. It has
 /// no effect if there is no such index, if the table type declares it, or if the store is read-only or a replica.
+/// For a unique index, later releases must keep this argument, because stores that skip releases still need it.
 inline DroppedIndex dropped_index(std::initializer_list<std::string_view> fields) {
     DroppedIndex index;
     for (const std::string_view field : fields)

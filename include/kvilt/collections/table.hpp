@@ -126,6 +126,8 @@ public:
 
     /// Opens the table called `name` like open(), but does not create it.
     ///
+    /// `Row` may have any subset of the stored fields, which suits tools that work beside the main program.
+    ///
     /// @retval Errc::not_found The store has no table with this name.
     /// @retval other The errors of open(): Errc::incompatible, Errc::exists, Errc::locked, Errc::invalid_argument,
     ///     Errc::read_only, Errc::closed, Errc::full, Errc::io, Errc::corruption, Errc::unavailable,

@@ -18,8 +18,8 @@ namespace kvilt::inline KVILT_ABI {
 /// The type, name and migrations of a map or table that is not open yet. Create one with Map::declare() or
 /// Table::declare(), and pass it to upgrade().
 ///
-/// A declaration belongs to no store. It can be copied, reused and shared between threads. During upgrade(), a
-/// migration that takes a Transaction reaches the collection with `t.in(declaration)`.
+/// A declaration belongs to no store. It can be copied, reused and shared between threads. A migration that
+/// lists it with Migration::uses() reaches the collection with `t.in(declaration)`.
 template <class Collection, class... Functions>
 class Declared {
 public:
@@ -32,7 +32,7 @@ public:
     Result<detail::collections::Opening> opening(S& store, detail::AnyBackend& erased) const {
         Collection::template check_store_type<S>();
         KVILT_TRY_ASSIGN(program, Collection::describe(name_));
-        detail::collections::Opening opening{std::move(program)};
+        detail::collections::Opening opening{.program = std::move(program), .is_joint = true};
         const auto add = [&](const auto&... functions) {
             detail::collections::complete_opening<typename Collection::Stored, typename Collection::Entries, true>(
                 opening, store, &erased, functions...);
@@ -44,6 +44,13 @@ public:
     template <class S>
     static auto handle(S& store, detail::collections::Opening& opening) {
         return Collection::template rebind<S>({detail::BackendAccess::ref(store), std::move(opening.opened)});
+    }
+
+    detail::collections::UsedCollection as_used() const {
+        if constexpr (std::is_same_v<typename Collection::Entries, detail::collections::NoIndexes>)
+            return {name_, Collection::describe};
+        else
+            return {name_, Collection::describe, Collection::Entries::entries_of_encoded};
     }
     /// @endcond
 
@@ -77,10 +84,11 @@ private:
 ///     Orders::declare("orders")).value();
 ///
 /// Each collection is treated as by Map::open() or Table::open(): it is created if necessary, new fields are recorded,
-/// migrations run and indexes are built. All of this takes effect in one commit, together with everything that the
-/// migrations wrote through their Transaction (see migration()). If the call fails, throws or is interrupted by a crash
-/// before that commit, the previous version of the program finds the store unchanged. After it, the new version finds
-/// the upgrade complete.
+/// migrations run in the order of their numbers, and indexes are built.
+///
+/// All of this takes effect in one commit, together with everything that the migrations wrote through their Transaction
+/// (see migration()). If the call fails, throws or is interrupted by a crash before that commit, the previous version
+/// of the program finds the store unchanged. After it, the new version finds the upgrade complete.
 ///
 /// Call it at every start. If nothing has changed, it costs as much as opening each collection and writes nothing.
 /// Otherwise it writes each migrated row twice and each new index entry once, in batches of up to 1 MiB. Other threads
@@ -89,8 +97,8 @@ private:
 /// The store must be presets::Mirrored, or a local store with transactions and ordered keys, which may be sharded.
 ///
 /// @return A `std::tuple` with one Map or Table for each declaration, in the same order.
-/// @retval Errc::incompatible A collection cannot be read with its declared type, a newer program has migrated it, or
-///     `store` is a Database that wraps a remote store.
+/// @retval Errc::incompatible A collection cannot be read with its declared type, a newer program has migrated it, a
+///     store that skips releases would get another result, or `store` is a Database that wraps a remote store.
 /// @retval Errc::exists Rows violate a unique index.
 /// @retval Errc::locked A collection must be migrated or indexed, but this process has it open with another type.
 /// @retval Errc::conflict Data that a migration read through its transaction was changed by another thread, or expired.

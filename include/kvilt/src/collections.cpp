@@ -32,6 +32,8 @@ template struct EntryChanges<>;
 
 template Result<void> complete_batch<>(const Batch&, const detail::BatchTarget&);
 template Result<void> run_upgrade<>(const Catalogue&, std::span<Opener>);
+template Result<void> check_migration_order<>(std::span<Opener>);
+template Result<void> run_migrations_in_order<>(std::span<Opener>, const RowWork&, UpgradeTransaction*&);
 template Result<void> move_staged_rows<>(const RowWork&, const Definition&, bool);
 template Result<void> erase_number<>(const RowWork&, std::uint64_t);
 template Result<const CatalogueIndex*> find_stale_index<>(const RowWork&, const Definition&, const Declaration&);

@@ -1,4 +1,4 @@
-// expect: kvilt: a conversion function must take one parameter of an explicit type
+// expect: kvilt: a migration function must take one parameter of an explicit type
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 
@@ -7,5 +7,6 @@ struct Link {
 };
 
 auto refused(kvilt::Store<>& store) {
-    return kvilt::Map<std::string, Link>::open(store, "links", [](const auto& old) { return Link{old.url}; });
+    return kvilt::Map<std::string, Link>::open(store, "links",
+                                               kvilt::migration<1>([](const auto& old) { return Link{old.url}; }));
 }

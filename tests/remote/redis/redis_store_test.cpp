@@ -163,6 +163,7 @@ TEST_CASE("maps on Redis stay separate after the catalogue is evicted; older pro
         std::int32_t cents = 0;
         std::string note{};
         std::string user{};
+        std::int32_t number = 0;
     };
     auto older = Map<int, Order>::open(first, "orders").value();
     auto newer = Map<int, NotedOrder>::open(second, "orders").value();

@@ -35,7 +35,7 @@ TEST_CASE_ON(local, "a failed upgrade of several collections changes none of the
     const auto error_after = [&](std::function<Result<void>(Transaction<>&)> action) {
         return new_version(db, std::move(action)).error();
     };
-    CHECK(error_after([&](Transaction<>& t) { return t.in(log).put(1, 1), failure(Errc::full, "m"); }) == Errc::full);
+    CHECK(error_after([&](Transaction<>& t) { return t.put("log", 1), failure(Errc::full, "m"); }) == Errc::full);
     CHECK(error_after([&](Transaction<>&) { return log.put(1, 1); }).subject.contains("migration"));
     CHECK(error_after([&](Transaction<>& t) { return t.commit(); }) == Errc::invalid_argument);
     CHECK(error_after([&](Transaction<>&) { return db.close(); }) == Errc::invalid_argument);
@@ -162,9 +162,9 @@ TEST_CASE_ON(local, "a failed upgrade uses up no ids") {
             if (fails && before.number == 2) return failure(Errc::invalid_argument, "test");
             return After{t.in(NumberedCities::declare("cities")).insert({}).value()};
         });
-        CHECK(
-            upgrade(db, Map<int, After>::declare("people", add_city), NumberedCities::declare("cities")).has_value() !=
-            fails);
+        CHECK(upgrade(db, Map<int, After>::declare("people", add_city.uses(NumberedCities::declare("cities"))),
+                      NumberedCities::declare("cities"))
+                  .has_value() != fails);
     }
     CHECK(NumberedCities::open(db, "cities").value().query().first().value()->id == 1);
 }

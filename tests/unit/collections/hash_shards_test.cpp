@@ -133,8 +133,8 @@ TEST_CASE("a migration through a DualStore converts the rows of every shard") {
     InMemory to;
     for (int id = 0; id < 40; ++id) ById<User>::open(from, "users").value().put(id, {id, "ann"}).value();
     auto both = write_to_both(from, to).value();
-    CHECK(ById<TitledUser>::open(both, "users", to_titled).value().migrate().value() == 40);
-    const auto copied = ById<TitledUser>::open_existing(to, "users").value();
+    CHECK(ById<TitledUser>::open(both, "users", migration<1>(to_titled)).value().migrate().value() == 40);
+    const auto copied = ById<TitledUser>::open_existing(to, "users", migration<1>()).value();
     for (int id = 0; id < 40; ++id) CHECK(copied.get(id).value()->title == "ann");
 }
 

@@ -18,14 +18,6 @@ namespace {
 using Plain = OrdersWith<>;
 using Orders = OrdersWith<kvilt::Index<&Order::status>>;
 
-struct Paid {
-    std::string user{};
-    std::int64_t id = 0;
-    std::string state{}; // was status
-    std::int64_t cents = 0;
-};
-using Bills = Table<Paid, PrimaryKey<&Paid::user, &Paid::id>, kvilt::Index<&Paid::state>, Database>;
-
 } // namespace
 
 TEST_CASE_ON(every_store, "a table's indexes cannot change while a writer unaware of them exists") {
@@ -74,38 +66,15 @@ TEST_CASE_ON(every_store, "an old schema is not retired while a handle could sti
         std::string url{};
     };
     struct New {
-        std::string target{};
+        std::string url{};
+        int hits = 0;
     };
     using OldLinks = Map<int, Old>;
     auto old = std::optional(OldLinks::open(store, "links").value());
     old->put(1, {"a"}).value();
-    int refused = 0;
-    const auto rename = [&](const Old& link) {
-        refused += OldLinks::open(store, "links").error() == Errc::locked;
-        return New{link.url};
-    };
-    auto links = Map<int, New>::open(store, "links", rename).value();
-    CHECK(old->put(2, {"b"}).error() == Errc::incompatible);
+    auto links = Map<int, New>::open(store, "links").value();
     CHECK(links.migrate().error() == Errc::locked);
     old.reset();
     CHECK(links.migrate().value() == 1);
-    CHECK(refused == 1);
-    CHECK(Map<int, New>::open(store, "links").value().get(1).value()->target == "a");
-}
-
-TEST_CASE_ON(every_store, "two threads may concurrently open a table that has a conversion function") {
-    Database store = site.open();
-    Orders::open(store, "orders").value().put({"ann", 1, "open"}).value();
-    std::optional<Bills> second;
-    bool nested = false;
-    const std::function<Paid(const Order&)> rename = [&](const Order& old) {
-        // What a second thread would do while the first one builds the index.
-        if (!std::exchange(nested, true)) second = Bills::open(store, "orders", rename).value();
-        return Paid{old.user, old.id, old.status, old.cents};
-    };
-    auto first = Bills::open(store, "orders", rename).value();
-    first.put({"ann", 2, "open"}).value();
-    second->put({"ann", 3, "open"}).value();
-    CHECK(first.verify().value() == 3);
-    CHECK(second->verify().value() == 3);
+    CHECK(Map<int, New>::open(store, "links").value().get(1).value()->url == "a");
 }

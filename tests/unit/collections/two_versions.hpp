@@ -55,7 +55,7 @@ void fill(S& store, int count = user_count) {
 // Converts the balances to cents, moves the cities to a table of their own, and gives each user one more cent.
 template <class S>
 auto new_version(S& store, std::function<Result<void>(Transaction<S>&)> at_last_user = {}) {
-    const auto split = migration<1>([at_last_user](const OldUser& old, Transaction<S>& t) -> Result<User> {
+    const auto split = migration<2>([at_last_user](const OldUser& old, Transaction<S>& t) -> Result<User> {
         auto cities = t.in(Cities::declare("cities"));
         KVILT_TRY_ASSIGN(known, cities.template by<&City::name>(old.city).first());
         KVILT_TRY_ASSIGN(city_id, known ? Result<int>(known->id) : cities.insert({.name = old.city}));
@@ -64,7 +64,8 @@ auto new_version(S& store, std::function<Result<void>(Transaction<S>&)> at_last_
         if (at_last_user && old.id == user_count - 1) KVILT_TRY(at_last_user(t));
         return User{old.id, old.age, city_id};
     });
-    return upgrade(store, Users::declare("users", split), Cities::declare("cities"),
+    return upgrade(store, Users::declare("users", split.uses(Cities::declare("cities"), Numbers::declare("balances"))),
+                   Cities::declare("cities"),
                    Numbers::declare("balances", migration<1>([](int units) { return 100 * units; })));
 }
 

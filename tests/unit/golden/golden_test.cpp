@@ -10,11 +10,11 @@ using golden::copy_of, golden::Pairs, golden::pairs_of;
 
 namespace {
 
-const std::string by_0_1_0 = "v1";   // never change these files
-const std::string by_0_6_0 = "v6";   // only the stores whose format has changed since
-const std::string by_0_9_0 = "v9";   // groups of 16 entries
-const std::string by_0_10_0 = "v10"; // groups of varying lengths
-const std::string by_0_14_0 = "v14"; // no notes in the catalogue, and no copy of it
+const std::string by_0_1_0 = "v1";    // never change these files
+const std::string from_0_6_0 = "v22"; // "v6/maps", after 0.22.0 has created and dropped a map
+const std::string by_0_9_0 = "v9";    // groups of 16 entries
+const std::string by_0_10_0 = "v10";  // groups of varying lengths
+const std::string by_0_14_0 = "v14";  // no notes in the catalogue, and no copy of it
 const std::string by_today = "present";
 
 Pairs expected(const std::string& store) {
@@ -133,7 +133,7 @@ TEST_CASE("the golden store with prefix-compressed keys is readable") {
 TEST_CASE("the golden maps are readable with their types") {
     std::string writer = by_today;
     SUBCASE("as written today") {}
-    SUBCASE("as written by 0.6.0") { writer = by_0_6_0; }
+    SUBCASE("as converted from 0.6.0") { writer = from_0_6_0; }
     SUBCASE("as written by 0.14.0") { writer = by_0_14_0; }
     const auto world = copy_of(writer, "maps");
     auto store = golden::Tree::open("maps", {}, world->environment()).value();
@@ -148,10 +148,11 @@ TEST_CASE("the golden map with two schema versions is readable with a third") {
         std::vector<golden::Parent> children;
         std::string name;
         std::string town = "Rome";
+        std::int64_t cents = 0;
     };
     std::string writer = by_today;
     SUBCASE("as written today") {}
-    SUBCASE("as written by 0.6.0") { writer = by_0_6_0; }
+    SUBCASE("as converted from 0.6.0") { writer = from_0_6_0; }
     SUBCASE("as written by 0.14.0") { writer = by_0_14_0; }
     const auto world = copy_of(writer, "maps");
     auto store = golden::Tree::open("maps", {}, world->environment()).value();
@@ -159,16 +160,12 @@ TEST_CASE("the golden map with two schema versions is readable with a third") {
     CHECK(people.get(1).value()->name == "ann");
     CHECK(people.get(1).value()->town == "Rome");
     CHECK(people.get(2).value()->children.at(1).name == "dora");
-    // The new type was the first change of the catalogue.
     CHECK(map_names(store).value() == std::vector<std::string>{"accounts", "owners", "people"});
     CHECK(Map<std::string, std::string>::open_existing(store, "owners").value().get("bob").value() == "bob001");
 }
 
 TEST_CASE("the golden table is readable: each sensor's rows are in one shard") {
-    std::string writer = by_today;
-    SUBCASE("as written today") {}
-    SUBCASE("as written by 0.6.0") { writer = by_0_6_0; }
-    const auto world = copy_of(writer, "tables");
+    const auto world = copy_of(by_today, "tables");
     auto store =
         golden::Shards::open("tables", {.partition = {.shards = golden::shards}}, world->environment()).value();
     const auto table = golden::Readings::open(store, "readings").value();

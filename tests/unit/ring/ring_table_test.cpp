@@ -187,7 +187,7 @@ TEST_CASE("a table on a ring reads rows of an older struct") {
     CHECK(cents == 12);
 }
 
-TEST_CASE("a table on a ring keeps unknown fields and migrates rows on read even if written by kvilt 0.6.0") {
+TEST_CASE("a table on a ring keeps unknown fields and migrates rows on read") {
     struct Noted {
         std::string user{};
         std::int64_t day = 0;
@@ -197,17 +197,11 @@ TEST_CASE("a table on a ring keeps unknown fields and migrates rows on read even
     using NotedOrders = Table<Noted, PrimaryKey<&Noted::user, &Noted::day>>;
     MemoryWorld world;
     auto store = Slotted::open("ring", small<Slotted>(), world.environment()).value();
-    const detail::collections::LegacyEntry legacy{"orders", 77, "table", "{user:string,day:i64,}",
-                                                  detail::codec::schema_text_of<Order>()};
-    const std::string key = detail::collections::catalogue_key(detail::collections::ring_entry_key_prefix, "orders");
-    detail::BackendAccess::backend(store)
-        .write(key, Bytes(detail::ValueBytes<detail::collections::LegacyEntry>(legacy)), Always(), {})
-        .value();
-    CHECK(table_names(store).value() == std::vector<std::string>{"orders"});
-    auto older = Orders::open_existing(store, "orders").value();
+    const std::string key = detail::collections::catalogue_key(detail::collections::ring_entry_key_prefix, "old");
+    detail::BackendAccess::backend(store).write(key, Bytes("an entry of kvilt 0.6"), Always(), {}).value();
+    CHECK(Orders::open(store, "old").error() == Errc::incompatible);
+    auto older = Orders::open(store, "orders").value();
     auto newer = NotedOrders::open(store, "orders").value();
-    CHECK(kvilt::detail::CollectionAccess::row_prefix(newer) ==
-          detail::collections::row_prefix(77, detail::table_marker));
     newer.put({"ann", 1, 5, "note"}).value();
     older.put({"ann", 1, 6}).value();
 

@@ -447,18 +447,7 @@ TEST_CASE("a copy replays a range erase in order on a target that cannot erase r
 
 TEST_CASE("a table with an index cannot be copied to a ring") {
     Sorted sorted;
-    SUBCASE("in the current catalogue") {
-        Table<Order, PrimaryKey<&Order::user, &Order::id>, Index<&Order::cents>>::open(sorted, "orders").value();
-    }
-    SUBCASE("in the catalogue of kvilt 0.6.0") {
-        const detail::collections::LegacyIndex index{"{cents:i32}", false, 3, true};
-        const detail::collections::LegacyList list{
-            3, {{"counts", 1, "map", "i32", "i32"}, {"orders", 2, "table", "i32", "{cents:i32}", {}, {index}}}};
-        kvilt::detail::BackendAccess::backend(sorted)
-            .write(detail::map_catalogue_key, Bytes(detail::ValueBytes<detail::collections::LegacyList>(list)),
-                   Always(), {})
-            .value();
-    }
+    Table<Order, PrimaryKey<&Order::user, &Order::id>, Index<&Order::cents>>::open(sorted, "orders").value();
     MemoryWorld world;
     Ring ring = open_ring(world);
     const auto refused = copy(sorted, ring);

@@ -214,15 +214,6 @@ TEST_CASE_ON(every_store, "a direct read fails its transaction, even if the erro
     }));
 }
 
-TEST_CASE_ON(every_store, "a conversion function may read directly while a transaction reads its row") {
-    Database store = site.open();
-    store.put("rate", 100L).value();
-    Map<std::string, int>::open(store, "accounts").value().put("ann", 2).value();
-    const auto to_cents = [&](int euros) { return Account{euros * store.get<long>("rate").value().value()}; };
-    const auto accounts = Map<std::string, Account>::open(store, "accounts", to_cents).value();
-    CHECK(transact(store, [&](auto& t) { return t.in(accounts).get("ann"); }).value() == Account{200});
-}
-
 TEST_CASE_ON(every_store, "operations that would bypass a running transaction are rejected") {
     Database store = site.open();
     auto map = Map<int, int>::open(store, "map").value();

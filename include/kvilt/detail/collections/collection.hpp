@@ -92,6 +92,7 @@ struct Definition {
     bool has_unknown_sequence = false;  // only other programs declare AutoIncrement
     bool has_unknown_entries = false;   // there are unknown indexes or an unknown sequence
     std::optional<Error> write_error{}; // set if the program may not write
+    detail::RequiredFlags required{};
     std::uint32_t tag = 0;
     bool is_tagged = false;
     bool has_unknown_fields = false;
@@ -173,10 +174,6 @@ public:
     const detail::LeanVector<CatalogueIndex>& indexes() const noexcept { return indexes_; } // in the program's order
     const std::vector<std::string>& index_prefixes() const noexcept { return index_prefixes_; } // one per index
     const Definition& definition() const noexcept { return *current_.load(std::memory_order_acquire); }
-
-    // Marks a new object as the draft of an unpublished upgrade, which never rereads the catalogue. With a
-    // `restriction`, writes and index queries fail with that error.
-    KVILT_DECL void make_draft(std::optional<Error> restriction);
 
     // ---- reading
 
@@ -279,8 +276,7 @@ private:
     std::vector<std::string> index_prefixes_{};
     bool tagged_;
     bool may_have_predecessor_ = false; // another collection may have had this name
-    bool is_draft_ = false;
-    bool unrecorded_ = false; // open() could not record the program's schema
+    bool unrecorded_ = false;           // open() could not record the program's schema
     // The tag of rows that can be decoded without an upgrade. If the program has migrations, it matches no tag.
     std::uint64_t plain_tag_ = ~std::uint64_t{0};
     CollectionUse use_;
@@ -297,6 +293,9 @@ private:
 
 // Copies `error` to `first` unless that already holds one.
 [[KVILT_COLD]] KVILT_DECL void keep_first_error(std::optional<Error>& first, const Error& error);
+
+// Throws Errc::invalid_argument unless the collection belongs to a running upgrade.
+[[KVILT_COLD]] KVILT_DECL void check_usable_in_migration(const Collection& collection);
 
 // Throws Errc::invalid_argument for a collection that was passed to a `scope` (such as "snapshot") of another store.
 [[KVILT_COLD]] KVILT_DECL void throw_other_store(const char* scope);

@@ -10,26 +10,11 @@
 #include <kvilt/detail/core/assert.hpp>
 
 #include <algorithm>
-#include <set>
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
 inline std::unexpected<Error> older_program(const std::string& why) {
     return failure(Errc::incompatible, "open", "a newer version of the program has " + why + ": use that version");
-}
-
-// Fails if the program's type has a field that a conversion has removed. This identifies an outdated program even if
-// the catalogue has never recorded its type.
-inline Result<void> check_not_outdated(const CatalogueEntry& entry, const std::string& shape) {
-    std::set<std::string> earlier;
-    std::set<std::string> current;
-    for (const CatalogueSchema& schema : entry.schemas)
-        if (schema.shape != shape)
-            (schema.stage() < entry.stage() ? earlier : current).merge(field_paths(schema.shape));
-    for (const std::string& path : field_paths(shape))
-        if (earlier.contains(path) && !current.contains(path))
-            return older_program("converted its rows and removed the field `" + path.substr(1) + "`");
-    return {};
 }
 
 // Whether `field` of a row is a wider version of `member` of an index.
@@ -60,22 +45,20 @@ KVILT_DECL Result<CatalogueEntry> declare(const CatalogueEntry& stored, const De
     const Stage newest = stored.stage();
     if (program.migration < newest.first) return older_program("applied migration " + std::to_string(newest.first));
     CatalogueEntry entry = stored;
+    if (program.migration > newest.first) {
+        if (entry.find_note(consecutive_note) == nullptr) entry.add_note({newest.first, consecutive_note});
+        if (program.placeholder > newest.first) entry.add_note({program.placeholder, placeholder_note});
+        // A migration may change any field, so it invalidates the entries of all indexes.
+        entry.discard_indexes([](const CatalogueIndex& index) { return index.state != IndexState::building; });
+    }
     const std::size_t own = entry.find_schema(program.type.text, program.migration);
     if (own == entry.schemas.size())
         entry.schemas.push_back(
             {program.type.text, program.migration, program.migration == newest.first ? newest.second : 0});
     if (entry.schemas[own].stage() < newest) return older_program("converted its rows from this type to a newer one");
     entry.schemas[own].state = SchemaState::live;
-    if (program.assign_stages != nullptr) KVILT_TRY(program.assign_stages(entry, program));
-    if (own == stored.schemas.size() && newest.second != 0 && entry.stage() == newest)
-        KVILT_TRY(check_not_outdated(entry, program.type.text));
-    // A conversion may change any field, so it invalidates the entries of all indexes.
-    for (std::size_t n = 0; n < stored.schemas.size(); ++n)
-        if (stored.schemas[n].stage() == newest && stored.schemas[n].state != SchemaState::retired &&
-            entry.schemas[n].stage() < entry.stage())
-            entry.discard_indexes([](const CatalogueIndex& index) { return index.state != IndexState::building; });
     disable_outgrown_indexes(entry, program);
-    KVILT_TRY(check_edits(stored, entry, program));
+    if (!program.is_draft) KVILT_TRY(check_edits(stored, entry, program));
     if (entry != stored) KVILT_TRY(add_notes(entry, program)); // otherwise, see record_notes()
     return entry;
 }
@@ -85,6 +68,7 @@ KVILT_DECL std::shared_ptr<Definition> Definition::of(const Catalogue& catalogue
                                                       CollectionUse user) {
     auto made = std::make_shared<Definition>();
     made->entry = stored.entry;
+    made->required = stored.required;
     made->is_tagged = collections::is_tagged(stored.entry.schemas[0].shape);
     made->set_history(std::move(schemas));
     made->in_use = catalogue.in_use();
@@ -105,7 +89,7 @@ KVILT_DECL void Definition::set_history(std::shared_ptr<const SchemaHistory> sch
 }
 
 KVILT_DECL StoredEntry Definition::stored() const {
-    return {entry, schema_check.key, schema_check.value, schema_check.generation};
+    return {entry, schema_check.key, schema_check.value, schema_check.generation, required};
 }
 
 KVILT_DECL void Definition::reserve_id(Bytes key, Bytes id) const {
@@ -151,13 +135,9 @@ KVILT_DECL Collection::Collection(Catalogue catalogue, std::shared_ptr<const Dec
     unrecorded_ = declare(stored.entry, *program_) != stored.entry;
     may_have_predecessor_ = stored.entry.number != derive_number({.name = stored.entry.name}, "rows");
     opened_generation_ = stored.entry.generation;
-    catalogue_.in_use()->note_opened(stored.entry.number, catalogue_key(entry_key_prefix, program_->name));
+    if (!program_->is_draft)
+        catalogue_.in_use()->note_opened(stored.entry.number, catalogue_key(entry_key_prefix, program_->name));
     newest_ = install(stored, std::move(history))->schema_check.newest;
-}
-
-KVILT_DECL void Collection::make_draft(std::optional<Error> restriction) {
-    is_draft_ = true;
-    if (restriction) definitions_.back()->write_error = std::move(restriction);
 }
 
 KVILT_DECL bool Collection::knows(Bytes stored) const noexcept {
@@ -199,7 +179,7 @@ KVILT_DECL Result<void> Collection::check_exists_in(detail::FunctionRef<Result<C
     const Definition& current = definition();
     KVILT_TRY_ASSIGN(bytes, read(current.schema_check.key));
     if (bytes == current.schema_check.value) return {};
-    if (!bytes || current.schema_check.key == map_catalogue_key) return now;
+    if (!bytes) return now;
     KVILT_TRY_ASSIGN(then, decode_entry(*bytes));
     if (!then.kind.empty() && then.number == current.entry.number) return {};
     if (!now || then.kind.empty()) return now;
@@ -209,7 +189,6 @@ KVILT_DECL Result<void> Collection::check_exists_in(detail::FunctionRef<Result<C
 }
 
 KVILT_DECL Result<void> Collection::check_index(std::size_t position) const {
-    if (is_draft_) KVILT_TRY(writable());
     if (program_->is_shared || !definition().schema_check.holds()) KVILT_TRY(reload());
     return check_index(definition().entry, position);
 }
@@ -231,7 +210,7 @@ KVILT_DECL Result<const Definition*> Collection::for_batch(Batch& batch, RecordK
 
 KVILT_DECL Result<const Definition*> Collection::reload() const {
     const Definition& known = definition();
-    if (is_draft_) {
+    if (program_->is_draft) {
         KVILT_TRY(known.schema_check.check());
         return &known;
     }
@@ -284,7 +263,7 @@ KVILT_DECL Result<bool> Collection::cancel_lapsed_upgrade(const Definition& curr
 // In a local store, an upgrade with another signature cannot be running while this handle exists.
 KVILT_DECL Result<bool> Collection::finish_open(const Definition& current) const {
     CatalogueEntry entry = current.entry;
-    if (is_draft_ || entry.kind != program_->kind || entry.key != program_->key) return false;
+    if (program_->is_draft || entry.kind != program_->kind || entry.key != program_->key) return false;
     if (program_->is_shared && *current.write_error == Errc::locked) return cancel_lapsed_upgrade(current);
     if (!program_->is_shared && entry.upgrader != program_->signature()) entry.cancel_upgrade();
     auto declared = declare(entry, *program_);
@@ -324,6 +303,7 @@ KVILT_DECL Result<void> Collection::complete(Definition& next, bool needs_histor
         KVILT_TRY_ASSIGN(history, SchemaHistory::open(declared, program_));
         next.set_history(std::move(history));
     }
+    KVILT_TRY(next.required.check_write("it"));
     const bool is_leftover = !program_->is_shared && entry.generation == opened_generation_; // see finish_open()
     if (!entry.upgrader.empty() && (entry.staging != 0 || is_leftover))
         return failure(Errc::locked, "write",
@@ -370,7 +350,7 @@ KVILT_DECL Result<void> Collection::check_index_in(const std::optional<std::stri
                                                    std::size_t position) const {
     const Definition& current = definition();
     if (entry == current.schema_check.value) return check_index(current.entry, position);
-    if (entry && current.schema_check.key != map_catalogue_key) {
+    if (entry) {
         KVILT_TRY_ASSIGN(then, decode_entry(*entry));
         const CatalogueIndex* const found = then.find_index(indexes_[position]);
         if (found != nullptr && found->number == indexes_[position].number && found->state == IndexState::readable)
@@ -384,7 +364,7 @@ KVILT_DECL Result<void> Collection::check_index_in(const std::optional<std::stri
 KVILT_DECL Result<void> Collection::check_index_in_transaction(const std::optional<std::string>& entry,
                                                                std::size_t position) const {
     const Definition& current = definition();
-    if (!entry || entry == current.schema_check.value || current.schema_check.key == map_catalogue_key) return {};
+    if (!entry || entry == current.schema_check.value) return {};
     KVILT_TRY_ASSIGN(then, decode_entry(*entry));
     if (then.kind.empty() || then.number != current.entry.number || check_index_in(entry, position)) return {};
     return failure(Errc::incompatible, "use index",
@@ -400,6 +380,14 @@ KVILT_DECL std::unexpected<Error> key_out_of_range(const std::string& shape) {
 
 KVILT_DECL void keep_first_error(std::optional<Error>& first, const Error& error) {
     if (!first) first = error;
+}
+
+KVILT_DECL void check_usable_in_migration(const Collection& collection) {
+    if (collection.program().is_draft) return;
+    const std::string why =
+        "an open handle shows " + collection.program().name +
+        " after all of its migrations: pass its declaration to t.in() and to the migration's uses()";
+    Result<void>(failure(Errc::invalid_argument, "use collection", why)).value();
 }
 
 KVILT_DECL void throw_other_store(const char* scope) {

@@ -180,7 +180,7 @@ public:
         }
     }
 
-    // Implements RowWork::EntriesOf.
+    // Implements EntriesOf.
     static Result<void> entries_of_encoded(Bytes encoded, Bytes row_key, const std::string* prefixes,
                                            std::vector<IndexEntry>* entries) {
         KVILT_TRY_ASSIGN(row, decode_value<Row>(encoded));

@@ -302,6 +302,7 @@ protected:
         static_assert(!is_snapshot<S>, "kvilt: a transaction reads from its own snapshot: pass the map or table itself "
                                        "to t.in(), not one that is bound to another snapshot.");
         check_store(store, "transaction");
+        if (detail::CollectionAccess::upgrade_of(transaction) != nullptr) check_usable_in_migration(*collection_);
         return {detail::BackendAccess::ref(transaction), collection_, {}, &first_error};
     }
 

@@ -30,14 +30,11 @@ using RunningCallback = CallScope<ScopeKind::callback>;
                    "a store cannot be closed from one of its own callbacks; close it afterwards");
 }
 
-// Marks the function that converts an old row. It may read directly even if a transaction is reading that row.
-using RunningConversion = CallScope<ScopeKind::conversion>;
-
 // Marks a transact() callback or a migration.
 //
 //   1. transact() refuses the direct reads and writes that come from its own call stack. Other fibers of its thread are
 //      treated like other threads.
-//   2. A migration holds locks that belong to its thread, so it refuses the writes of all fibers. It allows reads.
+//   2. A migration holds locks that belong to its thread, so it refuses the reads and writes of all fibers.
 //   3. A refusal is recorded in the scope, so that nothing commits if the function ignores the error.
 class RunningTransaction : public CallScope<ScopeKind::transaction> {
 public:

@@ -22,7 +22,6 @@ KVILT_DECL bool RunningTransaction::admits_caller(const void* store, Access acce
         return frame == 0;
     });
     if (bypassed == nullptr) return true;
-    if (access == Access::read && (in_migration || RunningConversion::exists_for(nullptr))) return true;
     if (!in_migration && !os::is_on_this_stack(nearest, here)) return true;
     bypassed->refused.store(true, std::memory_order_relaxed);
     return false;
@@ -36,7 +35,8 @@ KVILT_DECL std::unexpected<Error> RunningTransaction::bypasses(const char* opera
 
 KVILT_DECL std::unexpected<Error> RunningTransaction::bypasses(Access access) {
     if (access == Access::read)
-        return bypasses("read", "read through the callback's transaction argument, as in t.in(map).get(key)");
+        return bypasses("read", "read through the callback's transaction argument, as in t.in(map).get(key); a "
+                                "migration gets one by taking a kvilt::Transaction<Store>& as its second parameter");
     return bypasses("write", "write through the callback's transaction argument, as in t.in(map).put(key, value); a "
                              "migration gets one by taking a kvilt::Transaction<Store>& as its second parameter");
 }

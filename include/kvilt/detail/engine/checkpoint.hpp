@@ -21,6 +21,7 @@ Result<void> checkpoint_tables(State<P>& state, const std::string& directory) KV
             Errc::read_only, "checkpoint",
             "the log of " + state.disk.directory +
                 " contains records that a read-only store cannot flush to SSTables; open it without .read_only");
+    KVILT_TRY(state.manifest().state().required.check_write(state.disk.directory));
     KVILT_TRY(prepare_checkpoint(state.disk.environment, directory, state.disk.permissions()));
     KVILT_TRY(state.tables->link(*view.tables, directory));
     const ManifestState& own = state.manifest().state();
@@ -42,6 +43,7 @@ public:
 
     Result<void> run() {
         const Environment& environment = state_.disk.environment;
+        KVILT_TRY(empty_copy().required.check_write(state_.disk.directory));
         // Verify before copying, because a corrupt record length would derail the copy.
         KVILT_TRY(verify_source());
         KVILT_TRY(prepare_checkpoint(environment, directory_, state_.disk.permissions()));
@@ -76,7 +78,7 @@ private:
     ManifestState empty_copy() const {
         const detail::MutexLock lock(state_.maintainer);
         const ManifestState& own = state_.manifest().state();
-        return {.identity = own.identity, .formats = own.formats};
+        return {.identity = own.identity, .formats = own.formats, .required = own.required};
     }
 
     // An unordered index can be traversed only under the writer lock, so in that case writers wait for the whole copy.

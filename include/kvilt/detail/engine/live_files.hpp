@@ -45,6 +45,7 @@ public:
     std::uint64_t identity() const noexcept override { return manifest_.identity; }
 
     Result<void> write(BackupTarget& to, const std::string& place) override {
+        KVILT_TRY(manifest_.required.check_write(state_->disk.directory));
         if constexpr (P::durable) {
             for (const Segment& segment : segments_) {
                 // Verify before copying, because a corrupt record length would derail the copy.

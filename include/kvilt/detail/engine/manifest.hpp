@@ -33,7 +33,7 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 // 8. rewrite() cancels the deferred syncs after the new manifest is durable and before it deletes the kept one.
 class Manifest {
 public:
-    static constexpr std::uint32_t version = 3;             // the newest format; see version_of()
+    static constexpr std::uint32_t version = 4; // the newest format, which has RequiredFlags; see version_of()
     static constexpr std::uint64_t rewrite_bytes = 8 << 20; // a manifest is rewritten once it reaches this size
 
     // A copy of a store keeps the original's identity, because the checksums depend on it. This file distinguishes the

@@ -94,6 +94,7 @@ KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
 }
 
 KVILT_DECL Result<void> Manifest::rewrite(ManifestState state) {
+    KVILT_TRY(state.required.check_write(directory_)); // the new manifest would lack the extensions
     KVILT_TRY(switch_to(number_ + 1, state));
     first_edit_end_ = offset_;
     state_ = std::move(state);
@@ -239,6 +240,7 @@ KVILT_DECL Result<void> Manifest::replay(Bytes bytes) {
         if (edit_begin != applied) {
             auto edit = ManifestEdit::decode(*frame);
             if (!edit) return damaged(frame->position.offset, "an edit is malformed");
+            KVILT_TRY(edit->required.check_read(directory_));
             state_.apply(std::move(*edit));
         }
         due = copy || !has_duplicate_frames_ ? 0 : frame->end() - frame->position.offset;

@@ -5,6 +5,7 @@
 #include <kvilt/core/storage/frame.hpp>
 #include <kvilt/core/storage/range_tombstones.hpp>
 #include <kvilt/detail/core/erase.hpp>
+#include <kvilt/detail/core/required_flags.hpp>
 #include <kvilt/log/concept.hpp>
 #include <kvilt/table/concept.hpp>
 
@@ -78,6 +79,7 @@ struct ManifestEdit {
     std::vector<SegmentNumber> freed{};
     std::vector<RangeTombstone> range_tombstones{}; // range tombstones to add
     std::vector<Sequence> obsolete_tombstones{};    // range tombstones to remove
+    RequiredFlags required{};                       // flags to add; only later releases write them
 
     KVILT_DECL static std::optional<ManifestEdit> decode(const Frame& frame);
 
@@ -94,6 +96,7 @@ struct ManifestState {
     std::vector<TableFile> tables{};
     std::vector<RangeTombstone> range_tombstones{}; // sorted by sequence; newer ones are still in the log
     LogState log{};
+    RequiredFlags required{};
 
     KVILT_DECL void apply(ManifestEdit edit);
 

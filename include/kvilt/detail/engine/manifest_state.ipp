@@ -117,8 +117,8 @@ KVILT_DECL std::string EditEncoder::text_of(const TableFile& file) {
 KVILT_DECL std::optional<ManifestEdit> ManifestEdit::decode(const Frame& frame) {
     ManifestEdit edit;
     bool ok = true;
-    frame.for_each([&](const LogRecord& record) { ok = ok && edit.decode_field(record.key(), record.value()); });
-    if (!ok) return std::nullopt;
+    frame.for_each([&](const LogRecord& record) { ok &= edit.decode_field(record.key(), record.value()); });
+    if (!ok && edit.required.to_read == 0) return std::nullopt;
     return edit;
 }
 
@@ -144,6 +144,7 @@ KVILT_DECL bool ManifestEdit::decode_field(Bytes key, Bytes value) {
         formats.emplace_back(key.substr(7), value);
         return true;
     }
+    if (key.starts_with("extension/")) return true;
     if (key == "table/add")
         tables.added.push_back(read_table(reader));
     else if (key == "range tombstone/add") {
@@ -157,6 +158,10 @@ KVILT_DECL bool ManifestEdit::decode_field(Bytes key, Bytes value) {
         const auto low = static_cast<std::uint32_t>(number);
         if (key == "sequence")
             sequence = number;
+        else if (key == "required/read")
+            required.to_read = number;
+        else if (key == "required/write")
+            required.to_write = number;
         else if (key == "table/remove")
             tables.removed.push_back(number);
         else if (key == "log/unlisted_from")
@@ -175,6 +180,8 @@ KVILT_DECL bool ManifestEdit::decode_field(Bytes key, Bytes value) {
 
 KVILT_DECL void ManifestState::apply(ManifestEdit edit) {
     if (!edit.formats.empty()) formats = std::move(edit.formats);
+    required.to_read |= edit.required.to_read;
+    required.to_write |= edit.required.to_write;
     if (edit.sequence) sequence = std::max(sequence, *edit.sequence);
     for (const std::uint64_t number : edit.tables.removed)
         erase_where(tables, [&](const TableFile& file) { return file.number == number; });

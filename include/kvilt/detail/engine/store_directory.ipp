@@ -166,6 +166,7 @@ KVILT_DECL Result<bool> open_store_directory(StoreDirectory& disk, const OpenOpt
     if (!manifest && manifest.error() == Errc::not_found && creates) return false;
     if (!manifest) return std::unexpected(std::move(manifest).error());
     if (options.error_if_exists) return store_exists(disk.directory);
+    if (!options.read_only) KVILT_TRY(manifest->state().required.check_write(disk.directory));
     disk.manifest = std::move(*manifest);
     KVILT_TRY(compare_formats(disk, formats));
     return true;

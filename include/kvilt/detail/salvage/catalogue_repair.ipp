@@ -19,21 +19,17 @@ KVILT_DECL Result<void> CatalogueRepair::observe(const Record& record) {
 
 KVILT_DECL Result<void> CatalogueRepair::add_missing(const Record& record) {
     if (record.key.starts_with(collections::entry_key_prefix)) {
+        KVILT_TRY(collections::check_writable(record.cell.value));
         KVILT_TRY_ASSIGN(entry, collections::decode_entry(record.cell.value));
         add_entry(std::move(entry));
     } else if (record.key.starts_with(sequence_key_prefix)) {
         std::string& mark = marks_[std::string(record.key)];
         if (mark < record.cell.value) mark = record.cell.value;
     } else if (record.key == map_catalogue_key) {
+        KVILT_TRY(collections::check_writable(record.cell.value));
         KVILT_TRY_ASSIGN(root, collections::decode_root(record.cell.value));
-        KVILT_TRY_ASSIGN(list, collections::decode_legacy_list(root));
-        for (const collections::LegacyEntry& legacy : list.entries) {
-            KVILT_TRY_ASSIGN(entry, collections::import_entry(legacy));
-            add_entry(std::move(entry));
-        }
         if (std::exchange(has_root_, true)) return {};
         root_ = {.dropping = root.dropping, .garbage = root.garbage, .first_generation = root.first_generation};
-        root_.garbage.insert(root_.garbage.end(), list.dropped.begin(), list.dropped.end());
     }
     return {};
 }

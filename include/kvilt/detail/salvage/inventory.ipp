@@ -29,11 +29,12 @@ KVILT_DECL Result<Inventory> Inventory::take(const Environment& environment, con
     if (manifest) {
         found.manifest = manifest->state();
         found.lists_all_files = true;
-        return found;
+    } else {
+        KVILT_TRY(found.elect_identity());
+        for (auto one = found.manifests_.rbegin(); one != found.manifests_.rend(); ++one)
+            if (found.manifest.formats.empty()) KVILT_TRY(found.replay(*one));
     }
-    KVILT_TRY(found.elect_identity());
-    for (auto one = found.manifests_.rbegin(); one != found.manifests_.rend(); ++one)
-        if (found.manifest.formats.empty()) KVILT_TRY(found.replay(*one));
+    KVILT_TRY(found.manifest.required.check_write(directory));
     return found;
 }
 

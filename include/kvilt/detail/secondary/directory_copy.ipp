@@ -96,7 +96,7 @@ KVILT_DECL Result<void> DirectoryCopy::read_manifest() {
             if (auto edit = engine::ManifestEdit::decode(*frame)) state_.apply(std::move(*edit));
         applied_ = static_cast<std::uint32_t>(frame->end());
     }
-    return {};
+    return state_.required.check_read(path_);
 }
 
 KVILT_DECL Result<bool> DirectoryCopy::manifest_unchanged() const {

@@ -25,29 +25,17 @@
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
-// Checks that a collection may be copied to a ring: see docs/guides/moving_data.md.
-inline Result<void> check_fits_ring(const CatalogueEntry& entry, bool holds_local_indexes) {
+// Fails if this is a catalogue record that a ring cannot hold: see docs/guides/moving_data.md.
+inline Result<void> check_fits_ring(Bytes key, Bytes value, bool holds_local_indexes) {
+    if (key == map_catalogue_key) KVILT_TRY(decode_root(value));
+    if (!key.starts_with(entry_key_prefix)) return {};
+    KVILT_TRY(check_writable(value));
+    KVILT_TRY_ASSIGN(entry, decode_entry(value));
     const auto fits = [&](const CatalogueIndex& index) { return holds_local_indexes && is_local_index(index.number); };
     if (std::all_of(entry.indexes.begin(), entry.indexes.end(), fits)) return {};
     return failure(Errc::incompatible, "copy store",
                    "this ring cannot hold the table " + entry.name +
                        ", because it has indexes: remove them with drop_index(), or copy to presets::Mirrored");
-}
-
-// Fails with Errc::incompatible if this is a catalogue record that describes an index.
-inline Result<void> check_fits_ring(Bytes key, Bytes value, bool holds_local_indexes) {
-    if (key.starts_with(entry_key_prefix)) {
-        KVILT_TRY_ASSIGN(entry, decode_entry(value));
-        return check_fits_ring(entry, holds_local_indexes);
-    }
-    if (key != map_catalogue_key) return {};
-    KVILT_TRY_ASSIGN(root, decode_root(value));
-    KVILT_TRY_ASSIGN(list, decode_legacy_list(root));
-    for (const LegacyEntry& legacy : list.entries) {
-        KVILT_TRY_ASSIGN(entry, import_entry(legacy));
-        KVILT_TRY(check_fits_ring(entry, holds_local_indexes));
-    }
-    return {};
 }
 
 // The key under which the target stores the progress of a copy. It cannot be mistaken for a row key, because it would

@@ -49,13 +49,13 @@ TEST_CASE_ON(every_store, "a renamed field is refused until a migration keeps or
     Database store = site.open();
     save(store, Cents{1, "ann", 120});
     const auto rename = migration<1>(renamed("cents", "balance"));
-    CHECK(advises(load<Balance>(store), R"(kvilt::migration<1>(kvilt::renamed("cents", "balance")))"));
-    CHECK(advises(load<Balance>(store), R"(kvilt::migration<1>(kvilt::dropped("cents")))"));
+    CHECK(advises(load<Balance>(store), R"(kvilt::migration<N>(kvilt::renamed("cents", "balance")))"));
+    CHECK(advises(load<Balance>(store), R"(kvilt::dropped("cents"))"));
     CHECK(advises(load<Balance>(store, migration<1>(renamed("cent", "balance"))), "spelling and order"));
     CHECK(advises(load<Balance>(store, migration<1>(renamed("balance", "cents"))), "spelling and order"));
     CHECK(advises(load<Balance>(store, migration<1>(renamed("cents", "balanse"))), "`cents` is gone"));
     CHECK(load<Balance>(store, migration<1>(renamed("a.cents", "balance"))).error() == Errc::invalid_argument);
-    CHECK(advises(load<Holder<Cents>>(store), "`value.cents` is new"));
+    CHECK(advises(load<Holder<Cents>>(store), "`value` is new"));
     CHECK(load<Cents>(store).value().cents == 120);
     SUBCASE("kept") {
         for (int run = 0; run < 2; ++run) CHECK(load<Balance>(store, rename).value().balance == 120);
@@ -71,46 +71,12 @@ TEST_CASE_ON(every_store, "a renamed field is refused until a migration keeps or
     }
     SUBCASE("also renamed in an earlier migration function") {
         const auto twice = migration<1>([](Balance row) { return row.balance *= 2, row; });
-        CHECK(advises(load<Balance>(store, twice), "kvilt::migration<2>(kvilt::renamed("));
+        CHECK(advises(load<Balance>(store, twice), "kvilt::renamed("));
         CHECK(load<Balance>(store, twice, migration<2>(renamed("cents", "balance"))).value().balance == 240);
     }
     SUBCASE("removed by one version, and another field added by the next") {
         CHECK(load<Named>(store));
-        CHECK(load<Balance>(store));
-    }
-}
-
-TEST_CASE_ON(every_store, "a rename is noticed despite a new type or a release or tool in between") {
-    struct Text {
-        std::string centsText{};
-        int id = 0;
-        std::string name{};
-    };
-    Database store = site.open();
-    SUBCASE("another type in the same place, with a common word") {
-        struct Total {
-            int total_cents = 0;
-            int id = 0;
-        };
-        save(store, Text{"120"});
-        CHECK(advises(load<Total>(store), "`centsText` is gone and `total_cents` is new"));
-        CHECK(load<Total>(store, migration<1>(dropped("centsText"))));
-    }
-    SUBCASE("another type with a related name, at once or later") {
-        save(store, Cents{1, "ann", 120});
-        CHECK(advises(load<Text>(store), "a function from the old type"));
-        CHECK(load<Named>(store));
-        CHECK(advises(load<Text>(store), "`cents` is gone and `centsText` is new"));
-    }
-    SUBCASE("but not if a later release merely appends a field of the same type") {
-        save(store, Holder<std::string>{1, "ann"});
-        CHECK(load<OnlyId>(store));
-        CHECK(load<Named>(store).value().name.empty());
-    }
-    SUBCASE("after a tool") {
-        save(store, Cents{1, "ann", 120});
-        CHECK(load<OnlyId>(store));
-        CHECK(advises(load<Balance>(store), R"(renamed("cents", "balance"))"));
+        CHECK(advises(load<Balance>(store), "`cents` is gone"));
     }
 }
 
@@ -129,16 +95,14 @@ TEST_CASE_ON(every_store, "edits follow a field whose name changes or is reused"
         CHECK(load<Balance>(store, set_id, shift).value().balance == 7);
     }
     SUBCASE("two names are swapped") {
-        CHECK(advises(load<Cents>(store, migration<1>(renamed("id", "cents"), renamed("cents", "id"))), "a third"));
+        CHECK(advises(load<Cents>(store, migration<1>(renamed("id", "cents"), renamed("cents", "id"))),
+                      "spelling and order"));
         const auto swap = migration<1>(renamed("id", "x"), renamed("cents", "id"), renamed("x", "cents"));
         CHECK(load<Cents>(store, swap).value().id == 120);
     }
     SUBCASE("a misspelled rename follows a program with fewer fields") {
         CHECK(load<Named>(store));
         CHECK(advises(load<Balance>(store, migration<1>(renamed("cents", "balanse"))), "`cents` is gone"));
-    }
-    SUBCASE("a number becomes narrower and optional") {
-        CHECK(advises(load<Holder<std::optional<std::int16_t>>>(store), "`cents` is gone"));
     }
 }
 
@@ -183,8 +147,7 @@ TEST_CASE_ON(every_store, "old rows keep the default that a field had when it wa
             int extra = 7;
             bool is_public = true;
         };
-        save(store, Named{1, "ann"});
-        CHECK(load<Holder<Profile<false>>>(store).error() == Errc::incompatible); // `name` has moved
+        save(store, OnlyId{1});
         struct Settings {
             bool is_public = false;
         };
@@ -207,8 +170,8 @@ TEST_CASE_ON(every_store, "an enumerator keeps its meaning") {
     save(store, Role::banned);
     const auto renumber = migration<1>(renumbered());
     CHECK(advises(load<Inserted>(store), "`banned` is stored as 1, but is now 2"));
-    CHECK(advises(load<Inserted>(store), "kvilt::migration<1>(kvilt::renumbered())"));
-    CHECK(advises(load<Inserted>(store, migration<1>(dropped("unrelated"))), "migration<2>(kvilt::renumbered())"));
+    CHECK(advises(load<Inserted>(store), "kvilt::renumbered()"));
+    CHECK(advises(load<Inserted>(store, migration<1>(dropped("unrelated"))), "kvilt::renumbered()"));
     CHECK(advises(load<Replaced>(store), R"(kvilt::renamed_enumerators<edited_types::Replaced> = "banned=admin";)"));
     CHECK(advises(load<Replaced>(store, renumber), "cannot represent"));
     SUBCASE("appended, renamed and rolled back") {
@@ -224,14 +187,14 @@ TEST_CASE_ON(every_store, "an enumerator keeps its meaning") {
     }
     SUBCASE("renumbered") {
         for (int run = 0; run < 2; ++run) CHECK(load<Inserted>(store, renumber).value() == Inserted::banned);
-        CHECK(advises(load<Role>(store, renumber), "migration<2>"));
+        CHECK(advises(load<Role>(store, renumber), "kvilt::renumbered()"));
     }
     SUBCASE("converted by a function") {
         CHECK(load<Replaced>(store, migration<1>([](Role) { return Replaced::guest; })).value() == Replaced::guest);
     }
     SUBCASE("renumbered after a function") {
         const auto keep = migration<1>([](Role role) { return role; });
-        CHECK(advises(load<Inserted>(store, keep), "migration<2>"));
+        CHECK(advises(load<Inserted>(store, keep), "kvilt::renumbered()"));
         CHECK(load<Inserted>(store, keep, migration<2>(renumbered())).value() == Inserted::banned);
     }
 }
@@ -268,8 +231,8 @@ TEST_CASE_ON(every_store, "a migration from another branch does not pass for the
     CHECK(load<Cents>(store, migration<1>([](const Named& old) { return Cents{old.id, old.name, 5}; })));
     const auto other = [](const Named& old) { return Holder<Role>{old.id}; };
     CHECK(advises(load<Holder<Role>>(store, migration<1>(other)), "migration 1 was applied as"));
-    CHECK(advises(load<Cents>(store, migration<1>([](Cents row) { return row; })), "kvilt::migration<2>"));
-    CHECK(advises(load<Cents>(store, migration<1>(dropped("name"))), "kvilt::migration<2>"));
+    CHECK(advises(load<Cents>(store, migration<1>([](Cents row) { return row; })), "a new number"));
+    CHECK(advises(load<Cents>(store, migration<1>(dropped("name"))), "a new number"));
     struct Grown {
         int id = 0;
         std::string name{};
@@ -277,7 +240,8 @@ TEST_CASE_ON(every_store, "a migration from another branch does not pass for the
         bool flag = false;
     };
     CHECK(load<Grown>(store, migration<1>([](const Named&) { return Grown(); })).value().cents == 5);
-    CHECK(load<Holder<Role>>(store, migration<1>(), migration<2>(other)));
+    CHECK(load<Holder<Role>>(store, migration<1>(), migration<2>(dropped("cents"), dropped("flag")),
+                             migration<3>(other)));
 }
 
 TEST_CASE_ON(unreplicated, "a removed unique field is refused unless the program can only read") {
@@ -285,7 +249,7 @@ TEST_CASE_ON(unreplicated, "a removed unique field is refused unless the program
         Database store = site.open();
         Keyed<Cents>::open(store, "t").value().put({1, "ann", 5}).value();
         CHECK(Keyed<Cents, UniqueIndex<&Cents::name, &Cents::cents>>::open(store, "t"));
-        CHECK(advises(Keyed<Named>::open(store, "t"), R"(kvilt::migration<1>(kvilt::dropped("cents")))"));
+        CHECK(advises(Keyed<Named>::open(store, "t"), R"(kvilt::dropped("cents"))"));
         CHECK(Keyed<Named>::open(store, "rolled back"));
         CHECK(Keyed<Cents, UniqueIndex<&Cents::name, &Cents::cents>>::open(store, "rolled back"));
         CHECK(Keyed<Named>::open(store, "rolled back"));

@@ -45,10 +45,11 @@ struct ZipShop {
     std::vector<ZipPlace<initializer>> places;
 };
 
-namespace second { // a member more, and one less
+namespace second { // a member more
 struct Link {
     std::string owner = "nobody";
     std::string url;
+    std::int32_t hits = -1;
     bool operator==(const Link&) const = default;
 };
 } // namespace second
@@ -165,32 +166,6 @@ TEST_CASE_ON(every_store, "an unreadable schema change is rejected by name and n
     CHECK(entry_of(store).entry.schemas.size() == 1);
 }
 
-TEST_CASE_ON(every_store, "a function converts rows of its type and older types and leaves newer rows alone") {
-    Database store = site.open();
-    struct Oldest {
-        std::string url;
-    };
-    struct Newest {
-        std::string target;
-        std::int64_t hits = 0;
-        bool safe = true;
-    };
-    links_of<Oldest>(store).value().put("a", {"https://a"}).value();
-    links_of<first::Link>(store).value().put("b", {"https://b", 2}).value();
-    const auto rename = [](const first::Link& old) { return Renamed{old.url, old.hits * 10}; };
-    auto links = links_of<Renamed>(store, rename).value();
-    links.put("c", {"https://c", 3}).value();
-    CHECK(links.get("a").value() == Renamed{"https://a", 0});
-    CHECK(links.get("b").value() == Renamed{"https://b", 20});
-    CHECK(links.get("c").value() == Renamed{"https://c", 3});
-
-    const auto rename_again = [](first::Link old) { return Newest{std::move(old.url), old.hits * 10}; };
-    const auto newest = links_of<Newest>(store, rename_again).value();
-    std::string all;
-    for (const auto& [name, link] : newest.scan()) all += link.target + ' ' + std::to_string(link.hits) + ' ';
-    CHECK(all == "https://a 0 https://b 20 https://c 3 ");
-}
-
 TEST_CASE_ON(every_store, "a corrupt stored schema is rejected") {
     Database store = site.open();
     links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
@@ -203,15 +178,7 @@ TEST_CASE_ON(every_store, "a corrupt stored schema is rejected") {
     CHECK(links.error().message().starts_with("open map: corruption: links: the stored schema is corrupt at byte 5"));
 }
 
-TEST_CASE_ON(every_store, "a conversion function may use the store") {
-    Database store = site.open();
-    links_of<first::Link>(store).value().put("a", {"https://a", 1}).value();
-    store.put("https://a", "https://b").value();
-    const auto follow = [&](const first::Link& old) { return Renamed{store.get(old.url).value().value(), old.hits}; };
-    CHECK(links_of<Renamed>(store, follow).value().get("a").value() == Renamed{"https://b", 1});
-}
-
-TEST_CASE_ON(unreplicated, "rows can be converted eagerly so that the next program needs no conversion function") {
+TEST_CASE_ON(unreplicated, "migrate() rewrites the rows of older schemas and retires those") {
     Database store = site.open();
     const auto name = [](int n) { return std::to_string(n); };
     {
@@ -220,16 +187,13 @@ TEST_CASE_ON(unreplicated, "rows can be converted eagerly so that the next progr
         for (int n = 0; n < 25'000; ++n) batch.in(old).put(name(n), {"https://" + name(n), n});
         store.apply(batch).value();
     }
-    const auto rename = [](const first::Link& link) { return Renamed{link.url, link.hits}; };
-    auto links = links_of<Renamed>(store, rename).value();
-    links.put("7", {"https://new", 7}).value();
+    auto links = links_of<third::Link>(store).value();
+    links.put("7", {1, "https://new", "ann"}).value();
     CHECK(links.migrate().value() == 24'999);
     CHECK(links.migrate().value() == 0);
 
-    auto next = links_of<Renamed>(store).value();
-    CHECK(next.get("7").value() == Renamed{"https://new", 7});
-    CHECK(next.get("24999").value() == Renamed{"https://24999", 24'999});
-    CHECK(next.migrate().value() == 0);
+    CHECK(links.get("7").value()->url == "https://new");
+    CHECK(links.get("24999").value()->hits == 24'999);
     CHECK(entry_of(store).entry.schemas[0].state == detail::collections::SchemaState::retired);
 }
 
@@ -267,37 +231,19 @@ TEST_CASE_ON(every_store, "a converted row keeps its TTL") {
     CHECK((left > 30min && left <= 1h));
 }
 
-TEST_CASE_ON(every_store, "a conversion from a type the store never held is rejected unless it is unambiguous") {
-    Database store = site.open();
-    struct Oldest {
-        std::string url;
-        std::int16_t hits = 0;
-    };
-    links_of<Oldest>(store).value().put("a", {"https://a", 1}).value();
-    const auto rename = [](const first::Link& old) { return Renamed{old.url, old.hits}; };
-    CHECK(links_of<Renamed>(store, rename).error() == Errc::incompatible);
-    struct Target {
-        std::string target;
-    };
-    const auto keep_url = [](const first::Link& old) { return Target{old.url}; };
-    CHECK(links_of<Target>(store, keep_url).value().get("a").value()->target == "https://a");
-    Database fresh = site.open("fresh");
-    CHECK(links_of<Renamed>(fresh, rename).value().put("a", {"https://a", 1}));
-}
-
-TEST_CASE_ON(every_store, "reading a row that its conversion function rejects returns the function's error") {
-    Database store = site.open();
-    links_of<first::Link>(store).value().put("a", {"ftp://a", 1}).value();
+TEST_CASE_ON(unreplicated, "reading a row that a lazy migration rejects returns the function's error") {
+    {
+        Database store = site.open();
+        links_of<first::Link>(store).value().put("a", {"ftp://a", 1}).value();
+    }
+    Database store = site.open("store", {.read_only = true});
     const auto refuse = [](const first::Link& old) -> Result<Renamed> {
         return failure(Errc::invalid_argument, "convert link", old.url);
     };
-    auto links = links_of<Renamed>(store, refuse).value();
+    auto links = links_of<Renamed>(store, migration<1>(refuse)).value();
     CHECK(message_of(links.get("a")) == "convert link: invalid argument: ftp://a");
-    CHECK(links.update("a", [](Renamed&) {}).error() == Errc::invalid_argument);
     CHECK(links.scan().for_each([](auto&&, auto&&) {}).error() == Errc::invalid_argument);
     CHECK_THROWS_AS((void)links.scan().begin(), Exception);
-    CHECK(links.erase("a"));
-    CHECK(links.scan().begin() == std::default_sentinel);
 }
 
 TEST_CASE_ON(unreplicated, "a read-only store reads its rows as a newer struct") {
@@ -312,7 +258,6 @@ TEST_CASE_ON(unreplicated, "a read-only store reads its rows as a newer struct")
 TEST_CASE_ON(unreplicated, "every surviving row is readable after any crash") {
     struct Fourth { // unlike a third::Link, it does not record the type of the rows
         std::int64_t hits = 0;
-        bool starred = false;
     };
     for (std::uint64_t seed = 0; seed < 30; ++seed) {
         MemoryWorld world;
@@ -342,6 +287,7 @@ TEST_CASE_ON(every_store, "a recursive document can be stored and evolved") {
     };
     struct Rated {
         Json body;
+        std::string title;
         double stars = 2.5;
     };
     const Json body{std::map<std::string, Json>{{"name", {std::string("tea")}},
@@ -381,6 +327,7 @@ TEST_CASE_ON(every_store, "indexes are correct for rows of all schema versions")
         std::string user;
         std::int32_t id = 0;
         std::string status = "open";
+        std::int32_t cents = 0;
     };
     struct New {
         std::string user;
@@ -414,7 +361,7 @@ TEST_CASE_ON(every_store, "indexes are correct for rows of all schema versions")
     }
     using LoudOrders = Table<Loud, PrimaryKey<&Loud::user, &Loud::id>, Index<&Loud::status>>;
     const auto shout = [](const New& quiet) { return Loud{quiet.user, quiet.id, quiet.status + "!"}; };
-    const auto loud = LoudOrders::open(store, "orders", shout).value();
+    const auto loud = LoudOrders::open(store, "orders", migration<1>(shout)).value();
     CHECK(loud.by<&Loud::status>("paid!").page().value().rows.size() == 2);
     CHECK(loud.verify().value() == 4);
 }

@@ -1,7 +1,6 @@
 // Tests a collection's rows and indexes when different versions of a program take turns using it.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/change_feed.hpp>
-#include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/memory_world.hpp>
@@ -19,25 +18,6 @@ using namespace kvilt;
 using namespace kvilt::testing;
 using namespace user_versions;
 
-namespace {
-
-// Writes a catalogue as kvilt 0.6.0 did.
-void put_legacy_list(Database& store, const detail::collections::LegacyList& list) {
-    detail::BackendAccess::backend(store)
-        .write(detail::map_catalogue_key, Bytes(detail::ValueBytes<detail::collections::LegacyList>(list)), Always(),
-               WriteOptions())
-        .value();
-}
-template <class Value>
-void put_legacy_row(Database& store, std::uint64_t map, int key, const Value& value) {
-    const std::string row = detail::collections::row_prefix(map) + kvilt::key<int>(key);
-    detail::BackendAccess::backend(store)
-        .write(row, Bytes(detail::ValueBytes<Value>(value)), Always(), WriteOptions())
-        .value();
-}
-
-} // namespace
-
 TEST_CASE_ON(every_store, "a failed upgrade changes no row and the old program keeps working") {
     Database store = site.open();
     add_users(store, 20);
@@ -52,7 +32,6 @@ TEST_CASE_ON(every_store, "a failed upgrade changes no row and the old program k
     SUBCASE("a wider field") {
         CHECK(Users<RichUser, UniqueIndex<&RichUser::name>>::open(store, "users").error() == Errc::exists);
     }
-    SUBCASE("a function") { CHECK(Titled::open(store, "users", to_titled).error() == Errc::exists); }
     SUBCASE("a migration") { CHECK(Titled::open(store, "users", migration<1>(to_titled)).error() == Errc::exists); }
     SUBCASE("an error") {
         CHECK(Users<TitledUser>::open(store, "users", migration<1>(refuse)).error() == Errc::invalid_argument);
@@ -90,11 +69,11 @@ TEST_CASE_ON(disk, "a disk that fills up during a migration leaves the table rea
     CHECK(unfinished > 0);
 }
 
-TEST_CASE_ON(every_store, "a table accepts writes after an unnumbered function has removed its last index") {
+TEST_CASE_ON(every_store, "a table accepts writes after a migration has removed its last index") {
     Database store = site.open();
     Users<User, Index<&User::name>>::open(store, "users").value().put({1, "ann"}).value();
-    CHECK(Users<TitledUser>::open(store, "users", to_titled).value().put({2, "bob"}));
-    CHECK(Users<TitledUser>::open(store, "users").value().get(1).value()->title == "ann");
+    CHECK(Users<TitledUser>::open(store, "users", migration<1>(to_titled)).value().put({2, "bob"}));
+    CHECK(Users<TitledUser>::open(store, "users", migration<1>()).value().get(1).value()->title == "ann");
     CHECK(stored_rows(store).size() == 2);
 }
 
@@ -113,7 +92,8 @@ TEST_CASE_ON(every_store, "a field written with its default value keeps that val
     };
     Database store = site.open();
     ById<Named>::open(store, "users").value().put(1, {1, "ann"}).value();
-    ById<Unpaid>::open(store, "users").value().put(1, {1, 0}).value();
+    ById<User>::open(store, "users").value();
+    ById<Unpaid>::open_existing(store, "users").value().put(1, {1, 0}).value();
     CHECK(ById<Priced>::open(store, "users").value().get(1).value()->cents == 0);
     CHECK(ById<Named>::open(store, "users").value().get(1).value()->name == "ann");
 }
@@ -225,7 +205,13 @@ TEST_CASE_ON(every_store,
     Database store = site.open();
     auto newer = ById<LongTrip>::open(store, "trips").value();
     newer.put(1, {{"Rome", 1}, {{"Pisa", 2}}}).value();
-    auto older = ById<Trip>::open(store, "trips").value();
+    struct WholeTrip {
+        LargeTown from{};
+        std::vector<LargeTown> stops{};
+        int days = 0;
+    };
+    ById<WholeTrip>::open(store, "trips").value();
+    auto older = ById<Trip>::open_existing(store, "trips").value();
     CHECK(older.update(1, [](Trip& trip) { trip.from.name = "Roma", trip.days = 3; }).value());
     CHECK(older.update(1, [](Trip& trip) { trip.stops.push_back({"Bari"}); }).error() == Errc::incompatible);
     CHECK(newer.update(1, [](LongTrip& trip) { trip.from.zip += trip.stops.at(0).zip; }).value());
@@ -239,7 +225,8 @@ TEST_CASE_ON(every_store, "a put that keeps unknown fields removes the TTL and a
     Database store = site.open();
     for (const int id : {1, 2}) ById<NotedUser>::open(store, "users").value().put(id, {}, {.expires_in = 1h}).value();
     ById<User>::open(store, "users").value().put(1, {}).value();
-    const auto users = ById<TitledUser>::open(store, "users", migration<1>(to_titled)).value();
+    const auto users =
+        ById<TitledUser>::open(store, "users", migration<1>(dropped("note")), migration<2>(to_titled)).value();
     CHECK(users.ttl(1).value() == forever);
     CHECK(*users.ttl(2).value() <= 1h);
 }
@@ -274,63 +261,15 @@ TEST_CASE_ON(every_store, "a nondeterministic migration leaves a unique index co
     CHECK(Users<User, UniqueIndex<&User::cents>>::open(store, "users", number).value().verify().value() == 5);
 }
 
-TEST_CASE_ON(every_store, "a migration can drop a field unless its result type still has it") {
+TEST_CASE_ON(every_store, "a migration drops only the fields that it takes or that are declared as dropped") {
     Database store = site.open();
     ById<NotedUser>::open(store, "users").value().put(1, {1, "ann", 5, "secret"}).value();
     const auto forgetful = [](const User& user) { return NotedUser{user.id, user.name, user.cents}; };
     CHECK(ById<NotedUser>::open(store, "users", migration<1>(forgetful)).error() == Errc::incompatible);
-    CHECK(ById<User>::open(store, "users", migration<1>([](User user) { return user; })).has_value());
+    const auto keep = migration<1>([](User user) { return user; });
+    CHECK(ById<User>::open(store, "users", keep).error() == Errc::incompatible);
+    CHECK(ById<User>::open(store, "users", keep, migration<2>(dropped("note"))));
     CHECK(!stored_rows(store).begin()->second.contains("secret"));
-}
-
-TEST_CASE_ON(every_store, "an unnumbered function converts each row once or the map fails to open") {
-    struct Units {
-        int price = 0;
-        std::string currency{};
-    };
-    struct FewerUnits {
-        int price = 0;
-    };
-    struct Cents {
-        int price = 0;
-        bool on_sale = false;
-    };
-    struct NotedCents {
-        int price = 0;
-        bool on_sale = false;
-        std::string note{};
-    };
-    const auto to_cents = [](const Units& old) { return Cents{old.price * 100}; };
-    const auto to_noted = [](const Units& old) { return NotedCents{old.price * 100}; };
-    Database store = site.open();
-    SUBCASE("after a conversion") {
-        ById<Units>::open(store, "items").value().put(1, {5}).value();
-        ById<Cents>::open(store, "items", to_cents).value().migrate().value();
-        CHECK(ById<NotedCents>::open(store, "items", to_noted).value().get(1).value()->price == 500);
-        CHECK(ById<Units>::open(store, "items").error() == Errc::incompatible);
-        CHECK(ById<NotedCents>::open(store, "items", migration<1>(to_noted)).error() == Errc::incompatible);
-    }
-    SUBCASE("after a rollback") {
-        ById<Units>::open(store, "items").value();
-        ById<FewerUnits>::open(store, "items").value().put(1, {5}).value();
-        CHECK(ById<Cents>::open(store, "items", to_cents).value().get(1).value()->price == 500);
-        CHECK(ById<Cents>::open(store, "items").error() == Errc::incompatible);
-    }
-    SUBCASE("after a skipped version") {
-        ById<FewerUnits>::open(store, "items").value().put(1, {5}).value();
-        CHECK(ById<Cents>::open(store, "items", to_cents).error() == Errc::incompatible);
-        const auto exact = [](const FewerUnits& old) { return Cents{old.price * 100}; };
-        CHECK(ById<Cents>::open(store, "items", to_cents, exact).value().get(1).value()->price == 500);
-    }
-    SUBCASE("in a store written by kvilt 0.6.0") {
-        const std::vector<std::string> older{detail::codec::schema_text_of<Units>(),
-                                             detail::codec::schema_text_of<Cents>()};
-        put_legacy_list(store, {1, {{"items", 1, "map", "i32", detail::codec::schema_text_of<NotedCents>(), older}}});
-        put_legacy_row(store, 1, 1, Units{5});
-        put_legacy_row(store, 1, 2, Cents{500});
-        const auto items = ById<NotedCents>::open(store, "items", to_noted).value();
-        for (const int key : {1, 2}) CHECK(items.get(key).value()->price == 500);
-    }
 }
 
 TEST_CASE_ON(unreplicated, "a write prepared before a definition change is not committed unchanged") {
@@ -385,7 +324,8 @@ TEST_CASE_ON(unreplicated, "a subscriber reads rows of retired types or gets a g
     using Indexed = Users<NotedUser, Index<&NotedUser::note>>;
     CHECK(Indexed::open(store, "users").value().migrate().value() == 3);
     CHECK(count_changes(Indexed::open(store, "users").value()).value() == 6);
-    CHECK(count_changes(Users<TitledUser>::open(store, "users", migration<1>(to_titled)).value()).value() == 9);
+    const auto edit = migration<1>(renamed("name", "title"), dropped("note"));
+    CHECK(count_changes(Users<TitledUser>::open(store, "users", edit).value()).value() == 9);
     CHECK(count_changes(Users<TitledUser>::open(store, "users", migration<1>()).value()).error() ==
           Errc::history_unavailable);
 }
@@ -450,15 +390,6 @@ TEST_CASE_ON(unreplicated, "a subscriber's collection does not read the catalogu
     CHECK(older.visit_changes(commit, [](int, const auto&) {}).error() == Errc::closed);
 }
 
-TEST_CASE_ON(every_store, "a program whose type has a field that a conversion removed cannot open the map") {
-    Database store = site.open();
-    ById<User>::open(store, "users").value().put(1, {1, "ann"}).value();
-    ById<TitledUser>::open(store, "users", to_titled).value().migrate().value();
-    const auto outdated = ById<NotedUser>::open(store, "users"); // a type that the catalogue has never recorded
-    CHECK(outdated.error() == Errc::incompatible);
-    CHECK(outdated.error().subject.contains("removed the field `name`"));
-}
-
 TEST_CASE_ON(every_store,
              "an older program preserves an unknown variant field and does not overwrite a row it cannot parse") {
     struct PayingUser {
@@ -483,28 +414,16 @@ TEST_CASE_ON(every_store,
     CHECK(stored_rows(store).at(key) == truncated);
 }
 
-TEST_CASE_ON(every_store, "the collections in a catalogue of kvilt 0.6.0 are listed by kind") {
-    Database store = site.open();
-    put_legacy_list(store, {2, {{"counts", 1, "map", "i32", "i32"}, {"users", 2, "table", "i32", "{id:i32}"}}});
-    CHECK(map_names(store).value() == std::vector<std::string>{"counts"});
-    CHECK(table_names(store).value() == std::vector<std::string>{"users"});
-}
-
 TEST_CASE_ON(disk, "catalogue I/O for one map does not grow with the number of maps") {
     Database store = site.open();
-    detail::collections::LegacyList list{.numbers = 300};
-    for (std::uint64_t n = 1; n <= list.numbers; ++n)
-        list.entries.push_back({"old " + std::to_string(n), n, "map", "i32", "i32"});
-    put_legacy_list(store, list);
-    put_legacy_row(store, 300, 1, 7);
-    CHECK(ById<int>::open(store, "old 300").value().get(1).value() == 7);
+    ById<int>::open(store, "first").value();
     for (int n = 0; n < 300; ++n) {
         REQUIRE(detail::collections::catalogue_of(store)->read_root()->bytes->size() < 500);
         const std::uint64_t before = store.stats().sequence;
         ById<int>::open(store, "new " + std::to_string(n)).value();
         REQUIRE(store.stats().sequence - before <= 3);
     }
-    CHECK(map_names(store).value().size() == 600);
+    CHECK(map_names(store).value().size() == 301);
 }
 
 TEST_CASE_ON(disk, "a corrupt catalogue entry or row never causes a crash") {

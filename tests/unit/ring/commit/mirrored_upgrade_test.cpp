@@ -96,13 +96,13 @@ TEST_CASE("a failed upgrade of Mirrored changes none of its collections") {
     Mirrored store = Mirrored::open("store", {}, world.environment()).value();
     for (const char* name : {"first", "second"}) Numbers::open(store, name).value().put(1, 5).value();
     for (const bool fails : {true, false}) {
-        const auto add = migration<1>([&](int number, Transaction<Mirrored>& t) -> Result<int> {
+        const auto add = migration<2>([&](int number, Transaction<Mirrored>& t) -> Result<int> {
             t.put("migrated", "yes");
             if (fails) return failure(Errc::full, "test");
             return number + t.in(Numbers::declare("first")).get(1).value().value();
         });
         const auto opened = upgrade(store, Numbers::declare("first", migration<1>([](int n) { return 100 * n; })),
-                                    Numbers::declare("second", add));
+                                    Numbers::declare("second", add.uses(Numbers::declare("first"))));
         REQUIRE(opened.has_value() != fails);
         CHECK(store.contains("migrated").value() != fails);
         if (fails)

@@ -103,33 +103,52 @@ inline std::unexpected<Error> duplicate_in_new_index(const CatalogueEntry& table
 template <class Backend>
 class BatchedUpgrade {
 public:
-    BatchedUpgrade(const RowWork& work, const Definition& table)
-        : backend_(*work.backend), entries_of_(work.entries_of), table_(table), rows_(rows_of(table.entry)),
+    // Rows are read through `reader` and written through `writer`, where these are the transaction of the upgrade. The
+    // staging area is never in the transaction. Without one, rows are converted in place.
+    BatchedUpgrade(const RowWork& work, const Definition& table, detail::AnyBackend* reader = nullptr,
+                   detail::AnyBackend* writer = nullptr)
+        : store_(*work.backend), reader_(reader != nullptr ? *reader : *work.backend),
+          backend_(writer != nullptr ? *writer : *work.backend), reads_transaction_(reader != nullptr),
+          entries_of_(work.entries_of), table_(table), rows_(rows_of(table.entry)),
           staging_(row_prefix(table.entry.staging)) {
         batch_.require(table.schema_check);
     }
 
     // Stages the migrated rows, and fills the `building` indexes of `target`. An index of `before` that already has the
-    // right entries takes the place of its successor in `target` instead. Returns whether any index was filled.
-    Result<bool> build(const Declaration& program, const CatalogueEntry& before, CatalogueEntry& target,
-                       void* transaction) {
-        for (const CatalogueIndex& own : program.indexes) {
-            const auto position = static_cast<std::size_t>(target.find_index(own) - target.indexes.data());
-            CatalogueIndex& index = target.indexes[position];
-            const std::string first = entries_of_index(table_.entry, index);
-            const bool repeats = std::find(prefixes_.begin(), prefixes_.end(), first) != prefixes_.end();
-            if (index.state == IndexState::building && !repeats) pending_.push_back({prefixes_.size(), &index});
-            prefixes_.push_back(first);
-        }
-        entries_.resize(prefixes_.size());
+    // right entries takes the place of its successor in `target` instead. Earlier passes have reached `staged`.
+    Result<void> build(const Declaration& program, const CatalogueEntry& before, CatalogueEntry& target, Stage staged) {
+        select_indexes(program, target);
         if (table_.entry.staging != 0) {
-            KVILT_TRY(stage(program, transaction));
-            KVILT_TRY(keep_unchanged_indexes(before, target));
+            KVILT_TRY(stage(staged, nullptr));
+            if (!reads_transaction_) KVILT_TRY(keep_unchanged_indexes(before, target));
         }
-        if (pending_.empty()) return false;
-        KVILT_TRY(fill_indexes());
-        KVILT_TRY(check_unique_indexes());
-        return true;
+        return fill_indexes();
+    }
+
+    // Only fills the indexes.
+    Result<void> index(const Declaration& program, CatalogueEntry& target) {
+        select_indexes(program, target);
+        return fill_indexes();
+    }
+
+    // Only converts the rows. Those from before the stage `staged` continue from their staged form.
+    Result<void> stage(Stage staged, void* transaction) {
+        const SchemaHistory& history = *table_.history;
+        const Stage target = table_.entry.stage();
+        const auto stage_row = [&](Bytes key, const Cell& stored, std::optional<Bytes> newest) -> Result<void> {
+            if (!history.is_before(stored.value, staged)) newest = stored.value;
+            if (!newest) return {}; // it expired before the second cursor was opened
+            auto migrated = history.upgrade(*newest, transaction);
+            if (!migrated) return failed_conversion(table_.entry, key, std::move(migrated).error());
+            std::string& row = *migrated;
+            if (!pending_.empty()) KVILT_TRY(entries_of_(row, key, prefixes_.data(), entries_.data()));
+            for (PendingIndex& one : pending_)
+                for (const IndexEntry& entry : entries_[one.position]) add_to_digest(one, entry);
+            set_tag(row, table_.tag);
+            if (history.is_before(*newest, target)) put(table_.entry.staging != 0 ? staging_ : rows_, key, stored, row);
+            return {};
+        };
+        return for_each_row(table_.entry.staging != 0 && staged != Stage(), stage_row, nothing);
     }
 
     // Erases the staged rows as it goes, so that the disk never holds three copies of the collection.
@@ -179,9 +198,9 @@ private:
     // commit, because they would delay the reclamation of overwritten rows.
     Result<void> fill_batch(std::optional<std::string>& next, bool joins, VisitRow visit) {
         const std::uint64_t bytes_max = std::clamp<std::uint64_t>(written_ / 4, 16_KiB, 1_MiB);
-        PrefixScan<Backend> rows(backend_, rows_, *next);
+        PrefixScan<Backend> rows(reader_, rows_, *next);
         std::optional<PrefixScan<Backend>> staged;
-        if (joins) staged.emplace(backend_, staging_, *next);
+        if (joins) staged.emplace(store_, staging_, *next);
         for (; rows.valid() && batch_.bytes().size() < bytes_max; rows.next()) {
             std::optional<Bytes> newer;
             if (staged) {
@@ -191,7 +210,12 @@ private:
                 else if (staged->key() == rows.key())
                     newer = staged->value();
             }
-            KVILT_TRY(visit(rows.key(), rows.cell(), newer));
+            detail::StoredValue row; // the cursor of a transaction does not report deadlines
+            if (reads_transaction_) KVILT_TRY(detail::read_stored(reader_, rows_ + std::string(rows.key()), {}, row));
+            const DeadlineStamp stamp(row.deadline);
+            KVILT_TRY(visit(rows.key(),
+                            reads_transaction_ ? Cell{.stamp = stamp.bytes(), .value = row.value} : rows.cell(),
+                            newer));
         }
         next = rows.valid() ? std::optional<std::string>(rows.key()) : std::nullopt;
         return rows.status();
@@ -214,19 +238,16 @@ private:
         return found == expected;
     }
 
-    Result<void> stage(const Declaration& program, void* transaction) {
-        const auto stage_row = [&](Bytes key, const Cell& stored, std::optional<Bytes>) -> Result<void> {
-            auto migrated = migrate_row(backend_.identity(), table_, program, stored.value, transaction);
-            if (!migrated) return failed_conversion(table_.entry, key, std::move(migrated).error());
-            std::string& row = *migrated;
-            if (!pending_.empty()) KVILT_TRY(entries_of_(row, key, prefixes_.data(), entries_.data()));
-            for (PendingIndex& one : pending_)
-                for (const IndexEntry& entry : entries_[one.position]) add_to_digest(one, entry);
-            set_tag(row, table_.tag);
-            if (table_.predates_migration(stored.value)) put(staging_, key, stored, row);
-            return {};
-        };
-        return for_each_row(false, stage_row, nothing);
+    void select_indexes(const Declaration& program, CatalogueEntry& target) {
+        for (const CatalogueIndex& own : program.indexes) {
+            const auto position = static_cast<std::size_t>(target.find_index(own) - target.indexes.data());
+            CatalogueIndex& index = target.indexes[position];
+            const std::string first = entries_of_index(table_.entry, index);
+            const bool repeats = std::find(prefixes_.begin(), prefixes_.end(), first) != prefixes_.end();
+            if (index.state == IndexState::building && !repeats) pending_.push_back({prefixes_.size(), &index});
+            prefixes_.push_back(first);
+        }
+        entries_.resize(prefixes_.size());
     }
 
     Result<void> keep_unchanged_indexes(const CatalogueEntry& before, CatalogueEntry& target) {
@@ -248,7 +269,7 @@ private:
     // Visits the entries that the pending indexes must have. Calls no migration function.
     Result<void> for_each_entry(VisitEntry visit) {
         const auto visit_row = [&](Bytes key, const Cell& stored, std::optional<Bytes> staged) -> Result<void> {
-            const Bytes newest = staged.value_or(stored.value);
+            const Bytes newest = staged && table_.predates_migration(stored.value) ? *staged : stored.value;
             if (table_.predates_migration(newest)) return {}; // it expired before the second cursor was opened
             KVILT_TRY_ASSIGN(row, table_.is_tagged ? table_.history->upgrade(newest) : Result<std::string>(newest));
             KVILT_TRY(entries_of_(row, key, prefixes_.data(), entries_.data()));
@@ -260,11 +281,14 @@ private:
     }
 
     Result<void> fill_indexes() {
-        return for_each_entry([&](PendingIndex& one, const IndexEntry& entry, const Cell& row) {
+        if (pending_.empty()) return {};
+        const auto fill = [&](PendingIndex& one, const IndexEntry& entry, const Cell& row) {
             if (one.index->unique) add_to_digest(one, entry);
             put({}, entry.key, row, entry.value);
             return Result<void>();
-        });
+        };
+        KVILT_TRY(for_each_entry(fill));
+        return check_unique_indexes();
     }
 
     // Rows with the same unique key have overwritten each other's entries, so the digest differs. It also differs if a
@@ -289,8 +313,11 @@ private:
         });
     }
 
-    Backend backend_;
-    RowWork::EntriesOf entries_of_;
+    Backend store_;
+    Backend reader_;
+    Backend backend_; // takes the writes
+    bool reads_transaction_;
+    EntriesOf entries_of_;
     const Definition& table_;
     std::string rows_;
     std::string staging_;

@@ -5,6 +5,7 @@
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
+#include <kvilt/detail/core/required_flags.hpp>
 #include <kvilt/detail/database/erased_backend.hpp>
 
 #include <functional>
@@ -27,12 +28,11 @@ struct StoredEntry {
     // The highest generation of this entry that the process had seen before the read, if known. It can be higher than
     // the generation in `entry` if the catalogue has been overwritten or evicted in the meantime.
     std::uint64_t newest = 0;
+    detail::RequiredFlags required{}; // of the entry and the root
 };
 
 // Each entry has its own key and is updated by compare-and-set, so opening a collection costs the same however many
 // collections there are. Entries are never erased: a dropped collection leaves its generation behind.
-//
-// A catalogue written by kvilt 0.6.0 is read in place. The first change imports all of it into the current format.
 //
 // Thread-safe and cheap to copy. The class is not a template, so a program compiles it only once.
 class Catalogue {
@@ -68,15 +68,13 @@ public:
     KVILT_DECL Result<bool> replace_all(std::span<Replacement> changes,
                                         detail::FunctionRef<Result<bool>(const Batch&, const AllEqual&)> commit) const;
 
-    // Must be called before writing to the key of `stored`. Imports the legacy catalogue, if there is one, and adds the
-    // name to the root if it is new. Returns false if the caller must find() the entry again.
-    KVILT_DECL Result<bool> prepare(const StoredEntry& stored) const;
+    // Must be called before writing to the key of `stored`. Adds the name to the root if it is new.
+    KVILT_DECL Result<void> prepare(const StoredEntry& stored) const;
 
     KVILT_DECL std::uint64_t next_generation(std::uint64_t stored, std::uint64_t number) const;
 
-    // Returns the sorted names of all collections of this kind. `candidates` lists additional names to check.
-    KVILT_DECL Result<std::vector<std::string>> names(std::string_view kind,
-                                                      std::vector<std::string> candidates = {}) const;
+    // Returns the sorted names of all collections of this kind.
+    KVILT_DECL Result<std::vector<std::string>> names(std::string_view kind) const;
 
     struct StoredRoot {
         CatalogueRoot root{};
@@ -86,10 +84,6 @@ public:
 
     // `change` may run several times.
     KVILT_DECL Result<void> change_root(const std::function<void(CatalogueRoot&)>& change) const;
-
-    // Moves each entry of a LegacyList to its own key. The first step freezes the list and locks out kvilt 0.6.0. After
-    // a crash, the next call resumes the import. Returns whether there was a list to import.
-    KVILT_DECL Result<bool> import_legacy_list() const;
 
     // Whether this store is a replica, whose catalogue apply() copies from another store. A store stops being a replica
     // when the key that holds its change feed position is erased.
@@ -152,9 +146,6 @@ private:
 
     // Records the store's value of `key` in the CatalogueCopy, if it can be read.
     KVILT_DECL void protect_key(const std::string& key) const;
-
-    // Overwrites a table's legacy entry, so that kvilt 0.6.0 fails to open the table instead of using stale metadata.
-    KVILT_DECL Result<void> retire_ring_entry(std::string_view name) const;
 
     template <class S>
     static Result<Value> read_from(void* backend, Bytes key) {

@@ -12,13 +12,6 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 
 inline std::string page_key(std::uint64_t page) { return catalogue_key(page_key_prefix, std::to_string(page)); }
 
-inline Result<StoredEntry> with_entry(StoredEntry&& stored, Result<CatalogueEntry> entry) {
-    if (!entry) return std::unexpected(std::move(entry).error());
-    if (entry->name != stored.entry.name) return damaged_catalogue();
-    stored.entry = std::move(*entry);
-    return std::move(stored);
-}
-
 // Whether changing the entry from `before` to `after` might mark a pass over the rows as finished. If so, the rows must
 // be made durable before the entry is written. Merely adding a collection or a schema returns false.
 inline bool describes_rows(const CatalogueEntry& before, const CatalogueEntry& after) {
@@ -33,9 +26,9 @@ KVILT_DECL Catalogue::Catalogue(void* backend, const Calls& calls, std::shared_p
     : backend_(backend), calls_(calls), in_use_(CollectionsInUse::at(in_use)) {
     auto keys = in_use_->copy().attach(place);
     if (!keys) return;
-    // The root matters only for what the entries cannot restore: a legacy list, and the generation of new names.
+    // The root matters only for what the entries cannot restore: its flags, and the generation of new names.
     if (const auto stored = read_root();
-        stored && (!stored->root.importing.empty() || stored->root.first_generation != 0))
+        stored && (!check_writable(stored->bytes.value_or("")) || stored->root.first_generation != 0))
         keys->emplace_back(map_catalogue_key);
     for (const Bytes marker : {replica_key_prefix, lost_key_prefix}) keys->push_back(catalogue_key(marker, ""));
     for (const std::string& key : *keys) protect_key(key);
@@ -67,7 +60,7 @@ KVILT_DECL void Catalogue::protect(const Batch& written) const {
         if (record.kind() != RecordKind::put || !is_in_catalogue(key) || key.starts_with(page_key_prefix)) return;
         if (key.starts_with(sequence_key_prefix))
             copy.reserve(key, record.value());
-        else if (key != map_catalogue_key || is_legacy_list(record.value()))
+        else if (key != map_catalogue_key || !check_writable(record.value()))
             copy.record(key, record.value());
     });
     copy.save();
@@ -96,24 +89,20 @@ KVILT_DECL Result<StoredEntry> Catalogue::find(std::string_view name) const {
     KVILT_TRY_ASSIGN(root, read_root());
     StoredEntry stored{{.name = std::string(name), .generation = root.root.first_generation},
                        catalogue_key(entry_key_prefix, name)};
-    if (!root.bytes || !is_legacy_list(*root.bytes)) {
-        KVILT_TRY_ASSIGN(bytes, calls_.read(backend_, stored.key));
-        stored.bytes = std::move(bytes);
+    if (root.bytes) stored.required = FlaggedRecord(*root.bytes).required;
+    KVILT_TRY_ASSIGN(bytes, calls_.read(backend_, stored.key));
+    if (!bytes) {
+        KVILT_TRY_ASSIGN(obsolete, calls_.read(backend_, catalogue_key(ring_entry_key_prefix, name)));
+        if (obsolete) return obsolete_catalogue();
+        return stored;
     }
-    if (stored.bytes) {
-        Result<CatalogueEntry> entry = decode_entry(*stored.bytes);
-        Result<StoredEntry> found = with_entry(std::move(stored), std::move(entry));
-        if (found) protect(*found);
-        return found;
-    }
-    KVILT_TRY_ASSIGN(list, decode_legacy_list(root.root));
-    for (const LegacyEntry& legacy : list.entries)
-        if (legacy.name == name)
-            return with_entry({stored.entry, std::string(map_catalogue_key), root.bytes}, import_entry(legacy));
-    KVILT_TRY_ASSIGN(of_ring, calls_.read(backend_, catalogue_key(ring_entry_key_prefix, name)));
-    if (!of_ring) return stored;
-    KVILT_TRY_ASSIGN(legacy, ValueCodec<LegacyEntry>::decode(*of_ring));
-    return with_entry(std::move(stored), import_entry(legacy));
+    KVILT_TRY_ASSIGN(entry, decode_entry(*bytes));
+    if (entry.name != name) return damaged_catalogue();
+    stored.required.to_write |= FlaggedRecord(*bytes).required.to_write;
+    stored.entry = std::move(entry);
+    stored.bytes = std::move(bytes);
+    protect(stored);
+    return stored;
 }
 
 KVILT_DECL Result<StoredEntry> Catalogue::find_again(const CatalogueEntry& known) const {
@@ -133,8 +122,7 @@ KVILT_DECL Result<StoredEntry> Catalogue::find_again(const CatalogueEntry& known
 
 KVILT_DECL Result<bool> Catalogue::replace(StoredEntry& stored, CatalogueEntry next) const {
     if (stored.entry.kind.empty() && !next.kind.empty()) KVILT_TRY(check_not_lost(stored.entry));
-    KVILT_TRY_ASSIGN(ready, prepare(stored));
-    if (!ready) return false;
+    KVILT_TRY(prepare(stored));
     const std::uint64_t number = next.number;
     next.generation = next_generation(stored.entry.generation, number);
     if (describes_rows(stored.entry, next)) KVILT_TRY(calls_.settle(backend_));
@@ -142,7 +130,6 @@ KVILT_DECL Result<bool> Catalogue::replace(StoredEntry& stored, CatalogueEntry n
     KVILT_TRY_ASSIGN(replaced, calls_.swap(backend_, stored.key, stored.bytes, bytes));
     if (!replaced) return false;
     in_use_->observe(number, next.generation);
-    if (!stored.bytes && !stored.entry.kind.empty()) KVILT_TRY(retire_ring_entry(next.name));
     stored.entry = std::move(next);
     stored.bytes = std::move(bytes);
     protect(stored);
@@ -156,8 +143,7 @@ Catalogue::replace_all(std::span<Replacement> changes,
     std::vector<ExpectedValue> expected;
     for (auto& [stored, next] : changes) {
         if (stored->entry.kind.empty()) KVILT_TRY(check_not_lost(stored->entry));
-        KVILT_TRY_ASSIGN(ready, prepare(*stored));
-        if (!ready) return false;
+        KVILT_TRY(prepare(*stored));
         next.generation = next_generation(stored->entry.generation, next.number);
         expected.push_back({stored->key, stored->bytes});
         entries.add({.key = stored->key, .cell = {.value = ValueBytes<CatalogueEntry>(next)}});
@@ -167,38 +153,25 @@ Catalogue::replace_all(std::span<Replacement> changes,
     if (!replaced) return false;
     for (const Replacement& one : changes) in_use_->observe(one.next.number, one.next.generation);
     KVILT_TRY(make_durable());
-    for (const auto& [stored, next] : changes) {
-        if (!stored->bytes && !stored->entry.kind.empty()) KVILT_TRY(retire_ring_entry(next.name));
+    for (const auto& [stored, next] : changes)
         protect(StoredEntry{next, stored->key, std::string(ValueBytes<CatalogueEntry>{next})});
-    }
     return true;
 }
 
-KVILT_DECL Result<bool> Catalogue::prepare(const StoredEntry& stored) const {
-    KVILT_TRY(check_not_replica());
-    if (stored.bytes && stored.key != map_catalogue_key) return true;
-    KVILT_TRY_ASSIGN(imported, import_legacy_list());
-    if (imported || stored.bytes) return false;
-    KVILT_TRY(change_root([&](CatalogueRoot& root) { root.names.push_back(stored.entry.name); }));
-    return true;
+KVILT_DECL Result<void> Catalogue::prepare(const StoredEntry& stored) const {
+    KVILT_TRY(stored.required.check_write(stored.entry.name));
+    if (stored.bytes) return check_not_replica();
+    return change_root([&](CatalogueRoot& root) { root.names.push_back(stored.entry.name); });
 }
 
 KVILT_DECL std::uint64_t Catalogue::next_generation(std::uint64_t stored, std::uint64_t number) const {
     return std::max(stored, in_use_->observe(number, 0).load()) + 1;
 }
 
-KVILT_DECL Result<std::vector<std::string>> Catalogue::names(std::string_view kind,
-                                                             std::vector<std::string> candidates) const {
+KVILT_DECL Result<std::vector<std::string>> Catalogue::names(std::string_view kind) const {
     KVILT_TRY_ASSIGN(root, read_root());
-    KVILT_TRY_ASSIGN(list, decode_legacy_list(root.root));
     std::vector<std::string> found;
-    if (root.bytes && is_legacy_list(*root.bytes)) {
-        for (const LegacyEntry& legacy : list.entries)
-            if (legacy.kind == kind) found.push_back(legacy.name);
-    } else {
-        for (const LegacyEntry& legacy : list.entries) candidates.push_back(legacy.name);
-    }
-    for (const std::string& name : root.root.names) candidates.push_back(name);
+    std::vector<std::string>& candidates = root.root.names;
     for (std::uint64_t page = 0; page < root.root.pages; ++page) {
         KVILT_TRY_ASSIGN(bytes, calls_.read(backend_, page_key(page)));
         if (!bytes) return failure(Errc::corruption, "list collections", "a page of collection names is missing");
@@ -226,6 +199,7 @@ KVILT_DECL Result<void> Catalogue::change_root(const std::function<void(Catalogu
     KVILT_TRY(check_not_replica());
     for (;;) {
         KVILT_TRY_ASSIGN(stored, read_root());
+        if (stored.bytes) KVILT_TRY(check_writable(*stored.bytes));
         CatalogueRoot& root = stored.root;
         // Two writers may write the same page concurrently. That is harmless, because they write the same contents:
         // names are only ever appended, and a full page is written out before the next name is added.
@@ -239,31 +213,6 @@ KVILT_DECL Result<void> Catalogue::change_root(const std::function<void(Catalogu
         KVILT_TRY_ASSIGN(done, calls_.swap(backend_, map_catalogue_key, stored.bytes, ValueBytes<CatalogueRoot>{root}));
         if (done) return {};
     }
-}
-
-KVILT_DECL Result<bool> Catalogue::import_legacy_list() const {
-    KVILT_TRY_ASSIGN(stored, read_root());
-    if (stored.root.importing.empty()) return false;
-    KVILT_TRY(check_not_replica());
-    if (is_legacy_list(*stored.bytes)) {
-        KVILT_TRY(decode_legacy_list(stored.root));
-        KVILT_TRY(calls_.swap(backend_, map_catalogue_key, stored.bytes, ValueBytes<CatalogueRoot>{stored.root}));
-        KVILT_TRY(import_legacy_list());
-        return true;
-    }
-    KVILT_TRY_ASSIGN(list, decode_legacy_list(stored.root));
-    for (const LegacyEntry& legacy : list.entries) {
-        KVILT_TRY_ASSIGN(entry, import_entry(legacy));
-        KVILT_TRY(calls_.swap(backend_, catalogue_key(entry_key_prefix, entry.name), std::nullopt,
-                              ValueBytes<CatalogueEntry>{entry}));
-    }
-    KVILT_TRY(change_root([&](CatalogueRoot& root) {
-        if (std::exchange(root.importing, {}).empty()) return;
-        for (const LegacyEntry& legacy : list.entries) root.names.push_back(legacy.name);
-        root.garbage = list.dropped;
-    }));
-    KVILT_TRY(change_root([](CatalogueRoot&) {})); // moves the names to a page
-    return true;
 }
 
 KVILT_DECL Result<bool> Catalogue::is_replica() const {
@@ -338,17 +287,11 @@ Result<Catalogue::Value> merge_all(const std::vector<std::string>& siblings, Res
 KVILT_DECL Result<Catalogue::Value> Catalogue::merge_siblings(Bytes key, std::vector<std::string> siblings) {
     if (siblings.empty()) return Value();
     if (siblings.size() == 1) return std::move(siblings.front());
+    for (const std::string& one : siblings) KVILT_TRY(check_writable(one));
     std::sort(siblings.begin(), siblings.end());
     if (key == map_catalogue_key) return merge_all(siblings, decode_root);
     if (key.starts_with(page_key_prefix)) return merge_all(siblings, ValueCodec<std::vector<std::string>>::decode);
     return merge_all(siblings, decode_entry);
-}
-
-KVILT_DECL Result<void> Catalogue::retire_ring_entry(std::string_view name) const {
-    const std::string key = catalogue_key(ring_entry_key_prefix, name);
-    KVILT_TRY_ASSIGN(legacy, calls_.read(backend_, key));
-    KVILT_TRY(calls_.swap(backend_, key, legacy, "moved"));
-    return {};
 }
 
 } // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -30,9 +30,9 @@ using Stage = std::pair<std::uint32_t, std::uint32_t>;
 struct CatalogueSchema {
     std::string shape{};
     std::uint32_t migration = 0;  // the last numbered migration applied to its rows
-    std::uint32_t conversion = 0; // the number of unnumbered conversions applied; 0 if `migration` is set
+    std::uint32_t conversion = 0; // unnumbered functions applied by kvilt 0.22 or earlier; 0 if `migration` is set
     SchemaState state = SchemaState::live;
-    bool imported = false; // recorded by kvilt 0.6.0 or earlier, which did not count conversions
+    bool imported = false; // no longer used
 
     Stage stage() const noexcept { return {migration, conversion}; }
     bool operator==(const CatalogueSchema&) const = default;
@@ -45,8 +45,7 @@ enum class IndexState : std::uint8_t {
 };
 
 // The name of a field in CatalogueIndex::members. A computed key is followed by its version, as in "words@2", and a
-// multi-valued field or key by "[]". No row has a field with such a name, so kvilt 0.13 and earlier refuse to write to
-// the table instead of corrupting the index.
+// multi-valued field or key by "[]".
 struct IndexedName {
     explicit IndexedName(std::string_view name) noexcept
         : field(name.substr(0, name.find_first_of("@["))), is_computed(name.contains('@')),
@@ -70,7 +69,7 @@ struct CatalogueIndex {
 // The pinned default of an indexed field, used for rows that lack the field. All programs must compute the same index
 // entries, even if their default member initializers differ.
 //
-// If `field` starts with '#', this is a note instead: see notes.hpp. kvilt 0.7 to 0.14 preserve and ignore notes.
+// If `field` starts with '#', this is a note instead: see notes.hpp.
 struct CatalogueDefault {
     std::uint32_t migration = 0;
     std::string field{}; // the field's name, or its path if it is nested: see NestedField
@@ -80,6 +79,18 @@ struct CatalogueDefault {
 
     bool operator==(const CatalogueDefault&) const = default;
 };
+
+// The values of CatalogueDefault::field that mark a note. No field has such a name.
+inline constexpr const char* defaults_note = "#defaults";
+inline constexpr const char* enumerators_note = "#enumerators";
+inline constexpr const char* key_enumerators_note = "#key";
+inline constexpr const char* migration_note = "#migration";
+inline constexpr const char* consecutive_note = "#consecutive";
+inline constexpr const char* placeholder_note = "#placeholder";
+inline constexpr const char* used_note = "#used";
+inline constexpr const char* draft_note = "#draft";
+inline constexpr const char* unique_note = "#unique";
+inline constexpr const char* sequence_note = "#sequence";
 
 struct CatalogueEntry {
     std::string name{};
@@ -97,15 +108,21 @@ struct CatalogueEntry {
     KVILT_DECL Stage stage() const noexcept;
     // Returns the position in `schemas`, or schemas.size() if there is no match.
     KVILT_DECL std::size_t find_schema(std::string_view shape, std::uint32_t migration) const noexcept;
+    // Returns the first note of this kind, or nullptr.
+    KVILT_DECL const CatalogueDefault* find_note(std::string_view note) const noexcept;
     // Ignores disabled indexes.
     KVILT_DECL const CatalogueIndex* find_index(const CatalogueIndex& wanted) const noexcept;
     // Removes the selected indexes and adds their numbers to `garbage`. Returns whether any were selected.
     template <class Select>
     bool discard_indexes(Select select) {
         for (const CatalogueIndex& index : indexes)
-            if (select(index)) garbage.push_back(index.number);
+            if (select(index)) add_garbage(index);
         return erase_where(indexes, select) != 0;
     }
+    // Also leaves a unique_note, because stores that are behind this one still have the constraint.
+    KVILT_DECL void add_garbage(const CatalogueIndex& index);
+    // Does nothing if the entry already has this note.
+    KVILT_DECL void add_note(const CatalogueDefault& note);
     KVILT_DECL bool builds_unique_index() const noexcept;
     // Rolls back an upgrade that has not been published.
     KVILT_DECL void cancel_upgrade();
@@ -117,8 +134,8 @@ struct CatalogueRoot {
     std::uint64_t pages = 0;              // the number of full pages of names, each under its own key
     std::vector<std::string> names{};     // the names that are not yet in a page
     std::vector<std::string> dropping{};  // names whose entries may have garbage
-    std::vector<std::uint64_t> garbage{}; // inherited from a LegacyList
-    std::string importing{};              // an encoded LegacyList whose import is unfinished
+    std::vector<std::uint64_t> garbage{}; // inherited from a converted catalogue of kvilt 0.6
+    std::string importing{};              // empty, unless that conversion was interrupted
     // The generation assumed for a name that has no entry yet. Salvage raises it.
     std::uint64_t first_generation = 0;
 };
@@ -156,7 +173,7 @@ inline constexpr Bytes entry_key_prefix("\xffkvilt:m\0\xf8\0e", 12);
 inline constexpr Bytes lost_key_prefix("\xffkvilt:m\0\xf8\0l", 12); // marks a store with rows that have no entry
 inline constexpr Bytes page_key_prefix("\xffkvilt:m\0\xf8\0p", 12);
 inline constexpr Bytes replica_key_prefix("\xffkvilt:m\0\xf8\0r", 12);
-inline constexpr Bytes ring_entry_key_prefix("\xffkvilt:m\0\0", 10);
+inline constexpr Bytes ring_entry_key_prefix("\xffkvilt:m\0\0", 10); // of kvilt 0.6; read only to refuse them
 
 // See ReplicaState. This is not a catalogue key and, like copy_state_key, cannot be mistaken for a row key.
 inline constexpr Bytes replica_state_key("\xffkvilt:m\xf8\0r", 11);

@@ -28,6 +28,23 @@ KVILT_DECL const CatalogueIndex* CatalogueEntry::find_index(const CatalogueIndex
     return nullptr;
 }
 
+KVILT_DECL const CatalogueDefault* CatalogueEntry::find_note(std::string_view note) const noexcept {
+    for (const CatalogueDefault& one : defaults)
+        if (one.field == note) return &one;
+    return nullptr;
+}
+
+KVILT_DECL void CatalogueEntry::add_note(const CatalogueDefault& note) {
+    for (const CatalogueDefault& one : defaults)
+        if (one == note) return;
+    defaults.push_back(note);
+}
+
+KVILT_DECL void CatalogueEntry::add_garbage(const CatalogueIndex& index) {
+    garbage.push_back(index.number);
+    if (index.unique && index.state != IndexState::building) add_note({stage().first, unique_note, index.members});
+}
+
 KVILT_DECL bool CatalogueEntry::builds_unique_index() const noexcept {
     for (const CatalogueIndex& index : indexes)
         if (index.unique && index.state == IndexState::building) return true;

@@ -1,10 +1,10 @@
-// Decodes the catalogue, including the legacy format of kvilt 0.6.0. Safe on arbitrary input.
+// Decodes the catalogue. Safe on arbitrary input.
 // docs/formats/maps.md
 #pragma once
 
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
-#include <kvilt/detail/core/containers/lean_vector.hpp>
+#include <kvilt/detail/core/required_flags.hpp>
 
 #include <algorithm>
 #include <cstdint>
@@ -14,29 +14,29 @@
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
-// The names and order of the fields in these structs are part of the on-disk format.
+// An entry or the root, without the envelope in which a later release may have added flags and extensions.
+struct FlaggedRecord {
+    static constexpr std::uint32_t envelope_tag = 0x67616c66;
 
-// The catalogue of kvilt 0.6.0 and earlier: one LegacyList, or on a ring one LegacyEntry per table.
-struct LegacyIndex {
-    std::string members{};
-    bool unique = false;
-    std::uint64_t number = 0;
-    bool complete = false;
+    explicit FlaggedRecord(Bytes stored) noexcept : body(stored) {
+        coding::Reader from(stored);
+        if (from.fixed<std::uint32_t>() != envelope_tag) return;
+        required = {from.fixed<std::uint64_t>(), from.fixed<std::uint64_t>()};
+        body = from.length_prefixed();
+    }
+
+    detail::RequiredFlags required{};
+    Bytes body;
 };
-struct LegacyEntry {
-    std::string name{};
-    std::uint64_t number = 0;
-    std::string kind{};
-    std::string key{};
-    std::string value{};
-    std::vector<std::string> older_values{};
-    detail::LeanVector<LegacyIndex> indexes{};
-};
-struct LegacyList {
-    std::uint64_t numbers = 0;
-    detail::LeanVector<LegacyEntry> entries{};
-    std::vector<std::uint64_t> dropped{};
-};
+
+// Must precede every write that is derived from this entry or root.
+inline Result<void> check_writable(Bytes record) { return FlaggedRecord(record).required.check_write("the catalogue"); }
+
+inline std::unexpected<Error> obsolete_catalogue() {
+    return failure(Errc::incompatible, "read catalogue",
+                   "it has the format of kvilt 0.6: to convert it, create any new map in this store with kvilt 0.22; "
+                   "for a ring, see docs/guides/older_releases.md");
+}
 
 inline std::unexpected<Error> damaged_catalogue() {
     return failure(Errc::corruption, "read catalogue", "the catalogue entry of a map or table is inconsistent");
@@ -59,41 +59,21 @@ inline Result<CatalogueEntry> checked(CatalogueEntry entry) {
 }
 
 inline Result<CatalogueEntry> decode_entry(Bytes bytes) {
-    KVILT_TRY_ASSIGN(entry, ValueCodec<CatalogueEntry>::decode(bytes));
+    const FlaggedRecord record(bytes);
+    KVILT_TRY(record.required.check_read("a map or table"));
+    KVILT_TRY_ASSIGN(entry, ValueCodec<CatalogueEntry>::decode(record.body));
     return checked(std::move(entry));
 }
 
-inline Result<CatalogueEntry> import_entry(const LegacyEntry& legacy) {
-    CatalogueEntry entry{.name = legacy.name, .kind = legacy.kind, .number = legacy.number, .key = legacy.key};
-    for (const std::string& shape : legacy.older_values) entry.schemas.push_back({.shape = shape, .imported = true});
-    entry.schemas.push_back({.shape = legacy.value, .imported = true});
-    for (const LegacyIndex& index : legacy.indexes)
-        entry.indexes.push_back(
-            {index.members, index.unique, index.number, index.complete ? IndexState::readable : IndexState::disabled});
-    return checked(std::move(entry));
-}
-
-inline bool is_legacy_list(Bytes root) noexcept {
-    return coding::Reader(root).fixed<std::uint32_t>() == ValueCodec<LegacyList>::schema;
-}
-
-// Also accepts a LegacyList, which it returns as a root whose import has not started.
 inline Result<CatalogueRoot> decode_root(Bytes bytes) {
-    CatalogueRoot root;
-    if (is_legacy_list(bytes)) {
-        root.importing = bytes;
-        return root;
-    }
-    KVILT_TRY_ASSIGN(decoded, ValueCodec<CatalogueRoot>::decode(bytes));
+    constexpr std::uint32_t obsolete_tag = 0xf63a0aa3;
+    if (coding::Reader(bytes).fixed<std::uint32_t>() == obsolete_tag) return obsolete_catalogue();
+    const FlaggedRecord record(bytes);
+    KVILT_TRY(record.required.check_read("the catalogue"));
+    KVILT_TRY_ASSIGN(decoded, ValueCodec<CatalogueRoot>::decode(record.body));
+    if (!decoded.importing.empty()) return obsolete_catalogue();
     if (has_zero(decoded.garbage) || decoded.first_generation >> 63 != 0) return damaged_catalogue();
     return decoded;
-}
-
-inline Result<LegacyList> decode_legacy_list(const CatalogueRoot& root) {
-    if (root.importing.empty()) return LegacyList();
-    KVILT_TRY_ASSIGN(list, ValueCodec<LegacyList>::decode(root.importing));
-    if (has_zero(list.dropped)) return damaged_catalogue();
-    return list;
 }
 
 } // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -60,6 +60,9 @@ public:
     // Records the key of the entry through which a handle has opened the collection.
     KVILT_DECL void note_opened(std::uint64_t number, const std::string& entry_key);
 
+    // Whether a handle has opened the collection since the store was opened.
+    KVILT_DECL bool was_opened(std::uint64_t number);
+
     // Returns those keys for all collections that are in use.
     KVILT_DECL std::vector<std::string> opened_keys();
 
@@ -67,7 +70,7 @@ public:
     KVILT_DECL std::size_t count(std::uint64_t number);
 
     // Held by the thread that upgrades a collection of a local store, or cleans up after an upgrade. It is recursive
-    // because an event hook or a conversion function may open the collection too.
+    // because an event hook may open the collection too.
     KVILT_DECL detail::ReentrantMutex& upgrade_mutex(std::uint64_t number);
 
     KVILT_DECL ReservedIds& reserved_ids(std::uint64_t number);

@@ -61,6 +61,11 @@ KVILT_DECL void CollectionsInUse::note_opened(std::uint64_t number, const std::s
     keys.push_back(entry_key);
 }
 
+KVILT_DECL bool CollectionsInUse::was_opened(std::uint64_t number) {
+    const std::lock_guard lock(mutex_);
+    return !collections_[number].opened_keys.empty();
+}
+
 KVILT_DECL std::vector<std::string> CollectionsInUse::opened_keys() {
     const std::lock_guard lock(mutex_);
     std::vector<std::string> keys;

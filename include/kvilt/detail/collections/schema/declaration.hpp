@@ -14,9 +14,26 @@
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
-// A user-supplied function that converts an older type to a newer one.
+struct Declaration;
+struct IndexEntry;
+
+// Returns the name, key, row type and indexes of a map or table type.
+using Describe = Result<Declaration> (*)(std::string_view name);
+
+// Sets entries[n] to the row's entries in the program's index n, whose key prefix is prefixes[n]. `row` is encoded by
+// ValueCodec, and `row_key` excludes the table prefix.
+using EntriesOf = Result<void> (*)(Bytes row, Bytes row_key, const std::string* prefixes,
+                                   std::vector<IndexEntry>* entries);
+
+// An argument of Migration::uses().
+struct UsedCollection {
+    std::string name{};
+    Describe describe = nullptr;
+    EntriesOf entries_of = nullptr;
+};
+
+// A migration, which converts an older type to a newer one.
 struct Conversion {
-    std::uint32_t number = 0; // the migration number, or 0 for an unnumbered conversion
     codec::SchemaWithDefaults from{};
     codec::SchemaWithDefaults to{};
     // Appends the converted `value` to `result`. Both are encoded by ValueCodec. `transaction` points to a Transaction
@@ -26,6 +43,12 @@ struct Conversion {
     std::uint32_t tag = 0;           // the schema hash that `convert` expects
     bool keeps_type = false;         // the function takes and returns the same C++ type
     std::vector<SchemaEdit> edits{}; // if there are any, derive_edited_types() sets `from`, `to` and `convert`
+    std::uint32_t number = 0;        // identifies it in the catalogue and in the tags of rows
+    std::uint32_t order = 0;         // its place among all migrations; differs from `number` after formerly()
+    detail::LeanVector<UsedCollection> uses{};
+    // If set, this only stands for the type with which migration `order` of that collection uses this one. `number` is
+    // then that of the preceding migration. See MigrationOrder.
+    std::string user{};
 
     // Follows the name of a field in `from` that is not the stored field of that name, which an edit renames or drops.
     static constexpr char reused_name_mark = '~';
@@ -41,11 +64,14 @@ struct KeyEnums {
 // translation unit that opens a collection does not instantiate these containers.
 struct Declaration {
     KVILT_DECL Declaration(std::string_view collection_name, std::string_view collection_kind);
+    KVILT_DECL Declaration(const Declaration&);
     KVILT_DECL Declaration(Declaration&&) noexcept;
     KVILT_DECL ~Declaration();
 
     KVILT_DECL CatalogueIndex& add_index(bool unique);
     KVILT_DECL detail::LeanVector<codec::EnumType>& add_key(std::string_view index);
+    // A migration with neither a function nor edits is a placeholder.
+    KVILT_DECL void add_migration(Conversion conversion, std::uint32_t number, std::uint32_t order);
 
     std::string name;
     std::string kind;
@@ -53,25 +79,30 @@ struct Declaration {
     codec::SchemaWithDefaults type;
     detail::LeanVector<CatalogueIndex> indexes; // their numbers are not set
     std::uint32_t migration = 0;                // the highest migration number
-    detail::LeanVector<Conversion> conversions;
+    std::uint32_t placeholder = 0;              // the highest number whose code has been deleted
+    std::uint32_t placeholder_order = 0;
+    bool is_misnumbered = false;                // formerly() has reordered the migrations
+    detail::LeanVector<Conversion> conversions; // the migrations after the placeholder
     detail::LeanVector<KeyEnums> key_enums;
     std::vector<std::string> dropped_indexes; // see DroppedIndex::fields
     bool maintains_indexes = false;           // the store can commit a row together with index entries
     bool has_local_indexes = false;           // it can do so only within a partition key
     bool has_sequence = false;                // the table has AutoIncrement
     bool is_shared = false;                   // other processes may change the catalogue
-    // Set only if the program declares unnumbered conversions (see conversion.hpp), so that other programs do not link
-    // the code that handles them.
-    Result<void> (*assign_stages)(CatalogueEntry&, const Declaration&) = nullptr;
-    // Likewise, set only if the program declares migrations.
+    bool is_draft = false;                    // it is an earlier version of a checked declaration
+    const void* store = nullptr;              // see identity_of()
+    // Set only if the program declares migrations, so that other programs do not link the code that checks them.
     Result<void> (*check_migrations)(const CatalogueEntry&, const Declaration&) = nullptr;
+    Result<void> (*check_inputs)(const CatalogueEntry&, const Declaration&, bool audits) = nullptr;
 
     // Returns a string that is identical for programs that write the same rows and index entries.
     KVILT_DECL std::string signature() const;
 
-    // Returns the path of a field after the edits that follow migration `applied`. It is empty if they erase the field.
+    // Returns the path of a field after the migrations that follow `applied`. It is empty if they erase the field.
     KVILT_DECL std::string edited_path(std::string path, std::uint32_t applied) const;
-    bool drops(const std::string& path, std::uint32_t applied) const { return edited_path(path, applied).empty(); }
+
+    // Returns the number of the last migration that rows of `schema` have passed.
+    KVILT_DECL std::uint32_t applied_to(const CatalogueEntry& entry, const CatalogueSchema& schema) const;
 
     KVILT_DECL bool declares(const CatalogueIndex& index) const;
     // Whether computing the entries of `index` takes a function or codec that only another program has.

@@ -2,12 +2,14 @@
 #pragma once
 
 #include <kvilt/detail/collections/schema/declaration.hpp>
+#include <kvilt/detail/collections/schema/row_fields.hpp>
 #include <kvilt/detail/core/containers/lean_vector.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
 KVILT_DECL Declaration::Declaration(std::string_view collection_name, std::string_view collection_kind)
     : name(collection_name), kind(collection_kind) {}
+KVILT_DECL Declaration::Declaration(const Declaration&) = default;
 KVILT_DECL Declaration::Declaration(Declaration&&) noexcept = default;
 KVILT_DECL Declaration::~Declaration() = default;
 
@@ -22,6 +24,16 @@ KVILT_DECL detail::LeanVector<codec::EnumType>& Declaration::add_key(std::string
     return key_enums.back().enums;
 }
 
+KVILT_DECL void Declaration::add_migration(Conversion conversion, std::uint32_t number, std::uint32_t order) {
+    is_misnumbered |= number <= migration || number > order;
+    migration = conversion.number = number;
+    conversion.order = order;
+    if (conversion.convert || !conversion.edits.empty()) return conversions.push_back(std::move(conversion));
+    conversions.clear();
+    placeholder = number;
+    placeholder_order = order;
+}
+
 KVILT_DECL std::string Declaration::signature() const {
     std::string text = type.text + '@' + std::to_string(migration);
     for (const CatalogueIndex& index : indexes) text.append(index.unique ? " unique " : " ").append(index.members);
@@ -30,13 +42,30 @@ KVILT_DECL std::string Declaration::signature() const {
 
 KVILT_DECL std::string Declaration::edited_path(std::string path, std::uint32_t applied) const {
     for (const Conversion& conversion : conversions) {
+        if (conversion.number <= applied) continue;
+        if (conversion.edits.empty() && field_paths(conversion.from.text).contains('.' + path) &&
+            !field_paths(conversion.to.text).contains('.' + path))
+            return {};
         for (const SchemaEdit& edit : conversion.edits) {
-            if (conversion.number <= applied || !(path + '.').starts_with(edit.from + '.')) continue;
+            if (!(path + '.').starts_with(edit.from + '.')) continue;
             if (edit.to.empty()) return {};
             path = edit.to + path.substr(edit.from.size());
         }
     }
     return path;
+}
+
+// The first migrations may have run as unnumbered functions, whose parameter types kvilt 0.22 and earlier recorded.
+KVILT_DECL std::uint32_t Declaration::applied_to(const CatalogueEntry& entry, const CatalogueSchema& schema) const {
+    std::uint32_t applied = schema.migration;
+    if (schema.conversion == 0 || placeholder != 0) return applied;
+    for (const Conversion& conversion : conversions) {
+        if (!conversion.user.empty()) continue;
+        const std::size_t taken = entry.find_schema(conversion.from.text, 0);
+        if (taken == entry.schemas.size() || entry.schemas[taken].conversion >= schema.conversion) break;
+        applied = conversion.number;
+    }
+    return applied;
 }
 
 KVILT_DECL bool Declaration::declares(const CatalogueIndex& index) const {

@@ -12,8 +12,19 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 // Derives the types of the migrations that consist of SchemaEdits. Call it once, when `program` has all its migrations.
 KVILT_DECL void complete_migrations(Declaration& program);
 
-// Fails with Errc::incompatible if a field appears to be renamed, an enumerator has changed, or a migration is not the
-// one that was applied. `declared` is `stored` with the program's schema.
+// Derives the types of one such migration from the type that receives its results.
+KVILT_DECL void derive_edited_type(Conversion& migration, const codec::SchemaWithDefaults& next);
+
+// Fails with Errc::incompatible if a field or unique index would vanish without being declared as dropped, or if a
+// migration would misread its input. `declared` is `stored` with the program's schema.
+//
+// The checks compare the program with each recorded schema separately, including those of applied migrations. A store
+// that has skipped releases has only some of these schemas, so it passes if the developer's store does. A guest is
+// checked only for the migrations that it runs, and may have any subset of the fields.
+[[KVILT_COLD]] KVILT_DECL Result<void> check_history(const CatalogueEntry& stored, const CatalogueEntry& declared,
+                                                     const Declaration& program, bool is_guest);
+
+// Fails with Errc::incompatible if an enumerator has changed, or the migrations are not those that were applied.
 [[KVILT_COLD]] KVILT_DECL Result<void> check_edits(const CatalogueEntry& stored, const CatalogueEntry& declared,
                                                    const Declaration& program);
 

@@ -30,13 +30,6 @@ inline bool rename_in(std::string& shape, const std::string& path, const std::st
 
 inline bool has_field(std::string shape, const std::string& path) { return rename_in(shape, path, "?"); }
 
-// Whether a rename keeps no field, because its new name is misspelled or has been removed since.
-inline bool has_idle_rename(const Conversion& migration) {
-    for (const SchemaEdit& edit : migration.edits)
-        if (!edit.to.empty() && !has_field(migration.from.text, edit.from)) return true;
-    return false;
-}
-
 // Whether `shape` has the field that gave up the name `path` in one of the `earlier` renames, not its next bearer.
 inline bool has_first_bearer(const std::string& shape, const std::string& path, std::span<const SchemaEdit> earlier) {
     for (const SchemaEdit& edit : earlier)
@@ -46,6 +39,22 @@ inline bool has_first_bearer(const std::string& shape, const std::string& path, 
 
 // Such a migration returns whatever the next one takes, and takes that type with the edits undone. The two have the
 // same encoding, so translating a row to the parameter type does all the work.
+KVILT_DECL void derive_edited_type(Conversion& migration, const codec::SchemaWithDefaults& next) {
+    migration.from = migration.to = next;
+    migration.convert = [](Bytes row, std::string& result, void*) {
+        result.append(row);
+        return Result<void>();
+    };
+    for (std::size_t position = migration.edits.size(); position-- > 0;) {
+        const SchemaEdit& edit = migration.edits[position];
+        // A name can be reused several times.
+        std::string marked = last_component(edit.from) + Conversion::reused_name_mark;
+        while (migration.from.text.contains(marked)) marked += Conversion::reused_name_mark;
+        rename_in(migration.from.text, edit.from, marked);
+        rename_in(migration.from.text, edit.to, last_component(edit.from));
+    }
+}
+
 inline void derive_edited_types(Declaration& program) {
     std::vector<SchemaEdit> renames; // of later migrations, newest first
     const codec::SchemaWithDefaults* next = &program.type;
@@ -61,22 +70,14 @@ inline void derive_edited_types(Declaration& program) {
                     *edit = {};
             continue;
         }
-        migration.from = migration.to = *next;
-        migration.convert = [](Bytes row, std::string& result, void*) {
-            result.append(row);
-            return Result<void>();
-        };
-        for (std::size_t position = migration.edits.size(); position-- > 0;) {
-            const SchemaEdit& edit = migration.edits[position];
-            rename_in(migration.from.text, edit.from, last_component(edit.from) + Conversion::reused_name_mark);
-            if (rename_in(migration.from.text, edit.to, last_component(edit.from))) renames.push_back(edit);
-        }
+        derive_edited_type(migration, *next);
+        for (std::size_t position = migration.edits.size(); position-- > 0;)
+            if (!migration.edits[position].to.empty()) renames.push_back(migration.edits[position]);
     }
 }
 
-inline std::string next_migration(const Declaration& program, const std::string& edits) {
-    return "pass kvilt::migration<" + std::to_string(program.migration + 1) + ">(" + edits + ") to open()" +
-           (program.assign_stages != nullptr ? ", once migrate() has made the unnumbered function unnecessary" : "");
+inline std::string next_migration(const std::string& edits) {
+    return "add kvilt::migration<N>(" + edits + ") with a new number N";
 }
 
 inline std::unexpected<Error> refuse_edit(std::string why) {
@@ -103,228 +104,207 @@ inline Result<void> check_enum(const std::string& where, const Enumerators& reco
                        type.name + "> = \"" + then->name + "\";");
 }
 
-// Returns how much a new field looks like `gone`, which was a field of `owner`. 0 means not at all.
-inline int likeness(const codec::SchemaPart& gone, const codec::SchemaNode* owner, const Place& added) {
-    const std::string old(gone.text);
-    const std::string_view now = added.part.text;
-    const bool has_moved =
-        added.part.name == gone.name || field_paths(old).contains('.' + std::string(added.part.name));
-    if (added.owner != owner) return has_moved;
-    if (old == now) return 3;
-    if (fit_of(old, now) != Fit::unreadable) return 2;
-    const auto is_quantity = [](const codec::SchemaPart& part) {
-        using Kind = codec::SchemaNode::Kind;
-        const Kind kind = (part.type->kind == Kind::optional ? part.type->parts[0] : part).type->kind;
-        return kind >= Kind::integer && kind <= Kind::time;
-    };
-    return has_moved || fit_of(now, old) != Fit::unreadable || (is_quantity(gone) && is_quantity(added.part));
-}
-
-// Turns both `zip_code` and `zipCode` into "_zip_code_".
-inline std::string words_of(std::string_view name) {
-    std::string words = "_";
-    bool follows_lower = false;
-    for (const char c : name) {
-        const bool is_upper = c >= 'A' && c <= 'Z';
-        if (is_upper && follows_lower) words += '_';
-        words += is_upper ? static_cast<char>(c - 'A' + 'a') : c;
-        follows_lower = c >= 'a' && c <= 'z';
+// Checks the enums of a type whose Place::recorded is set. With `is_renumbered`, only those in the primary key.
+inline Result<void> check_enums(const Outline& type, const Declaration& program, bool is_renumbered) {
+    for (const Place& place : type.places) {
+        if (place.declared == nullptr) continue;
+        const std::string top = place.path.substr(0, place.path.find('.'));
+        const bool is_key = program.kind == "table" && field_paths(program.key).contains('.' + top);
+        if (!is_key && is_renumbered) continue;
+        KVILT_TRY(check_enum(place.path.empty() ? "the value" : "field `" + place.path + "`", place.recorded,
+                             *place.declared, is_key ? "" : next_migration("kvilt::renumbered()")));
     }
-    return words + '_';
+    return {};
 }
 
-inline bool are_related_names(std::string_view a, std::string_view b) {
-    return words_of(a).contains(words_of(b)) || words_of(b).contains(words_of(a));
+// ---- removed fields
+
+// The paths of the fields that only one of two schemas has.
+struct FieldChanges {
+    FieldChanges(const std::string& older, const std::string& newer) {
+        auto then = Outline::of(older);
+        auto now = Outline::of(newer);
+        if (!then || !now) return;
+        for (const auto& [from, to] : codec::SchemaResolver::match(then->tree, now->tree)) {
+            const std::string& outer = now->find(to)->path;
+            for (const codec::SchemaPart& part : from->parts)
+                if (now->field(to, part.name) == nullptr)
+                    removed.push_back((outer.empty() ? outer : outer + '.') + std::string(part.name));
+            for (const codec::SchemaPart& part : to->parts)
+                if (then->field(from, part.name) == nullptr) added.push_back(now->field(to, part.name)->path);
+        }
+    }
+
+    std::string advice(const std::string& path) const {
+        const std::string name = removed.size() == 1 && added.size() == 1 ? added[0] : "its new name";
+        return "to keep its values, " + next_migration("kvilt::renamed(\"" + path + "\", \"" + name + "\")") +
+               ", or a migration function if it has moved or changed its type; to erase them, use kvilt::dropped(\"" +
+               path + "\") instead";
+    }
+
+    std::vector<std::string> removed;
+    std::vector<std::string> added;
+};
+
+// A type that only lacks fields may belong to a rollback, and preserves them. One that also has new fields cannot be
+// told from a rename.
+inline Result<void> check_row_type(const CatalogueEntry& stored, const Declaration& program, bool is_guest) {
+    if (stored.find_schema(program.type.text, program.migration) != stored.schemas.size()) return {};
+    Result<void> checked;
+    for (const CatalogueSchema& schema : stored.schemas) {
+        if (schema.migration != program.migration || schema.stage() != stored.stage()) continue;
+        const FieldChanges changes(schema.shape, program.type.text);
+        if (is_guest && changes.added.empty()) return {};
+        if (!changes.removed.empty() && !changes.added.empty())
+            checked = refuse_edit("field `" + changes.removed[0] + "` is gone and `" + changes.added[0] +
+                                  "` is new: " + changes.advice(changes.removed[0]) +
+                                  "; a program that needs only some fields can call open_existing()");
+    }
+    return checked;
 }
 
-// Ignores short words, such as "is" and "at".
-inline bool share_word(std::string_view a, std::string_view b) {
-    const std::string words = words_of(a);
-    for (std::size_t at = 0, end = 0; (end = words.find('_', at + 1)) != std::string::npos; at = end)
-        if (end - at > 3 && words_of(b).contains(words.substr(at, end - at + 1))) return true;
-    return false;
-}
-
-// Whether `added` is declared where `gone`, an element of from.parts, used to be.
-inline bool takes_place(const codec::SchemaNode& from, const codec::SchemaPart& gone, const Place& added) {
-    const auto position = static_cast<std::size_t>(&gone - from.parts.data());
-    KVILT_ASSERT(position < from.parts.size());
-    if (position == 0 || added.position == 0) return position == added.position;
-    return from.parts[position - 1].name == added.owner->parts[added.position - 1].name;
-}
-
-// Weighs the types, names and positions of two fields. 0 means that nothing suggests a rename.
-inline int evidence(const codec::SchemaNode& from, const codec::SchemaPart& gone, const codec::SchemaNode* owner,
-                    const Place& added, bool was_removed) {
-    const int like = likeness(gone, owner, added);
-    if (added.owner != owner) return was_removed ? 0 : 2 * like;
-    if (are_related_names(gone.name, added.part.name)) return 8 + like;
-    const bool is_in_place = takes_place(from, gone, added);
-    if (is_in_place && share_word(gone.name, added.part.name)) return 8 + like;
-    return like == 0 || was_removed ? 0 : 2 * like + is_in_place;
-}
-
-// Compares one type that the program reads with the values that reach it. The type is the row type, or the parameter
-// type of a conversion.
-class EditChecker {
+// Compares one type that the program reads with the values that reach it. The type is the parameter type of the
+// migration at `position`, or the row type if that is past the last one.
+class InputChecker {
 public:
-    EditChecker(const CatalogueEntry& entry, const Declaration& program, Stage stage, Outline type)
-        : entry_(entry), program_(program), stage_(stage), type_(std::move(type)) {}
+    InputChecker(const CatalogueEntry& entry, const Declaration& program, std::size_t position)
+        : entry_(entry), program_(program), rest_(program.conversions.begin() + position, program.conversions.end()),
+          type_(rest_.empty() ? program.type : rest_[0].from) {}
 
-    // Looks at the recorded schemas, newest first. Once it has passed one that the type merely extends, the missing
-    // fields were removed on their own, and it takes stronger evidence to suspect a rename. That does not apply with
-    // `doubts`, or if the schema lacks older fields that the type has: it then belongs to a tool or another branch.
-    Result<void> check_fields(const CatalogueEntry& stored, bool doubts) {
-        const std::string_view text = type_.tree.root().text;
-        if (stored.find_schema(text, stage_.first) != stored.schemas.size()) return {};
-        for (std::size_t n = 0; n < stored.schemas.size(); ++n)
-            if (entry_.schemas[n].stage() == stage_) known_.merge(fields_in(stored.schemas[n].shape));
-        bool was_removed = false;
-        for (std::size_t n = stored.schemas.size(); n-- > 0;) {
-            const CatalogueSchema& schema = entry_.schemas[n];
-            if (schema.stage() != stage_ || schema.state == SchemaState::retired) continue;
-            if (fit_of(schema.shape, text) != Fit::lossless)
-                KVILT_TRY(check_fields(schema.shape, was_removed));
-            else
-                was_removed |= !doubts && fields_in(schema.shape).size() == known_.size();
-        }
-        return {};
+    Result<void> check_fields(const std::string& shape) const {
+        if (shape == type_.text || !is_tagged(shape)) return {};
+        const FieldChanges changes(shape, type_.text);
+        for (const std::string& path : changes.removed)
+            if (std::string newest = path; !is_dropped(newest))
+                return refuse("field `" + path + "` is gone", shape, changes.advice(newest));
+        KVILT_TRY_ASSIGN(from, Outline::of(shape));
+        KVILT_TRY_ASSIGN(to, Outline::of(type_.text));
+        const auto translation = codec::SchemaResolver().resolve(from.tree, to.tree);
+        if (translation) return {};
+        return refuse(translation.error().subject, shape, next_migration("a function from the old type"));
     }
 
-    Result<void> check_fields(const std::string& shape, bool was_removed = false) {
-        KVILT_TRY_ASSIGN(older, Outline::of(shape));
-        known_.merge(fields_in(shape));
-        std::string renames;
-        std::string drops;
-        std::string changes;
-        bool needs_function = false;
-        for (const auto& [from, to] : codec::SchemaResolver::match(older.tree, type_.tree)) {
-            const std::string& outer = type_.find(to)->path;
-            for (const codec::SchemaPart& gone : from->parts) {
-                const std::string path = (outer.empty() ? outer : outer + '.') + std::string(gone.name);
-                if (type_.field(to, gone.name) != nullptr || program_.drops(path, stage_.first)) continue;
-                const Place* const successor = successor_of(*from, gone, to, was_removed);
-                if (successor == nullptr) continue;
-                known_.insert(successor->path);
-                std::string added = successor->path;
-                std::erase(added, Conversion::reused_name_mark);
-                if (added == path)
-                    return refuse_edit("the renames would erase the field `" + path +
-                                       "`: check their spelling and order, and swap two names by way of a third");
-                KVILT_TRY(check_later_renames(path, successor->path));
-                needs_function |= successor->owner != to || fit_of(gone.text, successor->part.text) == Fit::unreadable;
-                const std::string comma = drops.empty() ? "" : ", ";
-                changes += comma + "field `" + path + "` is gone and `" + added + "` is new";
-                renames += comma + "kvilt::renamed(\"" + path + "\", \"" + added + "\")";
-                drops += comma + "kvilt::dropped(\"" + path + "\")";
-            }
-        }
-        if (changes.empty()) return {};
-        if (needs_function) renames = "a function from the old type, which is " + shape;
-        return refuse_edit(changes + ": to keep the stored values, " + next_migration(program_, renames) +
-                           "; to erase them, " + next_migration(program_, drops));
-    }
-
-    // Checks the results of `producer`, or the stored rows if it is null.
-    Result<void> check_enumerators(const Conversion* producer) {
-        producer != nullptr ? type_.recall_enumerators(*producer) : type_.recall_enumerators(entry_, stage_);
-        for (const Place& place : type_.places) {
-            if (place.declared == nullptr) continue;
-            const std::string top = place.path.substr(0, place.path.find('.'));
-            const bool is_key = program_.kind == "table" && field_paths(program_.key).contains('.' + top);
-            if (!is_key && is_renumbered_later()) continue;
-            KVILT_TRY(check_enum(place.path.empty() ? "the value" : "field `" + place.path + "`", place.recorded,
-                                 *place.declared, is_key ? "" : next_migration(program_, "kvilt::renumbered()")));
-        }
+    // Checks the results of `producer`, or the stored rows of `stage` if it is null.
+    Result<void> check_enumerators(Stage stage, const Conversion* producer) const {
+        if (type_.enums.empty()) return {};
+        KVILT_TRY_ASSIGN(type, Outline::of(type_.text, &type_.enums));
+        producer != nullptr ? type.recall_enumerators(*producer) : type.recall_enumerators(entry_, stage);
+        bool is_renumbered = false;
+        for (const Conversion& migration : rest_)
+            for (const SchemaEdit& edit : migration.edits) is_renumbered |= edit.from.empty() && rest_[0].user.empty();
+        if (const auto same = check_enums(type, program_, is_renumbered); !same)
+            return refuse_edit(same.error().subject + old_type_advice());
+        for (const Place& place : type.places)
+            if (place.declared != nullptr && find_conflict(place.recorded, *place.declared).recorded != nullptr)
+                KVILT_TRY(check_none_removed(place, stage));
         return {};
     }
 
 private:
-    // Whether a migration that these values have yet to pass renumbers them.
-    bool is_renumbered_later() const {
-        for (const Conversion& migration : program_.conversions)
-            for (const SchemaEdit& edit : migration.edits)
-                if (migration.number > stage_.first && edit.from.empty() && edit.to.empty()) return true;
+    // Whether an edit drops the field before any function could use it. Applies the renames to `path`.
+    bool is_dropped(std::string& path) const {
+        for (const Conversion& migration : rest_) {
+            if (migration.edits.empty() && (has_field(migration.from.text, path) || has_field(migration.to.text, path)))
+                return false;
+            for (const SchemaEdit& edit : migration.edits) {
+                if (!(path + '.').starts_with(edit.from + '.')) continue;
+                if (edit.to.empty()) return true;
+                path = edit.to + path.substr(edit.from.size());
+            }
+        }
         return false;
     }
 
-    // If a pending migration renames one of the two fields, it has a wrong name, and another migration would not help.
-    Result<void> check_later_renames(const std::string& gone, const std::string& added) const {
-        for (const Conversion& migration : program_.conversions)
-            for (const SchemaEdit& edit : migration.edits)
-                if (migration.number > stage_.first && !edit.to.empty() &&
-                    (edit.from == gone || edit.from == added || edit.to == gone))
-                    return refuse_edit("field `" + gone + "` is gone, but migration " +
-                                       std::to_string(migration.number) + " renames `" + edit.from + "` to `" +
-                                       edit.to +
-                                       "`: check the spelling and order of these names; if the type changes too, write "
-                                       "a migration function");
+    // Renumbering fails for a row with a removed enumerator. If the newest rows may still have it, so may older stores.
+    Result<void> check_none_removed(const Place& place, Stage stage) const {
+        if (entry_.stage().first != program_.migration) return {};
+        KVILT_TRY_ASSIGN(newest, Outline::of(program_.type.text));
+        newest.recall_enumerators(entry_, entry_.stage());
+        for (const codec::Enumerator& then : place.recorded) {
+            const std::string_view name = place.declared->current_name(then.name);
+            bool is_lost = false;
+            for (const Place& now : newest.places)
+                for (const codec::Enumerator& one : now.recorded)
+                    is_lost |= one.name == name && now.path == program_.edited_path(place.path, stage.first);
+            for (const codec::Enumerator& one : place.declared->enumerators) is_lost &= one.name != name;
+            if (is_lost)
+                return refuse_edit("older stores need the enumerator `" + then.name +
+                                   "` to be renumbered: keep it, or " + next_migration("a function that replaces it"));
+        }
         return {};
     }
 
-    // Returns the paths of the type's fields that `shape` has too.
-    std::set<std::string> fields_in(const std::string& shape) {
-        std::set<std::string> paths;
-        const auto older = codec::SchemaTree::parse(shape);
-        if (!older) return paths;
-        for (const auto& [from, to] : codec::SchemaResolver::match(*older, type_.tree))
-            for (const codec::SchemaPart& part : from->parts)
-                if (const Place* const field = type_.field(to, part.name)) paths.insert(field->path);
-        return paths;
+    std::string old_type_advice() const {
+        if (rest_.empty()) return {};
+        const Conversion& next = rest_[0];
+        const std::string number = std::to_string(next.order);
+        if (!next.edits.empty()) return "; also check the spelling and order of the edits in migration " + number;
+        return "; migration " + number + (next.user.empty() ? " must take" : " of " + next.user + " must use") +
+               " the type that the rows had at that point, so give it a copy of that type";
     }
 
-    const Place* successor_of(const codec::SchemaNode& from, const codec::SchemaPart& gone,
-                              const codec::SchemaNode* owner, bool was_removed) const {
-        const Place* best = nullptr;
-        int best_likeness = 0;
-        for (const Place& place : type_.places) {
-            if (place.owner == nullptr || known_.contains(place.path)) continue;
-            const int like = evidence(from, gone, owner, place, was_removed);
-            if (like > best_likeness) best = &place;
-            best_likeness = std::max(best_likeness, like);
-        }
-        return best;
+    std::unexpected<Error> refuse(const std::string& what, const std::string& shape, const std::string& cure) const {
+        return refuse_edit(what + " when " + shape + " is read as " + type_.text + old_type_advice() + "; " + cure);
     }
 
     const CatalogueEntry& entry_;
     const Declaration& program_;
-    Stage stage_;
-    Outline type_;
-    std::set<std::string> known_{}; // the paths of the type's fields that are not new
+    std::span<const Conversion> rest_; // the migrations that the values have yet to pass
+    const codec::SchemaWithDefaults& type_;
 };
 
-// Returns the newest stage that `conversion` takes rows from.
-inline Stage stage_before(const CatalogueEntry& entry, const Conversion& conversion) {
-    Stage stage{conversion.number == 0 ? 0 : conversion.number - 1, 0};
-    for (const CatalogueSchema& schema : entry.schemas)
-        if (schema.migration == stage.first && (conversion.number != 0 || schema.shape == conversion.from.text))
-            stage = std::max(stage, schema.stage());
-    return stage;
+// Returns the position of the first conversion that rows of entry.schemas[schema] must pass.
+inline std::size_t first_conversion(const CatalogueEntry& entry, std::size_t schema, const Declaration& program) {
+    const std::uint32_t applied = program.applied_to(entry, entry.schemas[schema]);
+    for (std::size_t n = 0; n < program.conversions.size(); ++n) {
+        const Conversion& next = program.conversions[n];
+        if (next.number > applied) return n;
+        if (next.user.empty() || next.number < applied) continue;
+        for (const CatalogueDefault& note : entry.defaults)
+            if (note.field == used_note && note.migration == next.order && schema < coding::Reader(note.value).varint())
+                return n;
+    }
+    return program.conversions.size();
 }
 
-// Checks the parameter type of the conversion at `position`, or the row type if that is past the last one.
-inline Result<void> check_type(const CatalogueEntry& stored, const CatalogueEntry& declared, const Declaration& program,
-                               std::size_t position) {
-    const bool is_row_type = position == program.conversions.size();
-    const codec::SchemaWithDefaults& type = is_row_type ? program.type : program.conversions[position].from;
-    const Stage stage = is_row_type ? declared.stage() : stage_before(declared, program.conversions[position]);
-    bool has_rows = false;
-    bool has_earlier_rows = false;
-    for (const CatalogueSchema& schema : declared.schemas) {
-        has_rows |= schema.state != SchemaState::retired && schema.stage() == stage;
-        has_earlier_rows |= schema.state != SchemaState::retired && schema.migration < stage.first;
-    }
-    if (!has_rows && !has_earlier_rows) return {};
-    KVILT_TRY_ASSIGN(outline, Outline::of(type.text, &type.enums));
-    EditChecker checker(declared, program, stage, std::move(outline));
+// Whether older stores may have rows of this retired schema, and the program has the migrations for them.
+inline bool may_recur(const CatalogueEntry& entry, const CatalogueSchema& schema) {
+    for (const CatalogueDefault& note : entry.defaults)
+        if (note.field == draft_note && note.migration == schema.migration && note.shape == schema.shape) return false;
+    for (const CatalogueSchema& other : entry.schemas)
+        if (schema.migration == 0 && schema.conversion < other.conversion) return false;
+    return true;
+}
+
+// Checks the inputs of the pending migrations. With `audits`, also those of the applied ones.
+inline Result<void> check_inputs(const CatalogueEntry& stored, const Declaration& program, bool audits) {
     const std::uint32_t applied = stored.stage().first;
-    if (is_row_type || program.conversions[position].number > applied)
-        KVILT_TRY(checker.check_fields(stored, !is_row_type && has_idle_rename(program.conversions[position])));
-    if (has_rows) KVILT_TRY(checker.check_enumerators(nullptr));
-    if (!has_earlier_rows || position == 0) return {};
-    const Conversion& producer = program.conversions[position - 1];
-    if (producer.number > applied) KVILT_TRY(checker.check_fields(producer.to.text));
-    return checker.check_enumerators(&producer);
+    std::size_t first_needed = program.conversions.size();
+    for (std::size_t n = 0; n < stored.schemas.size(); ++n) {
+        const CatalogueSchema& schema = stored.schemas[n];
+        const std::size_t position = first_conversion(stored, n, program);
+        const bool is_current = position == program.conversions.size() && schema.migration == program.migration;
+        if (is_current || schema.migration < program.placeholder) continue;
+        const bool has_rows = schema.state != SchemaState::retired;
+        const bool is_checked = (has_rows && schema.stage() == stored.stage()) || (audits && may_recur(stored, schema));
+        const InputChecker checker(stored, program, position);
+        if (is_checked) KVILT_TRY(checker.check_fields(schema.shape));
+        if (is_checked || has_rows) KVILT_TRY(checker.check_enumerators(schema.stage(), nullptr));
+        if (has_rows) first_needed = std::min(first_needed, position);
+    }
+    for (std::size_t n = audits ? 0 : first_needed; n < program.conversions.size(); ++n) {
+        const Conversion& producer = program.conversions[n];
+        const InputChecker checker(stored, program, n + 1);
+        Result<void> fits;
+        if (audits || producer.number > applied) fits = checker.check_fields(producer.to.text);
+        if (fits) fits = checker.check_enumerators({producer.number, 0}, &producer);
+        if (!fits)
+            return refuse_edit(
+                "after migration " + std::to_string(producer.order) +
+                (producer.user.empty() ? ", which must return" : " of " + producer.user + ", which must use") +
+                " the type of its own time, " + fits.error().subject);
+    }
+    return {};
 }
 
 // ---- the identity of a migration
@@ -382,16 +362,47 @@ inline Result<void> check_migration(const CatalogueEntry& stored, const Conversi
     for (const CatalogueDefault& note : stored.defaults) {
         if (note.field != migration_note || note.migration != own.migration || is_same_migration(stored, note, own))
             continue;
-        const std::string number = std::to_string(own.migration);
+        const std::string number = std::to_string(migration.order);
         return refuse_edit("migration " + number + " was applied as " + describe(note) + ", but is now " +
                            describe(own) + ": restore it or replace it with kvilt::migration<" + number +
-                           ">(), and pass any new migration as kvilt::migration<" +
-                           std::to_string(stored.stage().first + 1) + ">");
+                           ">(), and give any new migration a new number");
+    }
+    return {};
+}
+
+// The store must have applied exactly those of the program's migrations that are not above its stage.
+inline Result<void> check_numbers(const CatalogueEntry& stored, const Declaration& program) {
+    const CatalogueDefault* const first_note = stored.find_note(consecutive_note);
+    const std::uint32_t consecutive = first_note != nullptr ? first_note->migration : stored.stage().first;
+    const auto check_kept = [&](std::uint64_t number) -> Result<void> {
+        for (const Conversion& migration : program.conversions)
+            if (migration.number == number) return {};
+        if (number <= program.placeholder) return {};
+        const std::string text = std::to_string(number);
+        return refuse_edit("migration " + text +
+                           " has been applied, but this program lacks it: restore it, pass kvilt::migration<" + text +
+                           ">() in its place, or append .formerly(" + text + ") if it has a new number");
+    };
+    for (std::uint64_t number = program.placeholder; number <= consecutive; ++number) KVILT_TRY(check_kept(number));
+    for (const CatalogueDefault& note : stored.defaults)
+        if (note.field == migration_note || note.field == placeholder_note) KVILT_TRY(check_kept(note.migration));
+    for (const Conversion& migration : program.conversions) {
+        bool is_late = migration.number > consecutive && migration.number < stored.stage().first;
+        for (const CatalogueDefault& note : stored.defaults)
+            is_late &= !(note.field == migration_note && note.migration == migration.number) &&
+                       !(note.field == placeholder_note && note.migration >= migration.number);
+        if (is_late)
+            return refuse_edit("migration " + std::to_string(migration.order) +
+                               " is new, but a later one has been applied: give it the highest number");
     }
     return {};
 }
 
 inline Result<void> check_migrations(const CatalogueEntry& stored, const Declaration& program) {
+    if (program.is_misnumbered)
+        return failure(Errc::invalid_argument, "open",
+                       "the numbers in formerly() must ascend from 1, and must not exceed the new numbers");
+    KVILT_TRY(check_numbers(stored, program));
     for (const Conversion& migration : program.conversions) {
         for (const SchemaEdit& edit : migration.edits)
             if (!edit.to.empty() &&
@@ -406,16 +417,13 @@ inline Result<void> check_migrations(const CatalogueEntry& stored, const Declara
     return {};
 }
 
-KVILT_DECL void complete_migrations(Declaration& program) {
-    derive_edited_types(program);
-    program.check_migrations = check_migrations;
-}
-
 KVILT_DECL Result<void> check_edits(const CatalogueEntry& stored, const CatalogueEntry& declared,
                                     const Declaration& program) {
     KVILT_ASSERT(declared.schemas.size() >= stored.schemas.size() && declared.stage().first == program.migration);
     if (program.check_migrations != nullptr) KVILT_TRY(program.check_migrations(stored, program));
-    for (std::size_t n = 0; n <= program.conversions.size(); ++n) KVILT_TRY(check_type(stored, declared, program, n));
+    KVILT_TRY_ASSIGN(type, Outline::of(program.type.text, &program.type.enums));
+    type.recall_enumerators(declared, declared.stage());
+    KVILT_TRY(check_enums(type, program, false));
     for (const KeyEnums& key : program.key_enums)
         for (std::size_t n = 0; n < key.enums.size(); ++n)
             KVILT_TRY(check_enum(key.index.empty() ? "the key" : "the index " + key.index,
@@ -470,13 +478,11 @@ inline bool is_dropped(const CatalogueIndex& index, const Declaration& program, 
 
 KVILT_DECL bool discard_dropped_indexes(const CatalogueEntry& stored, CatalogueEntry& declared,
                                         const Declaration& program) {
-    const std::size_t before = declared.indexes.size();
-    for (std::size_t n = before; n-- > 0;) {
-        if (!is_dropped(declared.indexes[n], program, stored.stage().first)) continue;
-        declared.garbage.push_back(declared.indexes[n].number);
-        declared.indexes.erase(declared.indexes.begin() + static_cast<std::ptrdiff_t>(n));
-    }
-    return declared.indexes.size() != before;
+    for (const CatalogueIndex& index : declared.indexes)
+        if (index.unique && is_dropped(index, program, stored.stage().first))
+            declared.add_note({program.migration, unique_note, index.members, "dropped"});
+    return declared.discard_indexes(
+        [&](const CatalogueIndex& index) { return is_dropped(index, program, stored.stage().first); });
 }
 
 // Whether a program with this type used the collection before any program had the field.
@@ -544,15 +550,47 @@ KVILT_DECL Result<void> check_unique_indexes(const CatalogueEntry& stored, const
         const IndexNames names(index, program, stored.stage().first);
         const std::string drop = "pass kvilt::dropped_index({" + names.list + "}) to open()";
         if (const std::string field = is_kept ? colliding_field(declared, index, program) : ""; !field.empty())
-            return refuse_edit(
-                "this program lacks the field `" + field + "`, so its new rows would collide in the unique index " +
-                index.members + ": to keep the field's values, as in a rollback, " + drop +
-                "; to erase them for good, " + next_migration(program, "kvilt::dropped(\"" + field + "\")"));
+            return refuse_edit("this program lacks the field `" + field +
+                               "`, so its new rows would collide in the unique index " + index.members +
+                               ": to keep the field's values, as in a rollback, " + drop +
+                               "; to erase them for good, " + next_migration("kvilt::dropped(\"" + field + "\")"));
         if (const char* const obstacle = obstacle_of(index, names, is_kept, program))
             return refuse_edit(obstacle + (" the unique index " + index.members) +
                                ": to keep the constraint, declare its kvilt::UniqueIndex; to give it up, " + drop);
     }
     return {};
+}
+
+// Older stores still have the unique indexes that a migration or dropped_index() has removed from this one.
+inline Result<void> check_former_indexes(const CatalogueEntry& stored, const Declaration& program) {
+    for (const CatalogueDefault& note : stored.defaults) {
+        if (note.field != unique_note || note.migration < program.placeholder) continue;
+        const CatalogueIndex index{note.shape, true};
+        if (note.migration == program.migration && (note.value.empty() || stored.find_index(index) != nullptr))
+            continue;
+        const IndexNames names(index, program, note.migration);
+        if (!is_dropped(index, program, note.migration) && obstacle_of(index, names, false, program) != nullptr)
+            return refuse_edit("older stores still have the unique index " + note.shape +
+                               ": declare it, or pass kvilt::dropped_index({" + names.list + "}) to open()");
+    }
+    return {};
+}
+
+KVILT_DECL void complete_migrations(Declaration& program) {
+    derive_edited_types(program);
+    program.check_migrations = check_migrations;
+    program.check_inputs = check_inputs;
+}
+
+KVILT_DECL Result<void> check_history(const CatalogueEntry& stored, const CatalogueEntry& declared,
+                                      const Declaration& program, bool is_guest) {
+    KVILT_TRY(check_row_type(stored, program, is_guest));
+    if (!is_guest) KVILT_TRY(check_former_indexes(stored, program));
+    if (program.check_inputs == nullptr) return {};
+    // What kvilt 0.22 or earlier has accepted stays valid until the type changes.
+    const bool audits = declared.schemas.size() != stored.schemas.size() ||
+                        stored.find_note(consecutive_note) != nullptr || stored.find_note(used_note) != nullptr;
+    return program.check_inputs(stored, program, audits && !is_guest);
 }
 
 KVILT_DECL bool record_notes(const Catalogue& catalogue, StoredEntry& stored, const Declaration& program) {

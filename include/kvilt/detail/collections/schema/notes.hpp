@@ -18,13 +18,6 @@
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
-// The values of CatalogueDefault::field that mark a note. No field has such a name.
-inline constexpr std::string_view defaults_note = "#defaults";
-inline constexpr std::string_view enumerators_note = "#enumerators";
-inline constexpr std::string_view key_enumerators_note = "#key";
-inline constexpr std::string_view migration_note = "#migration";
-inline constexpr std::string_view sequence_note = "#sequence";
-
 using Enumerators = detail::LeanVector<codec::Enumerator>;
 
 // One part of a schema, at any depth.

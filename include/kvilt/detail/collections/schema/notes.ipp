@@ -123,17 +123,12 @@ KVILT_DECL void Outline::recall_enumerators(const Conversion& producer) {
 KVILT_DECL EnumConflict find_conflict(const Enumerators& recorded, const codec::EnumType& declared) {
     EnumConflict conflict;
     for (const codec::Enumerator& now : declared.enumerators) {
-        if (has_enumerator(recorded, now)) continue;
-        const codec::Enumerator* displaced = nullptr;
-        bool is_renamed = false;
         for (const codec::Enumerator& then : recorded) {
+            if (then == now) break; // the rest was recorded by newer programs, which have been checked against this one
             const std::string_view name = declared.current_name(then.name);
             if (name == now.name && then.number != now.number) return {&then, &now};
-            if (name.empty() || then.number != now.number) continue;
-            is_renamed |= name == now.name;
-            displaced = &then;
+            if (!name.empty() && name != now.name && then.number == now.number) conflict = {&then, &now};
         }
-        if (displaced != nullptr && !is_renamed) conflict = {displaced, &now};
     }
     return conflict;
 }
@@ -269,7 +264,8 @@ inline void note_enumerators(CatalogueDefault& note, const CatalogueEntry& entry
 }
 
 // A migration may pass the numbers of removed enumerators through, so they stay reserved in the stage that it begins.
-inline void note_removed_enumerators(CatalogueDefault& note, const CatalogueEntry& entry, Outline& own) {
+inline void note_removed_enumerators(CatalogueDefault& note, const CatalogueEntry& entry, const Declaration& program,
+                                     Outline& own) {
     const Stage stage = entry.stage();
     Stage previous{};
     for (const CatalogueSchema& schema : entry.schemas)
@@ -280,6 +276,7 @@ inline void note_removed_enumerators(CatalogueDefault& note, const CatalogueEntr
     for (std::size_t n = 0; n < own.places.size(); ++n) {
         const Place& place = own.places[n];
         if (place.declared == nullptr || find_conflict(place.recorded, *place.declared).recorded != nullptr) continue;
+        if (program.edited_path(place.path, previous.first) != place.path) continue; // its name has been reused
         codec::EnumType removed;
         for (const codec::Enumerator& then : place.recorded) {
             bool is_removed = !place.declared->current_name(then.name).empty();
@@ -303,9 +300,7 @@ KVILT_DECL CatalogueDefault note_for(const Conversion& migration) {
 }
 
 KVILT_DECL bool has_sequence_note(const CatalogueEntry& entry) noexcept {
-    for (const CatalogueDefault& note : entry.defaults)
-        if (note.field == sequence_note) return true;
-    return false;
+    return entry.find_note(sequence_note) != nullptr;
 }
 
 KVILT_DECL Result<void> add_notes(CatalogueEntry& entry, const Declaration& program) {
@@ -325,7 +320,7 @@ KVILT_DECL Result<void> add_notes(CatalogueEntry& entry, const Declaration& prog
     CatalogueDefault names{program.migration, std::string(enumerators_note), program.type.text};
     for (std::size_t n = 0; n < own.places.size(); ++n)
         if (own.places[n].declared != nullptr) note_enumerators(names, entry, n, *own.places[n].declared);
-    note_removed_enumerators(names, entry, own);
+    note_removed_enumerators(names, entry, program, own);
     add(names);
 
     for (const KeyEnums& key : program.key_enums) {
@@ -334,7 +329,7 @@ KVILT_DECL Result<void> add_notes(CatalogueEntry& entry, const Declaration& prog
         add(note);
     }
     for (const Conversion& migration : program.conversions) {
-        bool is_new = migration.number != 0;
+        bool is_new = true;
         for (const CatalogueDefault& note : entry.defaults)
             is_new &= note.field != migration_note || note.migration != migration.number;
         if (is_new) entry.defaults.push_back(note_for(migration));

@@ -13,18 +13,12 @@
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
 class Drafts;
-struct IndexEntry;
 class Opener;
 class UpgradeTransaction;
 
 // The upgrade steps that visit rows, implemented in upgrade.hpp and rewrite_rows.hpp. A step is null if the store does
 // not support it, or if the program can never need it and so should not pay for its code.
 struct RowWork {
-    // Sets entries[n] to the row's entries in the program's index n, whose key prefix is prefixes[n]. `row` is encoded
-    // by ValueCodec, and `row_key` excludes the table prefix.
-    using EntriesOf = Result<void> (*)(Bytes row, Bytes row_key, const std::string* prefixes,
-                                       std::vector<IndexEntry>* entries);
-
     detail::AnyBackend* backend = nullptr;
     EntriesOf entries_of = nullptr;
     Result<void> (*upgrade)(const Catalogue&, std::span<Opener>) = nullptr;
@@ -33,29 +27,23 @@ struct RowWork {
     Result<const CatalogueIndex*> (*find_stale_index)(const RowWork&, const Definition&, const Declaration&) = nullptr;
     // Set if a migration takes a transaction. `store` is the store's own backend. The caller owns the result.
     UpgradeTransaction* (*begin)(void* store, Drafts&) = nullptr;
+    Result<void> (*check_order)(std::span<Opener>) = nullptr;
+    Result<void> (*run_in_order)(std::span<Opener>, const RowWork&, UpgradeTransaction*& begun) = nullptr;
     void* store = nullptr;
 };
 
 // The arguments and the result of open_declared() for one collection.
 struct Opening {
     Declaration program;
-    bool creates = true; // otherwise, a missing collection is Errc::not_found
+    bool creates = true;   // otherwise, a missing collection is Errc::not_found
+    bool is_joint = false; // it is an argument of upgrade()
     RowWork work{};
     std::shared_ptr<const Collection> opened{};
 };
 
-// Converts a row during an upgrade. A numbered migration runs under the rules of a transact() callback, so it cannot
-// write to a collection of `store` in a way that would outlast a failed upgrade.
-KVILT_DECL Result<std::string> migrate_row(const void* store, const Definition& table, const Declaration& program,
-                                           Bytes stored, void* transaction);
-
 // Erases the keys of dropped collections and indexes, and of cancelled upgrades. Numbers are never reused, so this may
 // run at any time and more than once.
 KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry stored, const RowWork& work);
-
-// If the program has an unnumbered conversion that has not been applied yet, splits the newest stage into the schemas
-// that need the conversion and those that do not.
-KVILT_DECL Result<void> assign_stages(CatalogueEntry& entry, const Declaration& program);
 
 // Opens the collections, and changes either all of them or none. Several collections need RowWork::upgrade.
 // It must not be marked cold: g++ would then optimize for size all of the caller's code that follows Map::open().

@@ -15,80 +15,11 @@
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
 KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry stored, const RowWork& work) {
-    if (stored.entry.garbage.empty()) return {};
+    if (stored.entry.garbage.empty() || stored.required.to_write != 0) return {};
     for (const std::uint64_t number : stored.entry.garbage) KVILT_TRY(work.erase(work, number));
     CatalogueEntry clean = stored.entry;
     clean.garbage.clear();
     KVILT_TRY(catalogue.replace(stored, std::move(clean)));
-    return {};
-}
-
-KVILT_DECL Result<std::string> migrate_row(const void* store, const Definition& table, const Declaration& program,
-                                           Bytes stored, void* transaction) {
-    if (!table.is_tagged) return std::string(stored);
-    if (program.migration == 0) return table.history->upgrade(stored);
-    const detail::HookDeferral deferral;
-    const detail::RunningTransaction running(store);
-    Result<std::string> row = table.history->upgrade(stored, transaction);
-    // If the function has ignored a refused write, publishing would erase the only copy of what it meant to move.
-    if (row && running.has_refused()) return detail::RunningTransaction::bypasses(detail::Access::write);
-    return row;
-}
-
-// Returns true if rows of the schema at `position` still need one of the unnumbered `functions`, and false if they have
-// already been converted. Fails with Errc::incompatible if that is ambiguous.
-inline Result<bool> precedes(const CatalogueEntry& entry, std::size_t position,
-                             const detail::LeanVector<const Conversion*>& functions, const std::string& present) {
-    const CatalogueSchema& schema = entry.schemas[position];
-    const Fit as_present = fit_of(schema.shape, present);
-    Fit as_any = Fit::unreadable;
-    // The best fit between `schema` and any function argument type that the catalogue recorded before it.
-    Fit as_earlier = Fit::unreadable;
-    Fit as_later = Fit::unreadable;
-    for (const Conversion* function : functions) {
-        if (function->from.text == schema.shape) return true;
-        const Fit fit = fit_of(schema.shape, function->from.text);
-        const std::size_t recorded = entry.find_schema(function->from.text, 0);
-        as_any = std::max(as_any, fit);
-        if (recorded == entry.schemas.size()) continue;
-        Fit& best = recorded < position ? as_earlier : as_later;
-        best = std::max(best, fit);
-    }
-    if (as_any == Fit::unreadable) return false;
-    if (as_present == Fit::unreadable) return true;
-    const bool fits_present = as_present == Fit::lossless;
-    if (as_later == Fit::lossless || (as_later == Fit::lossy && !fits_present)) return true;
-    // Handle a schema that was recorded after the function's argument type. If kvilt 0.6.0 recorded it and it fits the
-    // current type, its rows may already have been converted.
-    if (as_earlier == Fit::lossless && !(schema.imported && fits_present)) return true;
-    if (as_earlier == Fit::lossy && schema.imported && fits_present) return false;
-    if (schema.state == SchemaState::retired) return true;
-    return failure(
-        Errc::incompatible, "open",
-        "cannot tell whether rows of type " + schema.shape +
-            " need the conversion function: add a function that takes exactly this type, or use kvilt::migration<N>()");
-}
-
-KVILT_DECL Result<void> assign_stages(CatalogueEntry& entry, const Declaration& program) {
-    const Stage newest = entry.stage();
-    detail::LeanVector<const Conversion*> fresh;
-    for (const Conversion& function : program.conversions) {
-        const std::size_t recorded = entry.find_schema(function.from.text, 0);
-        if (recorded == entry.schemas.size() || entry.schemas[recorded].stage() == newest) fresh.push_back(&function);
-    }
-    if (fresh.empty()) return {};
-    for (std::size_t n = 0; n < entry.schemas.size(); ++n) {
-        CatalogueSchema& schema = entry.schemas[n];
-        if (schema.stage() != newest) continue;
-        KVILT_TRY_ASSIGN(stays, schema.shape == program.type.text ? Result<bool>(false)
-                                                                  : precedes(entry, n, fresh, program.type.text));
-        if (!stays) ++schema.conversion;
-    }
-    // Add the functions' argument types to the catalogue, even if no row has those types. This tells later programs
-    // that the functions have been applied.
-    for (const Conversion* function : fresh)
-        if (entry.find_schema(function->from.text, 0) == entry.schemas.size())
-            entry.schemas.push_back({function->from.text, 0, newest.second, SchemaState::retired});
     return {};
 }
 
@@ -121,7 +52,8 @@ class Opener {
 public:
     Opener(Catalogue catalogue, Opening& opening)
         : catalogue_(std::move(catalogue)), program_(std::make_shared<const Declaration>(std::move(opening.program))),
-          signature_(program_->signature()), work_(opening.work), creates_(opening.creates) {}
+          signature_(program_->signature()), work_(opening.work), creates_(opening.creates),
+          is_joint_(opening.is_joint) {}
 
     // Each round validates all collections, and then makes one change.
     [[KVILT_COLD]] friend Result<void> open_all(std::span<Opener> all) {
@@ -132,6 +64,8 @@ public:
             for (const Opener& one : all)
                 if (rounds == 0) KVILT_TRY(one.check_computed_entries());
             if (lock_all(all)) continue;
+            for (const Opener& one : all) KVILT_TRY(one.check_users(all));
+            if (const RowWork* const work = ordered_work(all)) KVILT_TRY(work->check_order(all));
             const Result<bool> done = advance_all(all);
             if (done == false) continue;
             if (done) return {};
@@ -150,6 +84,18 @@ public:
 private:
     template <class Backend>
     friend class Upgrade;
+    template <class Backend>
+    friend class MigrationOrder;
+
+    // Returns the steps of a collection with a migration that takes a transaction, if there is one.
+    friend const RowWork* ordered_work(std::span<Opener> all) noexcept {
+        for (const Opener& one : all)
+            if (one.work_.begin != nullptr) return &one.work_;
+        return nullptr;
+    }
+
+    // Whether the program only attaches to the collection, and so need not be able to upgrade older stores.
+    bool is_guest() const { return !creates_ || catalogue_.is_replica() == true || catalogue_.is_read_only(); }
 
     bool exists() const noexcept { return !stored_.entry.kind.empty(); }
     bool must_build() const noexcept { return migrates_ || !has_indexes_; }
@@ -167,6 +113,7 @@ private:
     // Whether the collection can be used although the store refuses the remaining work. If the entry has to change
     // before the program may write, Collection::writable() tries again.
     bool opens_despite(const Error& error) const noexcept {
+        if (stored_.required.to_write != 0) return exists() && !must_build();
         if (!exists() || !has_indexes_ || (error != Errc::full && error != Errc::read_only)) return false;
         if (drops_indexes_ && error == Errc::full) return false;
         if (!migrates_ && target_.stage() == stored_.entry.stage()) return true;
@@ -187,6 +134,21 @@ private:
                           "a migration cannot take a transaction in a remote store: write to the other collections "
                           "before or after open()"});
         return check_computed_keys();
+    }
+
+    // A store that has skipped releases must run the migrations that use this collection before its later ones.
+    Result<void> check_users(std::span<const Opener> all) const {
+        for (const CatalogueDefault& note : stored_.entry.defaults) {
+            bool is_missing = note.field == used_note && !note.value.empty() && (is_joint_ || migrates_);
+            for (const Opener& other : all) is_missing &= other.program_->name != note.shape;
+            if (!is_missing) continue;
+            KVILT_TRY_ASSIGN(user, catalogue_.find(note.shape));
+            if (user.entry.find_note(used_note) != nullptr && (migrates_ || !is_guest()))
+                return named({Errc::incompatible, 0, "",
+                              "migration " + std::to_string(note.migration) + " of " + note.shape +
+                                  " uses it: pass both to the same kvilt::upgrade()"});
+        }
+        return {};
     }
 
     // The catalogue knows a function only by its name and version, so two such indexes would mix their entries.
@@ -220,6 +182,9 @@ private:
     Result<CatalogueEntry> plan(const CatalogueEntry& entry) {
         auto target = declare(entry, *program_);
         if (!target) return named(target.error());
+        Result<void> is_sound = check_history(entry, *target, *program_, false);
+        if (!is_sound && is_guest()) is_sound = check_history(entry, *target, *program_, true);
+        if (!is_sound) return named(is_sound.error());
         auto history = SchemaHistory::open(*target, program_);
         if (!history) return named(history.error());
         drops_indexes_ = discard_dropped_indexes(entry, *target, *program_);
@@ -267,8 +232,7 @@ private:
             has_indexes_ &= found != nullptr && found->state == IndexState::readable;
         }
         const bool is_published = base.upgrader.empty() && base.staging != 0 && base.stage() == target_.stage();
-        migrates_ = work_.move_staged != nullptr && history_->has_earlier_stages() && !is_published &&
-                    (program.migration != 0 || !program.indexes.empty() || !base.indexes.empty());
+        migrates_ = work_.move_staged != nullptr && history_->has_earlier_stages() && !is_published;
         // An upgrade with the same signature may have had different migration functions, or its entry may be corrupt.
         joins_ = !base.upgrader.empty() && must_build() && lists_indexes && migrates_ == (base.staging != 0);
         stands_by_ = program.is_shared && !stored_.entry.upgrader.empty() && !must_build() && target_ == base;
@@ -325,8 +289,10 @@ private:
     friend Result<bool> advance_all(std::span<Opener> all) {
         bool changes = false;
         for (const Opener& one : all) changes |= one.must_build() || one.target_ != one.stored_.entry;
+        for (const Opener& one : all)
+            if (changes) KVILT_TRY(one.stored_.required.check_write(one.program_->name));
         for (Opener& one : all) {
-            KVILT_TRY_ASSIGN(was_clean, one.clean_up(changes));
+            KVILT_TRY_ASSIGN(was_clean, one.clean_up());
             if (!was_clean) return false;
             if (one.drops_indexes_) KVILT_TRY(one.use(true));
         }
@@ -342,18 +308,14 @@ private:
         return !changes;
     }
 
-    // Deals with one leftover of earlier upgrades and releases. Returns true if there was none.
-    Result<bool> clean_up(bool changes) {
-        constexpr std::size_t legacy_bytes_max = 4'096; // above this, decoding the list on every open() is too slow
-        if (!exists() || stands_by_) return true;
+    // Deals with one leftover of earlier upgrades. Returns true if there was none.
+    Result<bool> clean_up() {
+        if (!exists() || stands_by_ || stored_.required.to_write != 0) return true;
         const CatalogueEntry& entry = stored_.entry;
-        const bool is_legacy = stored_.key == map_catalogue_key;
-        if (must_build() || !target_.garbage.empty() || !entry.upgrader.empty() || entry.staging != 0 || is_legacy)
+        if (must_build() || !target_.garbage.empty() || !entry.upgrader.empty() || entry.staging != 0)
             if (const auto allowed = catalogue_.check_not_replica(); !allowed) return named(allowed.error());
         if (joins_) return true;
-        if (is_legacy && (changes || stored_.bytes->size() > legacy_bytes_max) && !std::exchange(has_imported_, true))
-            static_cast<void>(catalogue_.import_legacy_list()); // a full or read-only store can still be opened
-        else if (!entry.upgrader.empty())
+        if (!entry.upgrader.empty())
             KVILT_TRY(displace_upgrade());
         else if (!entry.garbage.empty() && work_.erase != nullptr &&
                  std::exchange(erased_, entry.garbage.back()) != entry.garbage.back())
@@ -453,6 +415,7 @@ private:
     std::string signature_;
     RowWork work_;
     bool creates_;
+    bool is_joint_;
 
     // The results of load().
     StoredEntry stored_{};
@@ -468,8 +431,9 @@ private:
     std::uint64_t locked_number_ = 0;
     CollectionUse use_{};
     CollectionUse exclusive_{};
-    bool has_imported_ = false;
     bool has_begun_ = false;
+    Stage staged_{};       // the stage to which MigrationOrder has brought the rows
+    bool is_used_ = false; // the transaction of the upgrade may have changed them
     std::uint64_t lease_us_ = catalogue_.in_use()->pace().lease_us;
     std::uint64_t erased_ = 0; // the last garbage number that this call has tried to erase
 };

@@ -31,11 +31,8 @@ Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased
         if (!target.entry.kind.empty())
             return failure(Errc::exists, "rename",
                            "the store already has a " + target.entry.kind + " " + target.entry.name);
-        if (!source.bytes || source.key == map_catalogue_key) { // first move a kvilt 0.6.0 entry to its own key
-            KVILT_TRY(catalogue.replace(source, source.entry));
-            return false;
-        }
-        KVILT_TRY_ASSIGN(ready, catalogue.prepare(target));
+        KVILT_TRY(catalogue.prepare(source));
+        KVILT_TRY(catalogue.prepare(target));
         KVILT_TRY(catalogue.make_durable());
         CatalogueEntry moved = source.entry;
         moved.name = to;
@@ -45,7 +42,7 @@ Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased
         left.garbage = target.entry.garbage;
         RowCommit<Backend> commit(backend, source.key);
         KVILT_TRY(commit.read());
-        if (!ready || commit.stored() != *source.bytes) return false;
+        if (commit.stored() != *source.bytes) return false;
         commit.expect(target.key, target.bytes);
         commit.put(source.key, ValueBytes<CatalogueEntry>(left));
         commit.put(target.key, ValueBytes<CatalogueEntry>(moved));
@@ -86,7 +83,11 @@ KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, 
                 return failure(Errc::locked, "drop",
                                entry.name + " is open in this process: first destroy the other handles to this map or "
                                             "table, and any batches that use them");
-            KVILT_TRY(catalogue.import_legacy_list());
+            if (entry.find_note(used_note) != nullptr && !catalogue.in_use()->was_opened(entry.number))
+                return failure(Errc::incompatible, "drop",
+                               "a store that skips releases still needs " + entry.name +
+                                   " for a migration: pass it to kvilt::upgrade() first, and drop it afterwards");
+            KVILT_TRY(stored.required.check_write(name));
             KVILT_TRY(catalogue.change_root([&](CatalogueRoot& root) { root.dropping.push_back(entry.name); }));
             CatalogueEntry left = vacated(entry);
             left.garbage.push_back(entry.number);

@@ -6,6 +6,7 @@
 #include <kvilt/detail/collections/schema/notes.hpp>
 #include <kvilt/detail/collections/schema/row_fields.hpp>
 #include <kvilt/detail/core/containers/lean_vector.hpp>
+#include <kvilt/detail/core/event_hook.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 
 #include <functional>
@@ -62,7 +63,7 @@ public:
 
     // Whether some rows may have fields that the program lacks.
     bool has_unknown_fields() const noexcept { return has_unknown_fields_; }
-    // Whether some rows may still need a conversion function.
+    // Whether some rows may still need a migration.
     bool has_earlier_stages() const noexcept { return has_earlier_stages_; }
     // Whether rows that use entry.schemas[schema] can be rewritten as the program's type without loss.
     bool supersedes(std::size_t schema) const noexcept {
@@ -108,9 +109,7 @@ public:
                                    "that migration as a function without the transaction parameter");
             converted.clear();
             converted.reserve(value.capacity());
-            std::optional<detail::RunningConversion> running; // an upgrade's transaction already allows reads
-            if (transaction == nullptr) running.emplace(nullptr);
-            KVILT_TRY(route->conversion->convert(value, converted, transaction));
+            KVILT_TRY(convert(*route->conversion, value, converted, transaction));
             body = Bytes(converted).substr(tag_bytes);
             route = &onward_[static_cast<std::size_t>(route->conversion - program_->conversions.data())];
         }
@@ -165,6 +164,17 @@ private:
         return failure(Errc::incompatible, "open", std::move(why));
     }
 
+    // A function runs under the rules of a transact() callback. A direct write would outlast a failed upgrade, and a
+    // direct read would depend on which releases the store has skipped.
+    Result<void> convert(const Conversion& migration, Bytes value, std::string& result, void* transaction) const {
+        if (!migration.edits.empty()) return migration.convert(value, result, nullptr);
+        const detail::HookDeferral deferral;
+        const detail::RunningTransaction running(program_->store);
+        KVILT_TRY(migration.convert(value, result, transaction));
+        if (running.has_refused()) return detail::RunningTransaction::bypasses(detail::Access::write);
+        return {};
+    }
+
     std::unexpected<Error> untranslatable(const Route& route, Bytes body) const {
         coding::Reader from(body);
         if (ValueWalker(from).walk(route.source.root()) && from.done())
@@ -195,8 +205,11 @@ private:
             const Bytes header = stored.substr(0, stored.size() - row->body.size());
             auto cached = merged_.find(header);
             if (cached == merged_.end())
-                cached = merged_.emplace(header, route_from(entry_.schemas[schema], std::string(row->shape))).first;
-            route = &cached->second;
+                cached =
+                    merged_
+                        .emplace(header, Known{row->tag, route_from(entry_.schemas[schema], std::string(row->shape))})
+                        .first;
+            route = &cached->second.route;
         }
         if (*route) return Located{*row, &**route};
         return failure(row->shape.empty() ? Errc::history_unavailable : route->error().code, "decode row",
@@ -211,7 +224,7 @@ private:
             const auto now = extract_field({&known_[own_].route->source.root(), converted}, member.name);
             if (old && now && old->value != now->value && old->part->text == now->part->text)
                 return failure(Errc::invalid_argument, "convert row",
-                               entry_.name + ": the conversion function changed the primary key field `" +
+                               entry_.name + ": the migration changed the primary key field `" +
                                    std::string(member.name) +
                                    "`: leave it unchanged, or copy the rows into another table");
         }
@@ -228,8 +241,7 @@ private:
         KVILT_TRY_ASSIGN(own, translation_target(entry_, entry_.schemas[own_].stage(), program_->type));
         own_target_ = std::move(own.tree);
         for (const Conversion& conversion : program_->conversions) {
-            CatalogueSchema result = entry_.schemas[own_];
-            if (conversion.number != 0) result = {.migration = conversion.number};
+            const CatalogueSchema result{.migration = conversion.number};
             KVILT_TRY_ASSIGN(route, route_from(result, conversion.to.text, &conversion));
             onward_.push_back(std::move(route));
         }
@@ -247,7 +259,7 @@ private:
             if (schema.state != SchemaState::retired) {
                 if (!route) return std::unexpected(std::move(route).error());
                 has_unknown_fields_ |= route->lossy;
-                has_earlier_stages_ |= route->conversion != nullptr;
+                has_earlier_stages_ |= schema.stage() < entry_.schemas[own_].stage();
             }
             known_.push_back({tag, std::move(route)});
         }
@@ -261,7 +273,7 @@ private:
         KVILT_TRY_ASSIGN(source, codec::SchemaTree::parse(shape));
         KVILT_TRY_ASSIGN(conversion, conversion_for(schema));
         const codec::SchemaWithDefaults& type = conversion == nullptr ? program_->type : conversion->from;
-        const bool is_direct = conversion == nullptr && producer == nullptr;
+        const bool is_direct = schema.stage() == entry_.schemas[own_].stage() && producer == nullptr;
         KVILT_TRY_ASSIGN(target,
                          is_direct ? Result<Outline>() : translation_target(entry_, schema.stage(), type, producer));
         codec::SchemaResolver resolver;
@@ -269,67 +281,26 @@ private:
         if (!translation)
             return refuse(translation.error().subject +
                           ": open it with a migration function from the old type, which is " + shape);
-        if (conversion != nullptr && resolver.drops_fields()) KVILT_TRY(check_nothing_bypasses(*conversion, shape));
         return Route{std::move(source), std::move(*translation),
                      conversion == nullptr ? tag_of(type.text) : conversion->tag, conversion,
                      conversion == nullptr && resolver.drops_fields()};
     }
 
-    // Fails if converting rows of schema `shape` would lose a field that is still needed. That happens if the
-    // conversion function's argument type lacks a stored field, although the function's result type or the program's
-    // type has it. The function never sees the stored value in that case, which is almost certainly a mistake.
-    Result<void> check_nothing_bypasses(const Conversion& conversion, const std::string& shape) const {
-        std::set<std::string> passed;
-        for (std::string path : field_paths(conversion.from.text)) {
-            std::erase(path, Conversion::reused_name_mark);
-            passed.insert(std::move(path));
-        }
-        auto wanted = field_paths(conversion.to.text);
-        wanted.merge(field_paths(program_->type.text));
-        for (const std::string& path : field_paths(shape))
-            if (!passed.contains(path) && wanted.contains(path) &&
-                (conversion.edits.empty() || !program_->drops(path.substr(1), conversion.number - 1)))
-                return refuse("its rows have the field `" + path.substr(1) + "`, which would be lost because the " +
-                              "conversion function takes " + conversion.from.text +
-                              ": add that field to the argument type, keeping the existing fields");
-        return {};
-    }
-
-    // Returns nullptr if the schema is in the program's own stage.
+    // Returns nullptr if rows of this schema need no further migration.
     Result<const Conversion*> conversion_for(const CatalogueSchema& schema) const {
-        if (schema.stage() == entry_.schemas[own_].stage()) return nullptr;
-        if (program_->migration == 0) return unnumbered_for(schema);
-        for (const Conversion& conversion : program_->conversions) {
-            if (conversion.number != schema.migration + 1) continue;
-            for (const CatalogueSchema& other : entry_.schemas) {
-                const bool takes_other = other.shape == conversion.from.text && other.stage() < schema.stage();
-                if (other.migration == schema.migration && (takes_other || schema.stage() < other.stage()))
-                    return refuse("migration 1 must start from the result of the unnumbered function that was used "
-                                  "before: keep that function until migrate() has succeeded");
-            }
-            return &conversion;
-        }
-        return refuse("rows of type " + schema.shape + " still need migration " + std::to_string(schema.migration + 1) +
-                      ": pass it to open()");
-    }
-
-    // Chooses the unnumbered conversion function for rows of `schema`. The first choice is a function that takes
-    // exactly this schema, the second is one that takes a later schema of the same stage, and the last is any function
-    // that fits.
-    Result<const Conversion*> unnumbered_for(const CatalogueSchema& schema) const {
-        const std::size_t count = entry_.schemas.size();
-        const std::size_t first = entry_.find_schema(schema.shape, 0);
-        for (std::size_t n = first; n < first + count; ++n) {
-            const CatalogueSchema& other = entry_.schemas[n % count];
-            if (other.stage() != schema.stage()) continue;
-            const Fit fit = fit_of(schema.shape, other.shape);
-            for (const Conversion& conversion : program_->conversions)
-                if (conversion.from.text == other.shape && fit >= (n < count ? Fit::lossy : Fit::lossless))
-                    return &conversion;
-        }
-        return refuse("rows of type " + schema.shape +
-                      " still need the conversion function that an earlier open() was given: pass a function that "
-                      "takes this type");
+        const std::uint32_t applied = program_->applied_to(entry_, schema);
+        if (applied < program_->placeholder)
+            return refuse("rows of type " + schema.shape + " still need migration " +
+                          std::to_string(program_->placeholder_order) + ": pass it to open()");
+        for (const CatalogueSchema& other : entry_.schemas)
+            if (schema.migration == 0 && schema.conversion < other.conversion &&
+                program_->applied_to(entry_, other) == applied)
+                return refuse("rows of type " + schema.shape +
+                              " still need the unnumbered function that an earlier open() was given: pass it as the "
+                              "collection's first kvilt::migration<N>(), with the same parameter type");
+        for (const Conversion& conversion : program_->conversions)
+            if (conversion.number > applied) return &conversion;
+        return nullptr;
     }
 
     CatalogueEntry entry_{};
@@ -342,7 +313,7 @@ private:
     bool has_unknown_fields_ = false;
     bool has_earlier_stages_ = false;
     mutable std::mutex mutex_{};
-    mutable std::map<std::string, Result<Route>, std::less<>> merged_{}; // keyed by the header of a merged row
+    mutable std::map<std::string, Known, std::less<>> merged_{}; // keyed by the header of a merged row
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::collections

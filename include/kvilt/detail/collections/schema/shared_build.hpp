@@ -151,7 +151,8 @@ private:
     }
 
     Result<RowPuts> plan_row(const ScannedRow& row) const {
-        auto migrated = migrate_row(backend_.identity(), table_, program_, row.stored.value, nullptr);
+        auto migrated =
+            table_.is_tagged ? table_.history->upgrade(row.stored.value) : Result<std::string>(row.stored.value);
         if (!migrated) return failed_conversion(table_.entry, row.key, std::move(migrated).error());
         std::vector<std::vector<IndexEntry>> entries(indexes_.size());
         if (!entries.empty()) KVILT_TRY(entries_of_(*migrated, row.key, prefixes_.data(), entries.data()));
@@ -211,7 +212,7 @@ private:
 
     const Catalogue& catalogue_;
     Backend backend_;
-    RowWork::EntriesOf entries_of_;
+    EntriesOf entries_of_;
     const Definition& table_;
     const Declaration& program_;
     std::string rows_;

@@ -11,10 +11,7 @@
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
-// Returns the name, key, row type and indexes of a map or table type.
-using Describe = Result<Declaration> (*)(std::string_view name);
-
-// The collections of a running upgrade, as they will be once it is published.
+// The collections that the running migration uses, as they are at its place in the order.
 class Drafts {
 public:
     virtual Result<std::shared_ptr<const Collection>> find(std::string_view name, Describe describe) = 0;
@@ -28,6 +25,7 @@ class UpgradeTransaction {
 public:
     virtual ~UpgradeTransaction() = default;
     virtual void* handle() noexcept = 0; // a Transaction<S>
+    virtual detail::AnyBackend& backend() noexcept = 0;
     // Commits the transaction together with `entries`. Returns false if `condition` does not hold.
     virtual Result<bool> commit(const Batch& entries, const AllEqual& condition) = 0;
 };
@@ -41,6 +39,7 @@ public:
     }
 
     void* handle() noexcept override { return &transaction_; }
+    detail::AnyBackend& backend() noexcept override { return erased_; }
 
     Result<bool> commit(const Batch& entries, const AllEqual& condition) override {
         KVILT_TRY_ASSIGN(unchanged, state_.backend.commit(entries, condition, {}));
@@ -60,11 +59,18 @@ private:
 
     detail::TransactionState<typename BackendOf<S>::Transaction> state_;
     Transaction<S> transaction_{state_};
+    decltype(collections::erase_type(state_.backend)) erased_ = collections::erase_type(state_.backend);
 };
 
 // Implements RowWork::upgrade. rewrite_rows.hpp explains why this is a template.
 template <class Backend = RowBackend>
 Result<void> run_upgrade(const Catalogue& catalogue, std::span<Opener> collections);
+
+// Implement RowWork::check_order and RowWork::run_in_order. The caller owns `begun`, even after a failure.
+template <class Backend = RowBackend>
+Result<void> check_migration_order(std::span<Opener> collections);
+template <class Backend = RowBackend>
+Result<void> run_migrations_in_order(std::span<Opener> collections, const RowWork& work, UpgradeTransaction*& begun);
 
 } // namespace kvilt::inline KVILT_ABI::detail::collections
 

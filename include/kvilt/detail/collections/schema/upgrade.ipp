@@ -9,9 +9,299 @@
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
-inline std::unexpected<Error> unusable_draft(std::string_view name, const char* why) {
-    return failure(Errc::invalid_argument, "use collection", std::string(name) + why);
-}
+// The order of migrations
+//
+// A migration without a transaction sees only its own row, so it can be postponed until another one uses the
+// collection. This class runs the migrations that take a transaction, called steps, by ascending number.
+//
+// Invariants:
+//   1. Before a step, each collection that it uses is brought to a draft: the state in which a release with the used
+//      type and the earlier migrations would have left it. Each migration still runs once per row.
+//   2. The rows of a draft are those that the transaction sees. As after publishing, a row from an earlier stage stands
+//      for its staged form. Every pass replaces the staged forms, which are read without the transaction's snapshot.
+//   3. A new collection has no entry that could list garbage, so all of its keys are in the transaction. So are the
+//      indexes that only a draft has, because the snapshot would hide them.
+//   4. check() needs no rows, and also covers the applied steps. It treats each used type as a migration that changes
+//      nothing, so that check_history() proves that the type fits its place.
+template <class Backend>
+class MigrationOrder final : Drafts {
+public:
+    explicit MigrationOrder(std::span<Opener> collections) {
+        for (Opener& one : collections) members_.push_back({&one, *one.program_});
+        for (Member& member : members_)
+            for (const Conversion& migration : member.opener->program_->conversions) {
+                if (!migration.takes_transaction) continue;
+                steps_.push_back({&member, &migration});
+                for (std::size_t n = steps_.size() - 1; n > 0 && steps_[n - 1].migration->order > migration.order; --n)
+                    std::swap(steps_[n - 1], steps_[n]);
+            }
+    }
+
+    Result<void> check() {
+        for (const Step& step : steps_) {
+            for (const Step& other : steps_) // they may share plain keys
+                if (other.owner != step.owner) KVILT_TRY(check_pair(step, other));
+            for (const UsedCollection& used : step.migration->uses) KVILT_TRY(add_use(step, used));
+        }
+        for (Member& member : members_) {
+            const Opener& one = *member.opener;
+            if (member.chain.conversions.size() == one.program_->conversions.size()) continue;
+            const Result<void> fits = steps_[0].owner->chain.check_inputs(member.entry, member.chain, true);
+            if (!fits) return one.named(fits.error());
+        }
+        return {};
+    }
+
+    Result<void> run(const RowWork& work, UpgradeTransaction*& begun) {
+        KVILT_TRY(check());
+        for (const Step& step : steps_) {
+            Member& owner = *step.owner;
+            if (step.is_applied() || (!owner.opener->exists() && !owner.has_draft)) continue;
+            if (begun == nullptr) {
+                for (const char* kind : {"map", "table"}) KVILT_TRY(check_other_calls(step, kind));
+                transaction_ = begun = work.begin(work.store, *this);
+            }
+            for (const UsedCollection& used : step.migration->uses) KVILT_TRY(open_draft(step, used));
+            Declaration result = *owner.opener->program_;
+            result.type = step.migration->to;
+            KVILT_TRY(advance(owner, as_of(std::move(result), owner, step.migration->order)));
+            owner.entry.add_note({step.migration->order, used_note});
+            for (Member& member : members_) member.draft = nullptr;
+        }
+        for (Member& member : members_)
+            if (member.has_draft) KVILT_TRY(finish(member));
+        return {};
+    }
+
+private:
+    struct Member {
+        Opener* opener;
+        Declaration chain;                            // the program's migrations and the used types, in order
+        CatalogueEntry entry = opener->stored_.entry; // of the newest draft, with the indexes that are valid for it
+        bool has_draft = false;
+        std::shared_ptr<const Collection> draft{}; // set while a step uses the collection
+        Describe described_by = nullptr;
+    };
+    struct Step {
+        Member* owner;
+        const Conversion* migration;
+
+        bool is_applied() const noexcept { return migration->number <= owner->opener->stored_.entry.stage().first; }
+        bool is_pending() const noexcept { return owner->opener->exists() && !is_applied(); }
+        std::string name() const {
+            return "migration " + std::to_string(migration->order) + " of " + owner->chain.name;
+        }
+    };
+    using Program = std::shared_ptr<const Declaration>;
+
+    std::unexpected<Error> refuse(const Step& step, const std::string& why) {
+        return failure(Errc::incompatible, "upgrade", step.name() + why);
+    }
+
+    Member* member_named(std::string_view name) {
+        for (Member& member : members_)
+            if (member.chain.name == name) return &member;
+        return nullptr;
+    }
+
+    // ---- checking
+
+    Result<void> check_pair(const Step& a, const Step& b) {
+        if (a.migration->order > b.migration->order) return check_pair(b, a);
+        const std::string cure = ": number the migrations of all collections in the order of their release, and append "
+                                 ".formerly(old number) to any that stores have applied under another number";
+        if (a.migration->order == b.migration->order) return refuse(a, " has the same number as " + b.name() + cure);
+        if (a.is_pending() && b.is_applied()) return refuse(a, " is new, but " + b.name() + " has been applied" + cure);
+        return {};
+    }
+
+    // The steps of two calls would run in the order of the calls. Equal numbers are taken for the same step, which a
+    // program applies to one set of collections after another.
+    Result<void> check_other_calls(const Step& step, std::string_view kind) {
+        const Catalogue& catalogue = step.owner->opener->catalogue_;
+        KVILT_TRY_ASSIGN(names, catalogue.names(kind));
+        for (const std::string& name : names) {
+            if (member_named(name) != nullptr) continue;
+            KVILT_TRY_ASSIGN(other, catalogue.find(name));
+            for (const CatalogueDefault& note : other.entry.defaults) {
+                bool is_foreign = note.field == used_note && note.value.empty();
+                for (const Step& own : steps_) is_foreign &= own.migration->order != note.migration;
+                for (const Member& member : members_) is_foreign &= member.chain.placeholder_order < note.migration;
+                if (is_foreign)
+                    return refuse(step, " takes a transaction, as one of " + name +
+                                            " does: pass both collections to the same kvilt::upgrade()");
+            }
+        }
+        return {};
+    }
+
+    Result<void> add_use(const Step& step, const UsedCollection& used) {
+        Member* const member = member_named(used.name);
+        const std::uint32_t order = step.migration->order;
+        if (member == step.owner) return refuse(step, " cannot use its own collection");
+        if (member == nullptr && step.is_applied() && step.owner->opener->is_guest()) return {};
+        if (member == nullptr)
+            return refuse(step, " uses " + used.name +
+                                    ": pass both to the same kvilt::upgrade(), or call open_existing() after it");
+        Declaration& chain = member->chain;
+        KVILT_TRY_ASSIGN(wanted, used.describe(used.name));
+        if (wanted.kind != chain.kind || wanted.key != chain.key ||
+            (wanted.type.text != chain.type.text && !(is_tagged(wanted.type.text) && is_tagged(chain.type.text))))
+            return refuse(step, " uses " + used.name + " with a type that it cannot have had");
+        if (chain.placeholder_order >= order)
+            return refuse(step, " uses " + used.name + " before its placeholder: make it a placeholder too");
+        for (const Conversion& other : member->opener->program_->conversions)
+            KVILT_TRY(check_pair(step, {member, &other}));
+        for (const Conversion& other : chain.conversions)
+            if (other.order == order) return refuse(step, " lists " + used.name + " twice");
+
+        detail::LeanVector<Conversion>& all = chain.conversions;
+        std::size_t n = all.size();
+        all.push_back({.from = wanted.type, .to = wanted.type, .order = order, .user = step.owner->chain.name});
+        for (; n > 0 && all[n - 1].order > order; --n) std::swap(all[n - 1], all[n]);
+        all[n].number = n == 0 ? chain.placeholder : all[n - 1].number;
+        for (; n > 0 && !all[n - 1].edits.empty(); --n) derive_edited_type(all[n - 1], all[n].from);
+        if (step.is_pending()) note_use(*member, step);
+        return {};
+    }
+
+    // The schemas that are recorded later cannot reach the step.
+    void note_use(Member& member, const Step& step) {
+        CatalogueDefault note{step.migration->order, used_note, step.owner->chain.name};
+        coding::append_varint(note.value, member.opener->stored_.entry.schemas.size());
+        member.entry.add_note(note);
+    }
+
+    // ---- running
+
+    // Gives `program` the collection's migrations up to `order`.
+    Program as_of(Declaration program, const Member& member, std::uint32_t order) {
+        program.is_draft = program.maintains_indexes = true;
+        program.store = member.chain.store;
+        program.migration = program.placeholder = member.chain.placeholder;
+        program.conversions.clear();
+        for (const Conversion& migration : member.chain.conversions)
+            if (migration.user.empty() && migration.order <= order)
+                program.add_migration(migration, migration.number, migration.order);
+        return std::make_shared<const Declaration>(std::move(program));
+    }
+
+    void begin_draft(Member& member) {
+        const Opener& one = *member.opener;
+        CatalogueEntry& entry = member.entry;
+        entry.upgrader.clear();
+        erase_where(entry.indexes, [](const CatalogueIndex& index) { return index.state != IndexState::readable; });
+        entry.kind = one.target_.kind;
+        entry.number = one.target_.number;
+        entry.key = one.target_.key;
+        for (const CatalogueDefault& note : one.target_.defaults)
+            if (note.pending || note.field == unique_note) entry.add_note(note);
+    }
+
+    // Records the type of `program` in the draft's entry, and converts the rows.
+    Result<std::shared_ptr<Definition>> advance(Member& member, const Program& program) {
+        Opener& one = *member.opener;
+        if (!std::exchange(member.has_draft, true)) begin_draft(member);
+        CatalogueEntry& entry = member.entry;
+        const std::string& shape = program->type.text;
+        if (program->migration != entry.stage().first) entry.indexes.clear();
+        if (entry.find_schema(shape, program->migration) == entry.schemas.size() &&
+            one.target_.find_schema(shape, program->migration) == one.target_.schemas.size())
+            entry.add_note({program->migration, draft_note, shape});
+        KVILT_TRY_ASSIGN(declared, declare(entry, *program));
+        entry = std::move(declared);
+        KVILT_TRY(add_notes(entry, *program));
+        auto history = SchemaHistory::open(entry, program);
+        if (!history) return one.named(history.error());
+        auto table = Definition::of(one.catalogue_, stored_draft(member), *history, nullptr);
+        if (!(*history)->has_earlier_stages() || one.staged_ == entry.stage()) return table;
+        KVILT_ASSERT(one.exists() == (entry.staging != 0));
+        detail::AnyBackend* const inside = &transaction_->backend();
+        KVILT_TRY(
+            BatchedUpgrade<Backend>(one.work_, *table, one.is_used_ ? inside : nullptr, one.exists() ? nullptr : inside)
+                .stage(std::exchange(one.staged_, entry.stage()), transaction_->handle()));
+        for (CatalogueSchema& schema : entry.schemas)
+            if (!one.exists() && schema.stage() < entry.stage()) schema.state = SchemaState::retired;
+        return table;
+    }
+
+    StoredEntry stored_draft(const Member& member) {
+        StoredEntry stored = member.opener->stored_;
+        stored.entry = member.entry;
+        return stored;
+    }
+
+    Result<void> open_draft(const Step& step, const UsedCollection& used) {
+        Member& member = *member_named(used.name);
+        Opener& one = *member.opener;
+        KVILT_TRY_ASSIGN(wanted, used.describe(used.name));
+        const Program program = as_of(std::move(wanted), member, step.migration->order);
+        note_use(member, step);
+        KVILT_TRY_ASSIGN(table, advance(member, program));
+        one.is_used_ = true;
+        choose_indexes(member, *program, step.name());
+        const RowWork work{.backend = one.work_.backend, .entries_of = used.entries_of};
+        detail::AnyBackend* const inside = &transaction_->backend();
+        KVILT_TRY(BatchedUpgrade<Backend>(work, *table, inside, inside).index(*program, member.entry));
+        for (CatalogueIndex& index : member.entry.indexes) index.state = IndexState::readable;
+        member.draft =
+            std::make_shared<const Collection>(one.catalogue_, program, stored_draft(member), table->history, nullptr);
+        member.described_by = used.describe;
+        return {};
+    }
+
+    // A draft has the indexes of its type, and maintains the stored ones that will outlast the upgrade.
+    void choose_indexes(Member& member, const Declaration& program, const std::string& purpose) {
+        Opener& one = *member.opener;
+        for (CatalogueIndex& index : one.target_.indexes) // see Collection::may_disable()
+            if (!index.unique && program.lacks_code_for(index) && !one.program_->declares(index))
+                index.state = IndexState::disabled;
+        CatalogueEntry published = one.target_;
+        if (one.must_build()) publish_upgrade(published, *one.program_);
+        erase_where(member.entry.indexes, [&](const CatalogueIndex& index) {
+            const CatalogueIndex* const kept = published.find_index(index);
+            return index.state != IndexState::readable ||
+                   (!program.declares(index) && (kept == nullptr || kept->number != index.number));
+        });
+        for (CatalogueIndex index : program.indexes) {
+            if (member.entry.find_index(index) != nullptr) continue;
+            index.number =
+                derive_number(member.entry, purpose + (index.unique ? " unique " : " index ") + index.members);
+            member.entry.indexes.push_back(index);
+            one.target_.garbage.push_back(index.number);
+        }
+    }
+
+    // Hands the collection back to Upgrade, which builds the remaining indexes unless the collection is new.
+    Result<void> finish(Member& member) {
+        Opener& one = *member.opener;
+        KVILT_TRY_ASSIGN(table, advance(member, one.program_));
+        CatalogueEntry& target = one.target_;
+        target.schemas = member.entry.schemas;
+        target.defaults = member.entry.defaults;
+        one.history_ = table->history;
+        for (CatalogueIndex& index : target.indexes) {
+            const CatalogueIndex* const built = member.entry.find_index(index);
+            if (index.state != IndexState::building || built == nullptr) continue;
+            index = *built;
+            std::erase(target.garbage, index.number);
+        }
+        if (one.exists()) return {};
+        detail::AnyBackend* const inside = &transaction_->backend();
+        return BatchedUpgrade<Backend>(one.work_, *table, inside, inside).index(*one.program_, target);
+    }
+
+    Result<std::shared_ptr<const Collection>> find(std::string_view name, Describe describe) override {
+        if (Member* const member = member_named(name); member != nullptr && member->draft != nullptr)
+            if (member->described_by == describe) return member->draft;
+        return failure(Errc::invalid_argument, "use collection",
+                       std::string(name) + ": pass the same declaration to t.in() and to the migration's uses()");
+    }
+
+    detail::LeanVector<Member> members_{};
+    detail::LeanVector<Step> steps_{};
+    UpgradeTransaction* transaction_ = nullptr;
+};
 
 // Migrations and index builds
 //
@@ -19,7 +309,8 @@ inline std::unexpected<Error> unusable_draft(std::string_view name, const char* 
 //
 //   1. Begin. In the entry of each collection whose rows must be read, record an `upgrader`, add the new indexes as
 //      `building`, and assign a `staging` number if there are migrations.
-//   2. Build. Write each migrated row to the staging area, and fill the new indexes.
+//   2. Build. Run the migrations that take a transaction (see MigrationOrder). Then write each fully migrated row to
+//      the staging area, and fill the new indexes.
 //   3. Publish. Replace the entries of all collections in one commit, which includes the migrations' transaction.
 //   4. Move. Replace each original row with its staged form. Opener does this for each collection separately.
 //
@@ -37,15 +328,16 @@ inline std::unexpected<Error> unusable_draft(std::string_view name, const char* 
 //      upgrade itself.
 //   6. After step 3, a row whose tag predates the migration stands for its staged form. Every write changes that tag,
 //      so step 4 skips the row. The collection is therefore fully usable however long step 4 is delayed.
-//   7. The transaction takes its snapshot when a migration first reads, and must see the new index entries. Collections
-//      whose migrations do not take it are therefore built first. Indexes that are filled later cannot be used in it.
 template <class Backend>
-class Upgrade final : Drafts {
+class Upgrade {
 public:
     Upgrade(const Catalogue& catalogue, std::span<Opener> collections)
-        : catalogue_(catalogue), backend_(*collections.front().work_.backend) {
+        : catalogue_(catalogue), all_(collections), backend_(*collections.front().work_.backend) {
         for (Opener& one : collections) members_.push_back({one});
     }
+    Upgrade(const Upgrade&) = delete;
+    Upgrade& operator=(const Upgrade&) = delete;
+    ~Upgrade() { delete transaction_; }
 
     // Succeeds if the upgrade was published, or if the caller must reread the entries and try again.
     Result<void> run() {
@@ -70,10 +362,6 @@ private:
     struct Member {
         Opener& opener;
         bool has_begun = false;
-        bool is_built = false;
-        bool has_late_indexes = false; // see invariant 7
-        std::shared_ptr<const Collection> draft{};
-        Describe described_by = nullptr;
     };
 
     // If so, there is only one member.
@@ -97,20 +385,16 @@ private:
             KVILT_TRY_ASSIGN(is_current, begin(member));
             if (!is_current) return {};
         }
-        for (Member& member : members_)
-            if (!member.opener.needs_transaction()) KVILT_TRY(build(member));
-        for (Member& member : members_) {
-            if (member.is_built) continue;
-            const RowWork& work = member.opener.work_;
-            if (transaction_ == nullptr) transaction_.reset(work.begin(work.store, *this));
-            KVILT_TRY(build(member));
-        }
+        if (const RowWork* const work = ordered_work(all_)) KVILT_TRY(work->run_in_order(all_, *work, transaction_));
+        for (Member& member : members_) KVILT_TRY(build(member));
         return publish();
     }
 
     // Returns false if the entry has changed.
     Result<bool> begin(Member& member) {
         Opener& one = member.opener;
+        one.staged_ = {};
+        one.is_used_ = false;
         if (!one.exists()) {
             one.add_missing_indexes(one.target_, one.target_);
             return true;
@@ -160,21 +444,19 @@ private:
                 KVILT_TRY(
                     SharedBuild<Backend>(catalogue_, one.work_, *working, program, lease_key, one.lease_us_).run());
             } else {
-                void* const transaction = transaction_ != nullptr ? transaction_->handle() : nullptr;
-                KVILT_TRY_ASSIGN(has_filled, BatchedUpgrade<Backend>(one.work_, *working)
-                                                 .build(program, one.stored_.entry, one.target_, transaction));
-                member.has_late_indexes = has_filled && transaction != nullptr;
+                KVILT_TRY(
+                    BatchedUpgrade<Backend>(one.work_, *working, one.is_used_ ? &transaction_->backend() : nullptr)
+                        .build(program, one.stored_.entry, one.target_, one.staged_));
             }
         }
         if (member.has_begun || !one.exists()) publish_upgrade(one.target_, program);
-        member.is_built = true;
         return {};
     }
 
     Result<void> publish() {
         std::vector<Catalogue::Replacement> changes;
         for (Member& member : members_) {
-            KVILT_ASSERT(member.is_built && member.opener.target_.upgrader.empty());
+            KVILT_ASSERT(member.opener.target_.upgrader.empty());
             if (member.opener.target_ != member.opener.stored_.entry)
                 changes.push_back({&member.opener.stored_, member.opener.target_});
         }
@@ -190,59 +472,33 @@ private:
 
     // Returns false if an entry has changed concurrently.
     bool cancel() {
-        transaction_.reset(); // its snapshot would keep the erased keys
+        delete std::exchange(transaction_, nullptr); // its snapshot would keep the erased keys
         bool is_current = true;
         for (Member& member : members_)
             if (member.has_begun && member.opener.abandon() == false) is_current = false;
         return is_current;
     }
 
-    Result<std::shared_ptr<const Collection>> find(std::string_view name, Describe describe) override {
-        for (Member& member : members_) {
-            if (member.opener.program_->name != name) continue;
-            if (member.described_by != describe) KVILT_TRY(make_draft(member, describe));
-            return member.draft;
-        }
-        return unusable_draft(name, " is not part of this upgrade: pass its declaration to kvilt::upgrade() too");
-    }
-
-    Result<void> make_draft(Member& member, Describe describe) {
-        const Opener& one = member.opener;
-        const Declaration& program = *one.program_;
-        KVILT_TRY_ASSIGN(wanted, describe(program.name));
-        if (wanted.kind != program.kind || wanted.key != program.key || wanted.type.text != program.type.text ||
-            wanted.indexes != program.indexes)
-            return unusable_draft(program.name,
-                                  " was passed to kvilt::upgrade() with another type: use that declaration");
-        if (!member.is_built)
-            return unusable_draft(program.name,
-                                  " has not been migrated yet: a migration cannot use its own collection, and "
-                                  "must come after the collections that it uses in kvilt::upgrade()");
-        std::optional<Error> restriction;
-        if (member.has_late_indexes)
-            restriction =
-                unusable_draft(program.name, " gets new indexes and has a migration that takes a transaction, so "
-                                             "other migrations can only read it by primary key: open it without "
-                                             "those indexes in kvilt::upgrade(), and add them afterwards")
-                    .error();
-        StoredEntry future = one.stored_;
-        future.entry = one.target_;
-        auto draft = std::make_shared<Collection>(catalogue_, one.program_, future, one.history_, nullptr);
-        draft->make_draft(std::move(restriction));
-        member.draft = std::move(draft);
-        member.described_by = describe;
-        return {};
-    }
-
     const Catalogue& catalogue_;
+    std::span<Opener> all_;
     Backend backend_;
     std::vector<Member> members_{};
-    std::unique_ptr<UpgradeTransaction> transaction_{};
+    UpgradeTransaction* transaction_ = nullptr;
 };
 
 template <class Backend>
 Result<void> run_upgrade(const Catalogue& catalogue, std::span<Opener> collections) {
     return Upgrade<Backend>(catalogue, collections).run();
+}
+
+template <class Backend>
+Result<void> check_migration_order(std::span<Opener> collections) {
+    return MigrationOrder<Backend>(collections).check();
+}
+
+template <class Backend>
+Result<void> run_migrations_in_order(std::span<Opener> collections, const RowWork& work, UpgradeTransaction*& begun) {
+    return MigrationOrder<Backend>(collections).run(work, begun);
 }
 
 } // namespace kvilt::inline KVILT_ABI::detail::collections

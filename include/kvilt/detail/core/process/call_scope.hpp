@@ -15,7 +15,7 @@
 
 namespace kvilt::inline KVILT_ABI::detail {
 
-enum class ScopeKind : std::uint8_t { callback, transaction, transact_function, conversion, hook, hook_deferral };
+enum class ScopeKind : std::uint8_t { callback, transaction, transact_function, hook, hook_deferral };
 
 class ScopeEntry {
 public:

@@ -89,6 +89,7 @@ KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, cons
     if (disk_.lock == nullptr) // a full or read-only disk can still be read
         if (auto manifest = engine::Manifest::read(disk.environment, path())) disk.manifest = std::move(*manifest);
     if (disk.manifest) {
+        if (!options.read_only) KVILT_TRY(disk.manifest->state().required.check_write(path()));
         manifest_ = disk.manifest->state();
         owner_.is_substitute = manifest_->identity % 2 == 0;
     } else if (!known) {

@@ -1,0 +1,7 @@
+// expect: kvilt: give the function a number
+#include <kvilt/database.hpp>
+#include <kvilt/map.hpp>
+
+auto refused(kvilt::Database& db) {
+    return kvilt::Map<int, long>::open(db, "map", [](int old) { return 2L * old; });
+}
