@@ -170,6 +170,11 @@ public:
     /// unless your function returns an error of its own. The one exception is Errc::exists from Table::put_if_absent()
     /// or Table::update(), which you can handle and still commit.
     ///
+    /// On a Database, the view is derived from the type of `collection`, so a function that takes an `Orders`, a
+    /// `const Orders&` or, for a named view, an `Orders&` works both inside and outside transactions. Every copy stays
+    /// part of the transaction. Calls that cannot be, such as migrate() or adding to a Batch or a BulkLoad, fail with
+    /// Errc::invalid_argument and prevent the commit.
+    ///
     /// In a migration, `collection` can also be a declaration that was passed to upgrade(); see migration().
     ///
     /// @throws Exception With Errc::invalid_argument if the collection belongs to a different store, or with

@@ -166,18 +166,9 @@ public:
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
     template <class K = BracedKey>
-        requires(!detail::collections::is_transaction<S>)
     [[nodiscard]] WriteResult put(const K& key, ValueArgument value, const PutOptions& options = {}) {
         return put_row(key, value, options);
     }
-    /// @cond
-    // In a transaction, the result may be ignored.
-    template <class K = BracedKey>
-        requires detail::collections::is_transaction<S>
-    WriteResult put(const K& key, ValueArgument value, const PutOptions& options = {}) {
-        return put_row(key, value, options);
-    }
-    /// @endcond
 
     /// Atomically stores `value` under `key` unless the key already exists. A ring needs leaders for this.
     ///
@@ -276,18 +267,9 @@ public:
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
     template <class K = BracedKey>
-        requires(!detail::collections::is_transaction<S>)
     [[nodiscard]] WriteResult erase(const K& key, const EraseOptions& options = {}) {
         return erase_row(key, options);
     }
-    /// @cond
-    // In a transaction, the result may be ignored.
-    template <class K = BracedKey>
-        requires detail::collections::is_transaction<S>
-    WriteResult erase(const K& key, const EraseOptions& options = {}) {
-        return erase_row(key, options);
-    }
-    /// @endcond
 
     /// Removes the entries that a query selects: `links.erase(links.query().prefix("k3"))`. A ring needs leaders for
     /// this.
@@ -672,6 +654,26 @@ private:
                                                 all_rows());
     }
 };
+
+/// @cond
+template <class Key, class Value, class S>
+class detail::InTransaction<Map<Key, Value, S>> : public Map<Key, Value, S> {
+    using Base = kvilt::Map<Key, Value, S>;
+
+public:
+    explicit InTransaction(Base&& map) : Base(std::move(map)) {}
+
+    using Base::erase, Base::put;
+    template <class K = codec::BracedKey<Key>>
+    Result<void> put(const K& key, typename Base::ValueArgument value, const typename Base::PutOptions& options = {}) {
+        return Base::put(key, value, options);
+    }
+    template <class K = codec::BracedKey<Key>>
+    Result<void> erase(const K& key, const typename Base::EraseOptions& options = {}) {
+        return Base::erase(key, options);
+    }
+};
+/// @endcond
 
 /// Adds the puts and erases of a Map to a Batch. Obtain one from `batch.in(map)`, and apply the batch to the map's
 /// store.

@@ -212,19 +212,7 @@ public:
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
-    [[nodiscard]] WriteResult put(const Row& row, const PutOptions& options = {})
-        requires(!detail::collections::is_transaction<S>)
-    {
-        return put_row(row, options);
-    }
-    /// @cond
-    // In a transaction, the result may be ignored.
-    WriteResult put(const Row& row, const PutOptions& options = {})
-        requires detail::collections::is_transaction<S>
-    {
-        return put_row(row, options);
-    }
-    /// @endcond
+    [[nodiscard]] WriteResult put(const Row& row, const PutOptions& options = {}) { return put_row(row, options); }
 
     /// Atomically inserts `row` unless a row with the same primary key exists. A ring needs leaders for this.
     ///
@@ -324,21 +312,11 @@ public:
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
-    [[nodiscard]] WriteResult erase(Argument<partition> first, Argument<sort>... rest, const EraseOptions& options = {})
-        requires(!detail::collections::is_transaction<S>)
-    {
+    [[nodiscard]] WriteResult erase(Argument<partition> first, Argument<sort>... rest,
+                                    const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         return erase_row(find_key(first, rest...), options);
     }
-    /// @cond
-    // In a transaction, the result may be ignored.
-    WriteResult erase(Argument<partition> first, Argument<sort>... rest, const EraseOptions& options = {})
-        requires detail::collections::is_transaction<S>
-    {
-        KVILT_TRY(this->check_write());
-        return erase_row(find_key(first, rest...), options);
-    }
-    /// @endcond
 
     /// Removes the rows that a query selects: `readings.erase(readings.query("attic").below(day))`.
     ///
@@ -441,6 +419,7 @@ public:
             detail::collections::CommitsRows<Backend> && !detail::collections::is_transaction<S> &&
                 detail::collections::Has<S, Capability::ordered_keys>,
             "kvilt: drop_index() needs a store that supports indexes, and cannot be called in a transaction.");
+        KVILT_TRY(this->check_no_transaction("drop index"));
         auto&& erased = detail::collections::erase_type(*backend_);
         return detail::collections::drop_index(*collection_, fields,
                                                {.backend = &erased, .erase = detail::collections::erase_number<>});
@@ -925,6 +904,25 @@ private:
         });
     }
 };
+
+/// @cond
+template <class Row, auto partition, auto... sort, class... Rest>
+class detail::InTransaction<Table<Row, PrimaryKey<partition, sort...>, Rest...>>
+    : public Table<Row, PrimaryKey<partition, sort...>, Rest...> {
+    using Base = kvilt::Table<Row, PrimaryKey<partition, sort...>, Rest...>;
+    template <auto member>
+    using Field = collections::KeyArgument<collections::TypeOf<member>>;
+
+public:
+    explicit InTransaction(Base&& table) : Base(std::move(table)) {}
+
+    using Base::erase, Base::put;
+    Result<void> put(const Row& row, const typename Base::PutOptions& options = {}) { return Base::put(row, options); }
+    Result<void> erase(Field<partition> first, Field<sort>... rest, const typename Base::EraseOptions& options = {}) {
+        return Base::erase(std::forward<Field<partition>>(first), std::forward<Field<sort>>(rest)..., options);
+    }
+};
+/// @endcond
 
 /// Adds the puts and erases of a Table to a Batch. Obtain one from `batch.in(table)`.
 ///

@@ -66,7 +66,7 @@ private:
                               : failure(Errc::invalid_argument, "use collection",
                                         "only a migration can use the declaration of " + name_ +
                                             ": pass the handle that kvilt::upgrade() returned");
-        return Collection::template rebind<Transaction>(
+        return Collection::template rebind<typename detail::collections::ScopeOf<Transaction>::type>(
             {detail::BackendAccess::ref(transaction), std::move(draft).value(), {}, &first_error});
     }
     template <class Bound>

@@ -6,6 +6,7 @@
 #include <kvilt/core/batch.hpp>
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
+#include <kvilt/detail/front/collection_access.hpp>
 
 namespace kvilt::inline KVILT_ABI {
 
@@ -43,6 +44,9 @@ Result<void> check_options_in_batch(const Options& options) {
 /// applying the batch fails with the same error, so it is safe to ignore the individual results.
 template <class S>
 class BatchWriter {
+    static_assert(!detail::is_in_transaction<S>,
+                  "kvilt: this collection is already bound to a snapshot or transaction: pass the map or table "
+                  "itself to batch.in().");
     static_assert(
         requires { typename S::PutOptions; },
         "kvilt: the argument of batch.in() must be a kvilt::Map, a kvilt::Table or a store.");

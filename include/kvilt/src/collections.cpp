@@ -44,9 +44,7 @@ template Result<void> rename_entry<>(const Catalogue&, detail::AnyBackend&, std:
 template Result<Catalogue> catalogue_of(Database&);
 template Result<std::optional<std::string>> read_replaced(const detail::DatabaseBackend&, const Collection&,
                                                           const Definition&, Bytes);
-template Result<std::optional<std::string>> read_replaced(const detail::DatabaseTransaction&, const Collection&,
-                                                          const Definition&, Bytes);
-template Result<bool> swap_value(detail::DatabaseTransaction&, const Definition&, Bytes, std::optional<Bytes>,
+template Result<bool> swap_value(detail::DatabaseBackend&, const Definition&, Bytes, std::optional<Bytes>,
                                  std::optional<Bytes>, const ExpiringWriteOptions&);
 template Result<void> put_over<Database>(detail::DatabaseBackend&, const Collection&, const Definition&, Bytes,
                                          const std::string&, ExpiringWriteOptions);

@@ -36,9 +36,17 @@ template <class Store>
 inline constexpr bool is_per_key_ring =
     Has<Store, Capability::replicated> && !Has<Store, Capability::conditional_writes>;
 
-// Whether this is the backend of a transaction, which buffers all writes until it commits.
+// Whether this is the backend of a transaction, which buffers all writes until it commits. Behind type erasure, that is
+// known only at run time.
 template <class Backend>
-concept InTransaction = Provides<Backend, Trait::in_transaction>;
+constexpr bool in_transaction(const Backend& backend) noexcept {
+    return detail::actual_capabilities(backend).has(Trait::in_transaction);
+}
+template <class Backend>
+concept AlwaysInTransaction = Provides<Backend, Trait::in_transaction>;
+template <class Backend>
+concept MayBeInTransaction =
+    AlwaysInTransaction<Backend> || Provides<Backend, Trait::type_erased, Capability::transactions>;
 
 // Whether the store behind this backend can be one in which every call is a round trip.
 template <class Backend>

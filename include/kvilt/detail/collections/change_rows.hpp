@@ -95,8 +95,9 @@ template <class Backend>
 Result<void> change_each([[maybe_unused]] const Backend& backend, std::span<const std::string> keys,
                          ChangeOneRow change_one) {
     for (std::size_t n = 0; n < keys.size(); ++n) {
-        if constexpr (InTransaction<Backend> && MayBeRemote<Backend>)
-            if (constexpr std::size_t ahead = 128; n % ahead == 0 && collections::is_remote(backend))
+        if constexpr (MayBeInTransaction<Backend> && MayBeRemote<Backend>)
+            if (constexpr std::size_t ahead = 128;
+                n % ahead == 0 && collections::is_remote(backend) && collections::in_transaction(backend))
                 KVILT_TRY(collections::prefetch(backend, keys.subspan(n, std::min(ahead, keys.size() - n))));
         KVILT_TRY(change_one(keys[n]));
     }
@@ -110,10 +111,10 @@ Result<std::uint64_t> change_rows(Backend& backend, [[maybe_unused]] const Defin
                                   std::span<const std::string> keys, [[maybe_unused]] AddRowChange add,
                                   ChangeOneRow change_one) {
     std::uint64_t records = 0;
-    if constexpr (CommitsRows<Backend> && !InTransaction<Backend>) {
+    if constexpr (CommitsRows<Backend> && !AlwaysInTransaction<Backend>) {
         const Capabilities actual = detail::actual_capabilities(backend);
         const bool batches = actual.has(Trait::conditional_batches) && !actual.has(Trait::partition_commits) &&
-                             !current.entry.builds_unique_index();
+                             !actual.has(Trait::in_transaction) && !current.entry.builds_unique_index();
         BatchSize size(collections::is_remote(backend) ? remote_batch_rows_max : keys.size());
         while (batches && !keys.empty() && current.schema_check.holds()) {
             std::span<const std::string> some = keys.first(std::min(size.rows(), keys.size()));

@@ -297,6 +297,9 @@ private:
 // Throws Errc::invalid_argument unless the collection belongs to a running upgrade.
 [[KVILT_COLD]] KVILT_DECL void check_usable_in_migration(const Collection& collection);
 
+// The error for an `operation` that a collection in a transaction does not offer.
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> not_in_transaction(const char* operation);
+
 // Throws Errc::invalid_argument for a collection that was passed to a `scope` (such as "snapshot") of another store.
 [[KVILT_COLD]] KVILT_DECL void throw_other_store(const char* scope);
 
@@ -325,13 +328,13 @@ template <class Backend>
                                              [[maybe_unused]] ReadAtOf<Backend> at) {
     if constexpr (MayLoseCollections<Backend>) {
         if (collections::surely_exists<Backend>(collection, at)) return {};
-        if (at.snapshot == nullptr && !InTransaction<Backend>) return collection.check_exists();
+        if (at.snapshot == nullptr && !collections::in_transaction(backend)) return collection.check_exists();
         const auto read = [&](Bytes key) -> Result<Catalogue::Value> {
             Catalogue::Value entry;
             KVILT_TRY(detail::view_value(backend, key, at, [&](Bytes bytes) { entry = bytes; }));
             return entry;
         };
-        return collection.check_exists_in(read, !InTransaction<Backend>);
+        return collection.check_exists_in(read, !collections::in_transaction(backend));
     }
     return {};
 }

@@ -390,6 +390,12 @@ KVILT_DECL void check_usable_in_migration(const Collection& collection) {
     Result<void>(failure(Errc::invalid_argument, "use collection", why)).value();
 }
 
+KVILT_DECL std::unexpected<Error> not_in_transaction(const char* operation) {
+    return failure(Errc::invalid_argument, operation,
+                   "this map or table came from t.in(), but the call cannot be part of a transaction: use the one "
+                   "that open() returned");
+}
+
 KVILT_DECL void throw_other_store(const char* scope) {
     const std::string why = std::string("the collection belongs to a different store than the ") + scope;
     Result<void>(failure(Errc::invalid_argument, "use collection", why)).value();

@@ -63,8 +63,8 @@ public:
     template <class Id>
     Result<Id> choose([[maybe_unused]] std::size_t losses) {
         bool reserves = false;
-        if constexpr (MayBeRemote<Backend> && !InTransaction<Backend>)
-            if (collections::is_remote(backend_)) {
+        if constexpr (MayBeRemote<Backend> && !AlwaysInTransaction<Backend>)
+            if (collections::is_remote(backend_) && !in_transaction()) {
                 inserts_ = &current_.reserved_ids().rounds().inserts;
                 reserves = ++*inserts_ > 1;
                 if (!reserves && losses != 0) back_off(losses);
@@ -89,8 +89,8 @@ public:
     // Raises the mark to the id in `row_key`, or adds a write to `commit` that does. Returns whether it added one.
     Result<bool> raise(RowCommit<Backend>& commit, Bytes row_key) {
         const Bytes id = id_in(row_key);
-        if constexpr (InTransaction<Backend>) {
-            if (backend_.sequence_mode() != Mode::inside) {
+        if constexpr (MayBeInTransaction<Backend>) {
+            if (in_transaction() && backend_.sequence_mode() != Mode::inside) {
                 KVILT_TRY_ASSIGN(is_covered, outside().covers(id));
                 if (is_covered) return false;
                 if (backend_.sequence_mode() == Mode::outside) {
@@ -98,7 +98,7 @@ public:
                     return false;
                 }
                 backend_.sequence_mode() = Mode::inside;
-            } else if (!collections::is_remote(backend_)) {
+            } else if (in_transaction() && !collections::is_remote(backend_)) {
                 KVILT_TRY(outside().covers(id)); // only to give up the id if it is reserved
             }
         }
@@ -110,7 +110,7 @@ public:
 
     // Raises the mark to the largest id in the table, and to the id in `row_key` unless that is empty.
     Result<void> catch_up(Bytes row_key = {}) {
-        if constexpr (InTransaction<Backend>)
+        if constexpr (MayBeInTransaction<Backend>)
             if (chooses_outside()) return outside().catch_up(row_key);
         if (!row_key.empty()) current_.reserved_ids().skip(CatalogueCopy::id_number(id_in(row_key)));
         for (;;) {
@@ -127,14 +127,14 @@ public:
     // Returns an unused id, which is reserved if `reserves` is set.
     template <class Id>
     Result<Next<Id>> next(bool reserves) {
-        if constexpr (InTransaction<Backend>)
+        if constexpr (MayBeInTransaction<Backend>)
             if (chooses_outside()) {
                 KVILT_TRY_ASSIGN(reserved, outside().template next<Id>(true));
                 return Next<Id>{reserved.id, true};
             }
         ReservedIds& in_advance = current_.reserved_ids();
-        if constexpr (MayBeRemote<Backend> && !InTransaction<Backend>)
-            if (reserves && collections::is_remote(backend_)) {
+        if constexpr (MayBeRemote<Backend> && !AlwaysInTransaction<Backend>)
+            if (reserves && collections::is_remote(backend_) && !in_transaction()) {
                 const auto reserve = [this](std::uint64_t count) { return reserve_block<Id>(count); };
                 KVILT_TRY_ASSIGN(id, in_advance.rounds().take(reserve));
                 return Next<Id>{static_cast<Id>(id), true};
@@ -142,7 +142,7 @@ public:
         const std::uint64_t zero = CatalogueCopy::id_number(encoded(Id{0}));
         for (;;) {
             KVILT_TRY_ASSIGN(last, last_id<Id>());
-            const std::uint64_t taken = InTransaction<Backend> ? 0 : in_advance.take(zero + last);
+            const std::uint64_t taken = in_transaction() ? 0 : in_advance.take(zero + last);
             if (taken != 0) return Next<Id>{static_cast<Id>(taken - zero), true};
 
             const std::uint64_t left = static_cast<std::uint64_t>(std::numeric_limits<Id>::max()) - last;
@@ -161,7 +161,7 @@ public:
     Result<bool> covers(Bytes id) {
         KVILT_TRY(read_mark());
         if (!mark_ || id > *mark_) return false;
-        if constexpr (!InTransaction<Backend>) // a transaction's own mark may yet be rolled back
+        if (!in_transaction()) // a transaction's own mark may yet be rolled back
             current_.reserved_ids().skip(CatalogueCopy::id_number(id));
         return true;
     }
@@ -196,7 +196,10 @@ private:
         return IdSequence<std::remove_reference_t<decltype(backend_.outside())>>(backend_.outside(), table_, current_);
     }
 
+    bool in_transaction() const noexcept { return collections::in_transaction(backend_); }
+
     bool chooses_outside() {
+        if (!in_transaction()) return false;
         if (backend_.sequence_mode() == Mode::undecided) backend_.sequence_mode() = Mode::outside;
         return backend_.sequence_mode() == Mode::outside;
     }
@@ -248,7 +251,8 @@ private:
             above.from = table_.rows() + *mark_ + "\xff"; // a row's key continues with the high byte of `placed`, 0
         // Transactions that hold all of a remote store's snapshots may be waiting for this id: see IdRounds.
         [[maybe_unused]] std::optional<detail::BriefScan> brief;
-        if constexpr (MayBeRemote<Backend> && !InTransaction<Backend>) brief.emplace();
+        if constexpr (MayBeRemote<Backend> && !AlwaysInTransaction<Backend>)
+            if (!in_transaction()) brief.emplace();
         for (std::size_t shard = 0; shard < collections::shard_count(backend_); ++shard) {
             auto rows = collections::shard_cursor(backend_, shard, above);
             // A remote cursor may have read its first page already, so a step forward is cheaper than a step back.

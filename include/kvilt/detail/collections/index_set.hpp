@@ -100,7 +100,8 @@ public:
     Result<bool> change_row(Backend& backend, const Definition& current, const std::string& key, const Options& options,
                             bool keeps_deadline, Change& change, const IdSequence<Backend>* chosen = nullptr) const {
         KVILT_ASSERT(key.starts_with(rows()));
-        for (bool guesses = !InTransaction<Backend> && collections::is_remote(backend);; guesses = false) {
+        for (bool guesses = !collections::in_transaction(backend) && collections::is_remote(backend);;
+             guesses = false) {
             RowCommit<Backend> commit(backend, key, current.schema_check);
             if (guesses) commit.guess_unique_keys();
             if (!guesses || chosen == nullptr) KVILT_TRY(commit.read()); // a new id has no row yet
@@ -154,8 +155,8 @@ public:
     template <class Backend>
     Result<void> prefetch([[maybe_unused]] const Backend& backend, [[maybe_unused]] const Row& row,
                           [[maybe_unused]] const std::string& key) const {
-        if constexpr (count != 0 && InTransaction<Backend> && MayBeRemote<Backend>)
-            if (collections::is_remote(backend)) [[unlikely]]
+        if constexpr (count != 0 && MayBeInTransaction<Backend> && MayBeRemote<Backend>)
+            if (collections::is_remote(backend) && collections::in_transaction(backend)) [[unlikely]]
                 return collections::prefetch_unique_keys(backend, *table_, key, entries_of_row(row, key));
         return {};
     }
@@ -195,7 +196,16 @@ public:
         if constexpr (erases_ranges)
             if (!has_entries(current))
                 return collections::erase_rows<S>(backend, kvilt::prefix(rows()), current.schema_check, options);
-        if constexpr (InTransaction<Backend> || !erases_ranges) {
+        if constexpr (erases_ranges && !AlwaysInTransaction<Backend>)
+            if (!collections::in_transaction(backend)) {
+                Batch batch;
+                batch.require(current.schema_check);
+                add_range_tombstone(batch, kvilt::prefix(rows()));
+                for (const CatalogueIndex& index : current.entry.indexes)
+                    add_range_tombstone(batch, kvilt::prefix(entries_of_index(current.entry, index)));
+                return backend.erase_ranges(batch, options);
+            }
+        if constexpr (MayBeInTransaction<Backend> || !erases_ranges) {
             const auto erase = [](std::optional<Row>& row) { return std::exchange(row, std::nullopt).has_value(); };
             return collections::visit_chunks(backend, rows(), every_row, [&](const std::vector<std::string>& keys) {
                 return collections::change_each(backend, keys, [&](const std::string& key) -> Result<void> {
@@ -204,12 +214,7 @@ public:
                 });
             });
         } else {
-            Batch batch;
-            batch.require(current.schema_check);
-            add_range_tombstone(batch, kvilt::prefix(rows()));
-            for (const CatalogueIndex& index : current.entry.indexes)
-                add_range_tombstone(batch, kvilt::prefix(entries_of_index(current.entry, index)));
-            return backend.erase_ranges(batch, options);
+            std::unreachable();
         }
     }
 

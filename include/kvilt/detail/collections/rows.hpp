@@ -26,7 +26,8 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 template <class Value, class S>
 class Rows {
     using Traits = StoreTraits<S>;
-    using FirstError = std::conditional_t<is_transaction<S>, std::optional<Error>*, std::monostate>;
+    static constexpr bool may_be_in_transaction = MayBeInTransaction<BackendOf<S>> && !is_snapshot<S>;
+    using FirstError = std::conditional_t<may_be_in_transaction, std::optional<Error>*, std::monostate>;
 
 public:
     using CollectionTag = void;
@@ -168,23 +169,20 @@ protected:
     // Calls attempt(const Definition&): see Collection::write().
     template <class Attempt>
     auto write(Attempt attempt) {
-        if constexpr (is_transaction<S>)
-            return abort_on_error(collection_->write(attempt));
-        else
-            return collection_->write(attempt);
+        auto written = collection_->write(attempt);
+        if constexpr (may_be_in_transaction)
+            if (!written.has_value()) abort_with(written.error());
+        return written;
     }
 
     // Like write(), for calls whose result is [[nodiscard]] even in a transaction. A unique index violation writes
     // nothing, so it does not abort the transaction: the caller may handle it and continue.
     template <class Attempt>
     Result<bool> write_conditionally(Attempt attempt) {
-        if constexpr (is_transaction<S>) {
-            Result<bool> written = collection_->write(attempt);
-            if (!written && written.error() == Errc::exists) return written;
-            return abort_on_error(std::move(written));
-        } else {
-            return collection_->write(attempt);
-        }
+        Result<bool> written = collection_->write(attempt);
+        if constexpr (may_be_in_transaction)
+            if (!written.has_value() && written.error() != Errc::exists) abort_with(written.error());
+        return written;
     }
 
     // Ends every call that may not have passed its options to the backend, because it found nothing to write.
@@ -202,10 +200,17 @@ protected:
 
     // A failed write prevents its transaction from committing, even if the caller ignores the result.
     template <class Written>
-    Written abort_on_error(Written written) {
-        if constexpr (is_transaction<S>)
-            if (!written.has_value() && backend_.is_open()) keep_first_error(*first_error_, written.error());
+    Written abort_on_error(Written written) const {
+        if constexpr (may_be_in_transaction)
+            if (!written.has_value()) abort_with(written.error());
         return written;
+    }
+
+    // Precedes the calls that would write outside the transaction.
+    Result<void> check_no_transaction([[maybe_unused]] const char* operation) const {
+        if constexpr (may_be_in_transaction)
+            if (first_error_ != nullptr) return abort_on_error(Result<void>(not_in_transaction(operation)));
+        return {};
     }
 
     // Implements update() with a merge function. check_row(const Value&) returns an error to refuse the changed row.
@@ -255,6 +260,7 @@ protected:
         static_assert(Has<S, Capability::ordered_keys>,
                       "kvilt: the keys of this store are unordered, so it cannot find the rows of a single collection. "
                       "Use memtable::Art or remote::Etcd.");
+        KVILT_TRY(check_no_transaction("migrate"));
         auto&& erased = collections::erase_type(*backend_);
         return convert_rows(erased, *collection_);
     }
@@ -270,6 +276,7 @@ protected:
                       "kvilt: this store does not support multi-key batches: write the keys one by one.");
         return detail::refuse_on_error(batch, [&]() -> Result<void> {
             KVILT_TRY(backend_.check());
+            KVILT_TRY(check_no_transaction("add to batch"));
             KVILT_TRY_ASSIGN(current, collection_->for_batch(batch, kind, complete_batch<>));
             return add(*current);
         }());
@@ -297,22 +304,25 @@ protected:
     // ---- rebinding to a transaction, snapshot or consistency level
 
     template <class Transaction>
-    Rows<Value, Transaction> in_transaction(Transaction& transaction, const void* store,
-                                            std::optional<Error>& first_error) const {
+    Rows<Value, typename ScopeOf<Transaction>::type> in_transaction(Transaction& transaction, const void* store,
+                                                                    std::optional<Error>& first_error) const {
         static_assert(!is_snapshot<S>, "kvilt: a transaction reads from its own snapshot: pass the map or table itself "
                                        "to t.in(), not one that is bound to another snapshot.");
-        check_store(store, "transaction");
+        auto backend = detail::BackendAccess::ref(transaction);
+        if (backend.lifetime() != backend_.lifetime()) check_store(store, "transaction");
         if (detail::CollectionAccess::upgrade_of(transaction) != nullptr) check_usable_in_migration(*collection_);
-        return {detail::BackendAccess::ref(transaction), collection_, {}, &first_error};
+        return {std::move(backend), collection_, {}, &first_error};
     }
 
-    template <class Backend, class Guard>
-    Rows<Value, SnapshotOf<S>> in_snapshot(const detail::BackendRef<Backend>& backend, const Guard& guard) const {
-        static_assert(std::same_as<Backend, BackendOf<S>>,
+    template <class Backend, class Guard,
+              class Scope = std::conditional_t<
+                  std::same_as<Backend, BackendOf<S>> || !std::derived_from<Backend, BackendOf<S>>, S, Transaction<S>>>
+    Rows<Value, SnapshotOf<Scope>> in_snapshot(const detail::BackendRef<Backend>& backend, const Guard& guard) const {
+        static_assert(std::same_as<Backend, BackendOf<Scope>>,
                       "kvilt: this map or table belongs to a different type of store than the snapshot. For a snapshot "
                       "of a transaction, pass t.in(map).");
         if (backend.is_open()) check_store(detail::identity_of(*backend), "snapshot");
-        if constexpr (std::same_as<Backend, BackendOf<S>>)
+        if constexpr (std::same_as<Backend, BackendOf<Scope>>)
             return {backend, collection_, {guard}};
         else
             std::unreachable();
@@ -334,7 +344,10 @@ protected:
     // Implements the converting constructors of Map and Table.
     template <class Other>
     static Rows from_same_store(const Rows<Value, Other>& other) {
-        static_assert(std::same_as<S, Other>,
+        static_assert(std::same_as<S, Other> || !(is_snapshot<Other> || is_transaction<Other>),
+                      "kvilt: only the result of t.in() on a Database converts to the map or table itself. For a "
+                      "snapshot, or a transaction on another type of store, declare the parameter as auto.");
+        static_assert(std::same_as<S, Other> || is_snapshot<Other> || is_transaction<Other>,
                       "kvilt: this map or table was opened in a different type of store: add that type as the last "
                       "template argument, as in kvilt::Map<Key, Value, MyStore>, or open it in a kvilt::Database.");
         if constexpr (std::same_as<S, Other>)
@@ -348,13 +361,17 @@ protected:
     [[KVILT_NO_UNIQUE_ADDRESS]] typename Traits::At at_;
 
 private:
+    [[KVILT_COLD, KVILT_NOINLINE]] void abort_with(const Error& error) const {
+        if (first_error_ != nullptr && backend_.is_open()) keep_first_error(*first_error_, error);
+    }
+
     void check_store(const void* store, const char* scope) const {
         backend_.check().value();
         if (store != detail::identity_of(*backend_)) throw_other_store(scope);
     }
 
-    [[KVILT_NO_UNIQUE_ADDRESS]] FirstError
-        first_error_; // points into the Transaction; valid only while backend_ is open
+    // Points into the Transaction, if there is one. Valid only while backend_ is open.
+    [[KVILT_NO_UNIQUE_ADDRESS]] FirstError first_error_;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -97,6 +97,12 @@ inline constexpr bool is_transaction = false;
 template <class S>
 inline constexpr bool is_transaction<Transaction<S>> = true;
 
+// The store type of a collection in the transaction `T`. Behind type erasure it is the same as outside.
+template <class T>
+struct ScopeOf;
+template <class S>
+struct ScopeOf<Transaction<S>> : std::conditional<Has<S, Trait::type_erased>, S, Transaction<S>> {};
+
 // Tells a store from a Result or a pointer that holds one, and from its collections, snapshots and transactions.
 template <class S>
 concept IsStore = !is_transaction<S> && requires {

@@ -25,8 +25,8 @@ Result<void> check_index_at([[maybe_unused]] const BackendOf<S>& backend, [[mayb
         KVILT_TRY(detail::view_value(backend, table.definition().schema_check.key, at.at(),
                                      [&](Bytes bytes) { entry = bytes; }));
         return table.check_index_in(entry, position);
-    } else if constexpr (is_transaction<S>) {
-        if (detail::TransactFunction::exists_for(&backend)) return {};
+    } else if constexpr (MayBeInTransaction<BackendOf<S>>) {
+        if (!collections::in_transaction(backend) || detail::TransactFunction::exists_for(&backend)) return {};
         std::optional<std::string> entry;
         KVILT_TRY(detail::copy_value(backend, table.definition().schema_check.key, entry));
         return table.check_index_in_transaction(entry, position);

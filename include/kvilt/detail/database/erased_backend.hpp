@@ -150,16 +150,20 @@ constexpr Capabilities actual_capabilities([[maybe_unused]] const B& backend) no
         return B::provides;
 }
 
-// Owns a store.
+// Owns a store or one of its transactions. Both have this one type, so that a map or table has one type in both.
 class ErasedOwner : public ErasedOperations {
 public:
     template <class Adapter, class S>
     ErasedOwner(std::in_place_type_t<Adapter>, S& store) : ErasedOperations(*new Adapter(std::move(store))) {}
+    // Begins a transaction.
+    ErasedOwner(std::in_place_t, ErasedOwner& store)
+        : ErasedOperations(*store.owner().begin_transaction()), store_(&store) {}
     ErasedOwner(const ErasedOwner&) = delete;
     ErasedOwner& operator=(const ErasedOwner&) = delete;
     ~ErasedOwner() { delete &any(); }
 
-    AnyOwner& owner() const noexcept { return static_cast<AnyOwner&>(any()); }
+    AnyOwner& owner() const noexcept { return static_cast<AnyOwner&>(store_->any()); }
+    SequenceMode& sequence_mode() noexcept { return sequence_mode_; } // only in a transaction
 
     std::shared_ptr<void>& collections_in_use() { return owner().collections_in_use(); }
 
@@ -177,31 +181,28 @@ public:
     Result<void> check_may_close() const { return owner().check_may_close(); }
     void stop_events() noexcept { owner().stop_events(); }
     Result<void> close() { return owner().close(); }
+
+protected:
+    ErasedOwner* const store_ = this;
+
+private:
+    SequenceMode sequence_mode_ = SequenceMode::undecided;
 };
 
 // One transaction attempt on the ErasedBackend `Store`.
 template <class Store>
-class ErasedTransaction : public ErasedOperations {
+class ErasedTransaction : public Store {
 public:
     static constexpr Capabilities provides = erased_transaction_capabilities(Store::provides);
-    using PutOptions = typename Store::PutOptions;
 
-    explicit ErasedTransaction(Store& store) : ErasedOperations(*store.owner().begin_transaction()), store_(store) {}
-    ErasedTransaction(const ErasedTransaction&) = delete;
-    ErasedTransaction& operator=(const ErasedTransaction&) = delete;
-    ~ErasedTransaction() { delete &any(); }
+    explicit ErasedTransaction(Store& store) : Store(std::in_place, store) {}
 
-    const void* store() const noexcept { return store_.identity(); }
-    Store& outside() const noexcept { return store_; }
-    SequenceMode& sequence_mode() noexcept { return sequence_mode_; }
+    const void* store() const noexcept { return this->outside().identity(); }
     void hold_back_writers(std::chrono::steady_clock::duration expected) { transaction().hold_back_writers(expected); }
     Result<bool> try_commit(const WriteOptions& options) { return transaction().try_commit(options); }
 
 private:
-    AnyTransaction& transaction() const noexcept { return static_cast<AnyTransaction&>(any()); }
-
-    Store& store_;
-    SequenceMode sequence_mode_ = SequenceMode::undecided;
+    AnyTransaction& transaction() const noexcept { return static_cast<AnyTransaction&>(this->any()); }
 };
 
 // The backend of a BasicDatabase<listed...>.
@@ -214,6 +215,9 @@ public:
     using Transaction = ErasedTransaction<ErasedBackend>;
 
     using ErasedOwner::ErasedOwner;
+
+    // Calls through this backend bypass the transaction, if there is one.
+    ErasedBackend& outside() const noexcept { return static_cast<ErasedBackend&>(*store_); }
 };
 
 // The backend type of Database. The capabilities are repeated here, rather than taken from Database's base class, so

@@ -23,6 +23,7 @@
 #include <kvilt/detail/env/fork_guard.hpp>
 
 #include <atomic>
+#include <concepts>
 #include <cstdlib>
 #include <memory>
 #include <mutex>
@@ -96,6 +97,10 @@ public:
     BackendRef() = default;
     BackendRef(Backend* backend, std::shared_ptr<Lifetime> lifetime) noexcept
         : backend_(backend), lifetime_(std::move(lifetime)) {}
+    // Lets a type-erased transaction stand in for its store.
+    template <std::derived_from<Backend> Derived>
+    BackendRef(BackendRef<Derived>&& other) noexcept // NOLINT: converts like a pointer
+        : backend_(other.backend_), lifetime_(std::move(other.lifetime_)) {}
 
     // For a handle that lives only during one backend call. Avoids reference counting.
     static BackendRef during_call(Backend& backend) noexcept {
@@ -138,6 +143,9 @@ public:
     const std::shared_ptr<Lifetime>& lifetime() const noexcept { return lifetime_; }
 
 private:
+    template <class>
+    friend class BackendRef;
+
     [[KVILT_ALWAYS_INLINE]] bool admits(Access access) const {
         if constexpr (HasAccessFlag<Backend>) {
             if (lifetime_ != nullptr && lifetime_->access().is_clear()) [[likely]]
@@ -149,8 +157,10 @@ private:
         }
     }
     [[KVILT_COLD, KVILT_NOINLINE]] bool admits_exactly(Access access) const {
-        return lifetime_ != nullptr && lifetime_->access().is_of_this_build() && is_open() &&
-               RunningTransaction::admits(detail::identity_of(*backend_), access);
+        if (lifetime_ == nullptr || !lifetime_->access().is_of_this_build() || !is_open()) return false;
+        if constexpr (Backend::provides.has(Trait::type_erased))
+            if (backend_->any().actual.has(Trait::in_transaction)) return true;
+        return RunningTransaction::admits(detail::identity_of(*backend_), access);
     }
 
     Backend* backend_ = nullptr;

@@ -11,6 +11,15 @@ namespace kvilt::inline KVILT_ABI::detail {
 template <class C>
 concept IsCollection = requires { typename C::CollectionTag; };
 
+// The result of t.in(): a Map or Table whose put() and erase() may go unchecked. It adds no data, so it can be sliced.
+template <class Collection>
+class InTransaction;
+
+template <class T>
+inline constexpr bool is_in_transaction = false;
+template <class Collection>
+inline constexpr bool is_in_transaction<InTransaction<Collection>> = true;
+
 // A friend of Map and Table.
 struct CollectionAccess {
     // `store` is the backend of the transaction's store. The first failed write is kept in `first_error`.
@@ -18,7 +27,8 @@ struct CollectionAccess {
     static auto in_transaction(const C& collection, Transaction& transaction, const void* store,
                                std::optional<Error>& first_error) {
         static_assert(IsCollection<C>, "kvilt: the argument of in() must be a kvilt::Map or a kvilt::Table.");
-        return collection.rebind(collection.in_transaction(transaction, store, first_error));
+        using Bound = decltype(collection.rebind(collection.in_transaction(transaction, store, first_error)));
+        return InTransaction<Bound>(collection.rebind(collection.in_transaction(transaction, store, first_error)));
     }
 
     template <class Transaction>
