@@ -91,6 +91,7 @@ public:
                       "kvilt: a backup needs a Database, or a BasicDatabase with Capability::syncs.");
         KVILT_TRY(detail::BackendAccess::check(store));
         auto& backend = detail::BackendAccess::backend(store);
+        const detail::CallGate::Pass pass(detail::gate_of(backend));
         const detail::RunningCallback running(detail::identity_of(backend)); // for on_progress()
         if constexpr (ext::Provides<Backend, Capability::replicated>) {
             return add_nodes(

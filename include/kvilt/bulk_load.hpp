@@ -105,7 +105,9 @@ public:
         keep_error(detail::BackendAccess::check(store));
         if (error_) return;
         backend_ = detail::BackendAccess::ref(store);
-        abandoner_ = {backend_.lifetime(), [this] { return Abandoner{*this}; }};
+        const auto pass = backend_.enter();
+        abandoner_ = {backend_.lifetime(), [this] { return detail::CallGate::Resource(this, &abandon); }};
+        if (pass) abandoner_->attach(detail::gate_of(*backend_));
         if constexpr (is_supported) keep_error(detail::maintenance_of(*backend_).begin_load(options.direct_io, runs_));
     }
     /// A load cannot be copied or moved.
@@ -241,10 +243,12 @@ public:
     /// @retval Errc::corruption A file that had to be read is damaged.
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Result<void> commit() {
+        const auto pass = backend_.enter();
         keep_error(status());
+        keep_error(pass.check());
         interrupted_ = true; // stays set after an exception, which may leave incomplete files
         keep_error(backend_.check(detail::Access::write));
-        if (creator_.is_current()) {
+        if (pass && creator_.is_current()) {
             if (!error_) write_group(true);
             worker_.reset();
             if (!error_) wait_for_worker();
@@ -252,7 +256,7 @@ public:
             runs_.reset();
         }
         interrupted_ = false;
-        auto result = status();
+        auto result = error_ ? status() : Result<void>();
         if (!error_)
             error_ = Error{Errc::invalid_argument, 0, "bulk load", "the load was already committed: start a new one"};
         return result;
@@ -281,13 +285,10 @@ private:
     };
 
     // Stops the worker and removes the files of the load before the store is closed.
-    struct Abandoner {
-        BulkLoad& load;
-        ~Abandoner() {
-            load.worker_.reset();
-            load.runs_.reset();
-        }
-    };
+    static void abandon(void* load) noexcept {
+        static_cast<BulkLoad*>(load)->worker_.reset();
+        static_cast<BulkLoad*>(load)->runs_.reset();
+    }
 
     static Result<void> interruption() {
         return failure(Errc::invalid_argument, "bulk load", "an earlier call threw an exception: start a new load");
@@ -314,6 +315,8 @@ private:
     template <class Add>
     [[KVILT_ALWAYS_INLINE]] void add_one(Add add) {
         if (error_ || interrupted_ || !backend_.is_open()) return;
+        const detail::CallGate::Pass pass(detail::gate_of(backend_.unchecked()));
+        if (!pass) return;
         interrupted_ = true;
         const std::size_t before = pairs_.bytes().size();
         add();
@@ -491,7 +494,7 @@ private:
     Group handed_{}; // the worker's group; its `end` is reset to 0 once it has been written
     std::optional<Error> handed_error_{};
     std::unique_ptr<Worker> worker_{}; // uses the members above
-    detail::Lease<Abandoner> abandoner_{};
+    detail::Lease<detail::CallGate::Resource> abandoner_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI

@@ -69,10 +69,10 @@ class SubscriptionPoint {
 public:
     SubscriptionPoint(Backend& backend, const engine::AnyHistory& history)
         : ends_(history.log_ends()), snapshot_(backend) {
+        const void* real = &snapshot_.mark();
         if constexpr (Provides<Backend, ext::Trait::type_erased>)
-            positions_ = history.positions(ends_, snapshot_.mark().snapshot);
-        else
-            positions_ = history.positions(ends_, &snapshot_.mark());
+            real = static_cast<const GatedSnapshot*>(snapshot_.mark().snapshot)->real;
+        if (real != nullptr) positions_ = history.positions(ends_, real); // otherwise the caller's sync() fails
     }
 
     ReadAtOf<Backend> at() const noexcept { return snapshot_.at(); }
@@ -111,6 +111,7 @@ template <class S>
     KVILT_TRY(detail::BackendAccess::check(store));
     const auto ref = detail::BackendAccess::ref(store);
     auto& backend = *ref;
+    const detail::CallGate::Pass pass(detail::gate_of(backend));
     KVILT_TRY_ASSIGN(history, detail::claim_history(backend));
     if (!position.empty()) {
         KVILT_TRY_ASSIGN(positions, detail::shards::decode_positions(position, history->shards()));
@@ -148,6 +149,7 @@ template <class S, class Use>
     KVILT_TRY(detail::BackendAccess::check(store));
     const auto ref = detail::BackendAccess::ref(store);
     auto& backend = *ref;
+    const detail::CallGate::Pass pass(detail::gate_of(backend));
     KVILT_TRY_ASSIGN(history, detail::claim_history(backend));
     const detail::RunningCallback running(detail::identity_of(backend));
     const detail::SubscriptionPoint moment(backend, *history);
@@ -162,7 +164,9 @@ template <class S, class Use>
         auto rows = detail::collections::shard_cursor(backend, shard, all(), moment.at());
         while (rows.next()) {
             records.add({.key = rows.key(), .cell = rows.cell()});
-            if (records.bytes().size() >= part_bytes) KVILT_TRY(deliver({}));
+            if (records.bytes().size() < part_bytes) continue;
+            KVILT_TRY(rows.status());
+            KVILT_TRY(deliver({}));
         }
         KVILT_TRY(rows.status());
     }
@@ -183,6 +187,7 @@ template <class S, class Use>
 template <class S, class = typename detail::CanSubscribe<S>::Feed>
 [[nodiscard]] Result<void> discard_history(S& store) {
     KVILT_TRY(detail::BackendAccess::check(store));
+    const detail::CallGate::Pass pass(detail::gate_of(detail::BackendAccess::backend(store)));
     std::unique_ptr<detail::engine::AnyHistory> history;
     KVILT_TRY(detail::maintenance_of(detail::BackendAccess::backend(store)).open_history(history));
     return history->discard();

@@ -83,10 +83,10 @@ private:
     template <class A, class B>
     friend Result<DualStore<A, B>> write_to_both(A& from, B& to);
 
-    // On destruction, invalidates the handles that were obtained from this store.
+    // When its store is closed, invalidates the handles that were obtained from this store.
     struct EndsHandles {
         std::shared_ptr<detail::Lifetime> lifetime;
-        ~EndsHandles() { lifetime->end(); }
+        detail::CallGate::Resource resource;
     };
 
     DualStore(detail::Lease<From> from, detail::Lease<To> to, std::unique_ptr<Backend> backend)
@@ -95,7 +95,17 @@ private:
 
     template <class S>
     detail::Lease<EndsHandles> ends_with(S& store) const {
-        return {detail::BackendAccess::ref(store).lifetime(), [this] { return EndsHandles{backend_.lifetime()}; }};
+        constexpr auto end = [](void* erased) noexcept {
+            auto& lifetime = *static_cast<detail::Lifetime*>(erased);
+            if (!detail::collections::Has<S, ext::Trait::type_erased>) return lifetime.end();
+            lifetime.abandon(); // other threads may be using the leases, and the gate releases what they hold
+            lifetime.interrupt();
+        };
+        const auto backend = detail::BackendAccess::ref(store);
+        detail::Lease<EndsHandles> ends(
+            backend.lifetime(), [&] { return EndsHandles{backend_.lifetime(), {backend_.lifetime().get(), end}}; });
+        if (const auto pass = backend.enter()) ends->resource.attach(detail::gate_of(*backend));
+        return ends;
     }
 
     Result<void> check_usable() const {

@@ -47,7 +47,7 @@ Result<Handle> start(Primary primary, Open open) {
         return erase(std::move(store));
     };
     SecondaryBackend::Start state{std::move(primary), std::move(first)};
-    Access::adopt(*handle, std::make_unique<detail::BackendIn<Handle>>(std::in_place_type<SecondaryBackend>, state));
+    Access::adopt(*handle, detail::make_erased<detail::BackendIn<Handle>, SecondaryBackend>(state));
     return std::move(*handle);
 }
 

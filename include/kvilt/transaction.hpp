@@ -177,11 +177,11 @@ public:
     ///
     /// In a migration, `collection` can also be a declaration that was passed to upgrade(); see migration().
     ///
-    /// @throws Exception With Errc::invalid_argument if the collection belongs to a different store, or with
-    ///     Errc::closed if the transaction is not open.
+    /// @throws Exception With Errc::invalid_argument if the collection belongs to a different store or transaction, or
+    ///     with Errc::closed if the transaction has ended. If a Database was closed, the view's calls report that.
     template <class Collection>
     [[nodiscard]] auto in(const Collection& collection) {
-        check_usable().value();
+        if (!backend_.has_backend()) detail::throw_handle_is_closed();
         return detail::CollectionAccess::in_transaction(collection, *this, state_->backend.store(), state_->error);
     }
 

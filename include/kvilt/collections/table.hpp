@@ -919,7 +919,7 @@ public:
     using Base::erase, Base::put;
     Result<void> put(const Row& row, const typename Base::PutOptions& options = {}) { return Base::put(row, options); }
     Result<void> erase(Field<partition> first, Field<sort>... rest, const typename Base::EraseOptions& options = {}) {
-        return Base::erase(std::forward<Field<partition>>(first), std::forward<Field<sort>>(rest)..., options);
+        return Base::erase(first, rest..., options);
     }
 };
 /// @endcond

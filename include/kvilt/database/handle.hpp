@@ -9,6 +9,7 @@
 #include <kvilt/detail/core/misuse.hpp>
 #include <kvilt/detail/database/backend_adapter.hpp>
 #include <kvilt/detail/database/erased_backend.hpp>
+#include <kvilt/detail/database/gated_backend.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/front/maintenance.hpp>
 #include <kvilt/front/reads.hpp>
@@ -48,8 +49,9 @@ concept ErasableStore = std::derived_from<std::remove_cvref_t<S>, Maintenance<st
 /// moved. They may also outlive it, in which case their operations fail with Errc::closed. A forked child process must
 /// open its own database, even if the store is in memory.
 ///
-/// **Thread safety.** With Capability::threads_many, all members can be called concurrently except close(), the move
-/// operations and the destructor.
+/// **Thread safety.** With Capability::threads_many, all members can be called concurrently except the move
+/// operations and the destructor. Calls that overlap with close() finish or fail with Errc::closed, and so do calls on
+/// maps, tables and other handles that overlap with the destructor. See docs/reference/threads.md.
 template <Capability... listed>
 class BasicDatabase : public Reads<BasicDatabase<listed...>>,
                       public Writes<BasicDatabase<listed...>>,
@@ -94,9 +96,12 @@ private:
             static_cast<void>(sizeof(detail::StoreLacks<detail::first_of(missing)>));
         } else if constexpr (movable) {
             static_cast<void>(sizeof(detail::HidesNothing<Backend, Real>));
-            if (detail::BackendAccess::check(store))
-                return Owner(
-                    std::make_unique<Backend>(std::in_place_type<detail::StoreAdapter<S, Real, Backend>>, store));
+            if (detail::BackendAccess::check(store)) {
+                detail::Lifetime& wrapped = *detail::BackendAccess::lifetime(store);
+                Owner owner(detail::make_erased<Backend, detail::StoreAdapter<S, Real, Backend>>(store));
+                wrapped.keep(owner.lifetime(), detail::gate_of(*owner)); // for cluster_of()
+                return owner;
+            }
         }
         return Owner();
     }

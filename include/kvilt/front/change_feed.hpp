@@ -35,7 +35,8 @@ public:
     static Result<ChangeFeed> open(detail::BackendRef<Backend> backend,
                                    std::unique_ptr<detail::engine::AnyHistory> history, const Positions& positions,
                                    std::vector<std::string> entries = {}) {
-        KVILT_TRY(backend.check());
+        const auto pass = backend.enter();
+        KVILT_TRY(backend.check(pass));
         ChangeFeed feed(std::move(backend), std::move(history));
         for (std::size_t shard = 0; shard < feed.shards_; ++shard) {
             KVILT_TRY_ASSIGN(reader, feed.history_->read_from(shard, positions[shard]));
@@ -65,15 +66,17 @@ public:
     /// @retval Errc::not_found The store's files were deleted while it was open.
     /// @retval Errc::closed The store is closed.
     [[nodiscard]] Answer<std::optional<Commit>> next() {
-        KVILT_TRY(backend_.check());
+        const auto pass = backend_.enter();
+        KVILT_TRY(backend_.check(pass));
         if (!history_->is_on())
             return detail::engine::history_gap(
                 "discard_history() has turned the change feed off, so first reopen the store "
                 "with {.change_feed = true}");
-        if (!has_more()) KVILT_TRY(make_durable());
-        if (!has_more()) return std::optional<Commit>();
+        if (!has_backlog()) KVILT_TRY(make_durable());
+        if (!has_backlog()) return std::optional<Commit>();
         KVILT_TRY_ASSIGN(records, take_from(choose_shard()));
         records.shift_deadlines(-detail::clock_shift(*backend_));
+        KVILT_TRY(backend_.check()); // a closed store has no clock
         Commit commit(std::move(records));
         note_position();
         commit.set_position(position_);
@@ -94,7 +97,7 @@ public:
                       "waits. Call next() without a timeout, or use threads::Many.");
         constexpr std::uint64_t pause_us_max = 2'000;
         KVILT_TRY(backend_.check());
-        Clock& clock = history_->clock();
+        Clock& clock = *clock_;
         const std::uint64_t begin_us = detail::to_us(clock.monotonic_time());
         for (std::uint64_t pause_us = 50;; pause_us = std::min(2 * pause_us, pause_us_max)) {
             auto commit = next();
@@ -111,10 +114,8 @@ public:
     /// These commits are the feed's backlog. next() looks for newer commits only when the backlog is empty. On a busy
     /// store, next() might never run out of commits, so use has_more() to drain the backlog and then stop.
     [[nodiscard]] bool has_more() const noexcept {
-        if (!readers_.is_open()) return false;
-        for (std::size_t shard = 0; shard < shards_; ++shard)
-            if (has_backlog(shard)) return true;
-        return false;
+        const auto pass = backend_.enter();
+        return pass && readers_.is_open() && has_backlog();
     }
 
     /// Returns the position after the last commit that next() returned.
@@ -123,12 +124,22 @@ public:
     [[nodiscard]] std::string position() const { return position_; }
 
 private:
-    using Readers = std::vector<std::unique_ptr<detail::engine::AnyCommitReader>>;
+    struct Readers : std::vector<std::unique_ptr<detail::engine::AnyCommitReader>> {
+        static void release(void* self) noexcept { static_cast<Readers*>(self)->clear(); }
+        detail::CallGate::Resource resource{this, &release};
+    };
 
     ChangeFeed(detail::BackendRef<Backend> backend, std::unique_ptr<detail::engine::AnyHistory> history)
-        : backend_(std::move(backend)), history_(std::move(history)), shards_(history_->shards()),
-          readers_(backend_.lifetime(), [] { return Readers(); }) {}
+        : backend_(std::move(backend)), history_(std::move(history)), clock_(&history_->clock()),
+          shards_(history_->shards()), readers_(backend_.lifetime(), [] { return Readers(); }) {
+        readers_->resource.attach(detail::gate_of(*backend_));
+    }
 
+    bool has_backlog() const noexcept {
+        for (std::size_t shard = 0; shard < shards_; ++shard)
+            if (has_backlog(shard)) return true;
+        return false;
+    }
     bool has_backlog(std::size_t shard) const noexcept { return (*readers_)[shard]->seen() < durable_[shard]; }
 
     // Requires has_more(). The catalogue's shard goes first, so that the drop of a collection is delivered before the
@@ -223,7 +234,7 @@ private:
         for (const std::size_t shard : shards) {
             KVILT_TRY_ASSIGN(frame, (*readers_)[shard]->peek(durable_[shard]));
             parts.push_back(frame->records);
-            if (has_descriptors) pass(parts.back());
+            if (has_descriptors) skip(parts.back());
         }
         Batch records;
         while (add_until_erased_range(parts, records)) {
@@ -242,11 +253,11 @@ private:
         for (Bytes& part : parts) {
             while (!part.empty() && first(part).kind() != RecordKind::range_tombstone) {
                 to.add(first(part).record());
-                pass(part);
+                skip(part);
             }
             if (part.empty()) continue;
             range = &first(part);
-            pass(part);
+            skip(part);
         }
         if (range != nullptr) to.add(range->record());
         return range != nullptr;
@@ -254,10 +265,11 @@ private:
     static const ext::LogRecord& first(Bytes records) noexcept {
         return *reinterpret_cast<const ext::LogRecord*>(records.data());
     }
-    static void pass(Bytes& records) noexcept { records.remove_prefix(first(records).bytes()); }
+    static void skip(Bytes& records) noexcept { records.remove_prefix(first(records).bytes()); }
 
     detail::BackendRef<Backend> backend_;
     std::unique_ptr<detail::engine::AnyHistory> history_; // usable only while the backend is open
+    Clock* clock_;
     std::size_t shards_;
     detail::Lease<Readers> readers_; // one for each shard; they keep WAL files open
     std::string position_{};

@@ -181,6 +181,9 @@ public:
     /// bulk load is discarded. If a store is destroyed without close(), the contents of its WAL are recovered by the
     /// next open().
     ///
+    /// A Database may be closed while other threads use it: their calls finish or fail with Errc::closed. If several
+    /// threads close it, all of them wait until it is closed. Any other store needs exclusive access.
+    ///
     /// @retval Errc::invalid_argument close() was called from one of this store's callbacks or transactions. The store
     ///     stays open. See docs/reference/threads.md.
     /// @retval Errc::io The final writes could not be made durable, or a disk of a ring is hung.
@@ -189,12 +192,21 @@ public:
     /// @retval Errc::not_found The store's files were deleted while it was open.
     /// @retval Errc::closed The store was already closed.
     [[nodiscard]] Result<void> close() {
+        Result<void> closed = close_if_open();
+        if constexpr (offers(ext::Trait::type_erased))
+            if (!closed && closed.error() == Errc::closed)
+                if (const auto backend = detail::BackendAccess::ref(self()); backend.has_backend())
+                    detail::gate_of(*backend)->wait_until_finished();
+        return closed;
+    }
+
+private:
+    Result<void> close_if_open() {
         KVILT_TRY(detail::BackendAccess::check(self()));
         KVILT_TRY(detail::check_may_close(detail::BackendAccess::backend(self())));
         return detail::BackendAccess::close(self());
     }
 
-private:
     Derived& self() noexcept { return static_cast<Derived&>(*this); }
     const Derived& self() const noexcept { return static_cast<const Derived&>(*this); }
     static constexpr bool offers(ext::Trait wanted) { return detail::BackendIn<Derived>::provides.has(wanted); }

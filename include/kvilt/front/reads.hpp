@@ -284,10 +284,7 @@ public:
         static_assert(ordered, "kvilt: scan() needs ordered keys. Use memtable::Art (with partition::ScatterGather if "
                                "the shards are hashed) or remote::Etcd.");
         detail::BackendAccess::check(self(), detail::Access::read).value();
-        if constexpr (ordered)
-            return detail::make_scan_range<Key, Value>(detail::BackendAccess::lifetime(self()), [&] {
-                return backend().cursor(std::move(range), read_at(level), ext::KeySpace::user);
-            });
+        if constexpr (ordered) return open_scan<Key, Value>(std::move(range), level);
     }
 
     /// Calls `visit(key, value)` for each entry in `range`, in key order, and returns errors instead of throwing them.
@@ -307,7 +304,7 @@ public:
     [[nodiscard]] Result<void> scan(Range range, Visitor&& visit, Level level = {}) const {
         KVILT_TRY(detail::BackendAccess::check(self(), detail::Access::read));
         if constexpr (!std::is_void_v<decltype(scan<Key, Value>(Range(), level))>) { // avoids a second diagnostic
-            auto cursor = scan<Key, Value>(std::move(range), level).release();
+            auto cursor = open_scan<Key, Value>(std::move(range), level).release();
             return detail::visit_entries<Key, Value>(cursor, detail::Direction::forward, visit);
         }
     }
@@ -372,6 +369,13 @@ private:
     [[KVILT_ALWAYS_INLINE]] auto read_at(Level level) const {
         using B = detail::BackendIn<Derived>;
         return ext::ReadAtOf<B>{self().read_point(), detail::level_of<B>(level)};
+    }
+
+    template <class Key, class Value, class Level>
+    auto open_scan(Range&& range, Level level) const {
+        return detail::make_scan_range<Key, Value>(detail::BackendAccess::lifetime(self()), [&] {
+            return backend().cursor(std::move(range), read_at(level), ext::KeySpace::user);
+        });
     }
 
     // Returns a guard that keeps the bytes passed to a callback valid, no matter what the callback does. A local engine

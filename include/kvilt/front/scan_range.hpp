@@ -293,10 +293,11 @@ public:
     }
 
 private:
-    void step() {
+    [[KVILT_ALWAYS_INLINE]] void step() {
         done_ = !detail::step(cursor_, direction_);
-        if (done_) cursor_.status().value();
+        if (done_) throw_if_failed();
     }
+    [[KVILT_NOINLINE]] void throw_if_failed() const { cursor_.status().value(); }
     template <class T>
     static T decoded(Result<T> result) {
         return std::move(result).value();

@@ -50,6 +50,8 @@ public:
     /// Returns the current status of every node, including nodes that are down, ordered by node number.
     /// @throws Exception With `Errc::closed` if the store has been closed.
     std::vector<NodeStatus> nodes() const {
+        const auto call = cluster_.enter();
+        call.check().value();
         const ScopedTimeout short_timeout(cluster_->nodes().supervisor());
         const Pass pass(cluster_->nodes().gate());
         std::vector<NodeStatus> list;
@@ -64,6 +66,8 @@ public:
     ///
     /// @throws Exception With `Errc::closed` if the store has been closed.
     std::vector<HealthProblem> health() const {
+        const auto call = cluster_.enter();
+        call.check().value();
         const Pass pass(cluster_->nodes().gate());
         return detail::ring::HealthCheck<Cluster>(*cluster_).run();
     }
@@ -78,7 +82,8 @@ public:
     /// @retval Errc::unavailable The observer is down.
     /// @retval Errc::closed The store has been closed.
     Answer<std::vector<PeerView>> view(NodeId observer) const {
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         const Pass pass(cluster_->nodes().gate());
         KVILT_TRY(cluster_->check_known(observer));
         if (!cluster_->node_slot(observer).is_running())
@@ -100,6 +105,8 @@ public:
     /// Returns the nodes that hold the replicas of `key`, in order of preference.
     /// @throws Exception With `Errc::closed` if the store has been closed.
     std::vector<NodeId> owners(KeyView key) const {
+        const auto call = cluster_.enter();
+        call.check().value();
         const Pass pass(cluster_->nodes().gate());
         const auto& placement = cluster_->placement();
         const auto replicas = placement.replicas(placement.shard_of(key));
@@ -111,7 +118,11 @@ public:
     /// The first call turns on sampling and returns zero counts. To compute a rate, subtract the results of two calls.
     ///
     /// @throws Exception With `Errc::closed` if the store has been closed.
-    RingLoad load() const { return cluster_->load(); }
+    RingLoad load() const {
+        const auto call = cluster_.enter();
+        call.check().value();
+        return cluster_->load();
+    }
 
     /// Shuts a node down cleanly, syncing its log if the log policy supports that.
     ///
@@ -126,7 +137,8 @@ public:
     /// @retval Errc::read_only The node had stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<void> stop(NodeId node) {
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         const auto short_timeout = cluster_->lifecycle().before_stopping(node, detail::ring::NodeFiles::needed);
         const std::lock_guard lock(cluster_->operator_mutex());
         KVILT_TRY(cluster_->check_known(node));
@@ -156,7 +168,8 @@ public:
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<void> start(NodeId node) {
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         const std::lock_guard lock(cluster_->operator_mutex());
         KVILT_TRY(cluster_->check_known(node));
         cluster_->node_slot(node).change_record([](auto& record) { record.stopped = false; });
@@ -224,7 +237,8 @@ public:
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Answer<RepairReport> repair() {
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         return cluster_->scheduler().repair();
     }
 
@@ -236,7 +250,11 @@ public:
     /// check health() for problems that remain. It also reclaims the space of values whose TTL has run out.
     ///
     /// @throws Exception With `Errc::closed` if the store has been closed.
-    MaintainReport maintain(const MaintainOptions& options = {}) { return cluster_->scheduler().run(options); }
+    MaintainReport maintain(const MaintainOptions& options = {}) {
+        const auto call = cluster_.enter();
+        call.check().value();
+        return cluster_->scheduler().run(options);
+    }
 
     /// Runs `maintain(options)` on a background thread every `interval` until the store is closed.
     ///
@@ -248,7 +266,8 @@ public:
     [[nodiscard]] Result<void> maintain_every(Duration interval, const MaintainOptions& options = {}) {
         static_assert(Ring::Threads::many && Ring::P::on_disk, "kvilt: maintain_every() requires an on-disk ring with "
                                                                "threads::Many. Call maintain() periodically instead.");
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         return cluster_->scheduler().run_every(interval, options);
     }
 
@@ -263,7 +282,8 @@ public:
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Answer<std::uint64_t> scrub() {
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         return cluster_->scheduler().scrub();
     }
 
@@ -275,7 +295,8 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::closed The store has been closed.
     Answer<std::uint64_t> differences() {
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         return cluster_->scheduler().count_differences();
     }
 
@@ -300,7 +321,8 @@ public:
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> join(const NodeSpec& spec = {}, const MoveProgress& progress = {}) {
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         return changes().join(spec, progress);
     }
 
@@ -316,7 +338,8 @@ public:
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> leave(NodeId node, const MoveProgress& progress = {}) {
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         return changes().leave(node, progress);
     }
 
@@ -338,7 +361,8 @@ public:
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> remove(NodeId node, const MoveProgress& progress = {}) {
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         return changes().remove(node, progress);
     }
 
@@ -363,7 +387,8 @@ public:
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Answer<RebuildReport> replace(NodeId node, const NodeSpec& spec) {
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         return changes().replace(node, spec);
     }
 
@@ -380,7 +405,8 @@ public:
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> set_capacity(NodeId node, double capacity, const MoveProgress& progress = {}) {
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         return changes().set_capacity(node, capacity, progress);
     }
 
@@ -403,7 +429,8 @@ public:
         static_assert(detail::ring::shards_can_split<Ring>,
                       "kvilt: split() requires a ring that uses partition::Range and supports membership changes. Use "
                       "such a ring, or use partition::Slots with more slots.");
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         KVILT_TRY(detail::check_no_row_key(key));
         return changes().split({std::string(key)}, progress);
     }
@@ -419,7 +446,8 @@ public:
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> continue_moves(const MoveProgress& progress = {}) {
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         return changes().continue_moves(progress);
     }
 
@@ -472,7 +500,8 @@ private:
 
     // Rebuilds lost nodes before damaged ones, because a damaged node may still hold data that a lost node needs.
     Answer<RebuildReport> rebuild(const std::vector<NodeId>& nodes, detail::ring::AcceptedLoss accepted) {
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         const std::lock_guard lock(cluster_->operator_mutex());
         for (const NodeId node : nodes) KVILT_TRY(cluster_->check_known(node));
         detail::ring::Rebuild<Ring> rebuild(*cluster_, accepted);

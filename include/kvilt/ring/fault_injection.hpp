@@ -30,7 +30,8 @@ public:
     /// @retval Errc::unavailable An unsynced write to the node is stuck in the kernel. The node keeps running.
     /// @retval Errc::closed The store has been closed.
     Result<void> crash(NodeId node) {
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         const auto short_timeout = cluster_->lifecycle().before_stopping(node, detail::ring::NodeFiles::abandoned);
         const std::lock_guard lock(cluster_->operator_mutex());
         KVILT_TRY(cluster_->check_known(node));
@@ -43,6 +44,8 @@ public:
     /// are still delivered.
     /// @throws Exception With `Errc::closed` if the store has been closed.
     void cut(NodeId from, NodeId to) {
+        const auto call = cluster_.enter();
+        call.check().value();
         const Pass pass(cluster_->nodes().gate());
         cluster_->network().cut(from, to);
         for (const NodeId node : {from, to})
@@ -53,6 +56,8 @@ public:
     /// Restores the link from `from` to `to` after cut().
     /// @throws Exception With `Errc::closed` if the store has been closed.
     void heal(NodeId from, NodeId to) {
+        const auto call = cluster_.enter();
+        call.check().value();
         const Pass pass(cluster_->nodes().gate());
         cluster_->network().heal(from, to);
     }
@@ -60,6 +65,8 @@ public:
     /// Restores every link that has been cut.
     /// @throws Exception With `Errc::closed` if the store has been closed.
     void heal_all() {
+        const auto call = cluster_.enter();
+        call.check().value();
         const Pass pass(cluster_->nodes().gate());
         cluster_->network().heal_all();
     }
@@ -77,7 +84,8 @@ public:
         static_assert(detail::ring::isolates_disks<Ring>,
                       "kvilt: delay_disk() requires an on-disk ring with threads::Many. "
                       "Use crash() or cut() to simulate failures in other rings.");
-        KVILT_TRY(cluster_.check());
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
         const Pass pass(cluster_->nodes().gate());
         KVILT_TRY(cluster_->check_known(node));
         if (cluster_->nodes().supervisor() == nullptr)

@@ -84,10 +84,12 @@ template <class S = presets::Mirrored, class Erased>
     using Cluster = detail::BackendIn<S>;
     KVILT_TRY(detail::BackendAccess::check(database));
     detail::BackendRef<Cluster> ring;
-    if (!detail::BackendAccess::backend(database).owner().share_ring(detail::type_identity_text<Cluster>(), &ring))
+    if (!detail::BackendAccess::backend(database).owner().share_ring(detail::type_identity_text<Cluster>(), &ring)) {
+        KVILT_TRY(detail::BackendAccess::check(database));
         return failure(Errc::invalid_argument, "administer ring",
                        "the database does not hold a ring of this type: if it holds another ring, pass that type, as "
                        "in cluster_of<MyRing>(db)");
+    }
     return ClusterAdmin<typename Cluster::Ring>(std::move(ring));
 }
 

@@ -7,5 +7,6 @@
 #include <kvilt/detail/core/process/process.ipp>
 #include <kvilt/detail/core/running_transaction.ipp>
 #include <kvilt/detail/engine/read/read_set.ipp>
+#include <kvilt/detail/env/call_gate.ipp>
 #include <kvilt/detail/env/lifetime.ipp>
 #include <kvilt/detail/txn/transaction_outcome.ipp>

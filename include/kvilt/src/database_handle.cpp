@@ -1,5 +1,6 @@
 // Part of kvilt::compiled: the Database handle. Unlike database.cpp, it does not link an engine into the program.
 #include <kvilt/database/handle.hpp>
+#include <kvilt/detail/database/gated_backend.ipp>
 
 namespace kvilt::inline KVILT_ABI {
 

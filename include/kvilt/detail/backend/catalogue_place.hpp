@@ -13,12 +13,15 @@ class FileSystem;
 
 namespace kvilt::inline KVILT_ABI::detail {
 
+class CallGate;
+
 // Valid while the store is open.
 struct CataloguePlace {
     static constexpr const char* file_name = "KVILT-CATALOGUE";
 
     FileSystem* files = nullptr; // null if the store keeps no copy
     std::string_view directory{};
+    CallGate* gate = nullptr; // if set, the other fields are valid only under a pass
 };
 
 // Only writable, local stores keep a copy, because only they can be salvaged.

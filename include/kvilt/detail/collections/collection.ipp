@@ -397,7 +397,8 @@ KVILT_DECL std::unexpected<Error> not_in_transaction(const char* operation) {
 }
 
 KVILT_DECL void throw_other_store(const char* scope) {
-    const std::string why = std::string("the collection belongs to a different store than the ") + scope;
+    const std::string why = std::string("the collection belongs to a different store than the ") + scope +
+                            ", or is bound to a different transaction";
     Result<void>(failure(Errc::invalid_argument, "use collection", why)).value();
 }
 

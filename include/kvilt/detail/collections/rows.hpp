@@ -309,7 +309,7 @@ protected:
         static_assert(!is_snapshot<S>, "kvilt: a transaction reads from its own snapshot: pass the map or table itself "
                                        "to t.in(), not one that is bound to another snapshot.");
         auto backend = detail::BackendAccess::ref(transaction);
-        if (backend.lifetime() != backend_.lifetime()) check_store(store, "transaction");
+        if (backend.lifetime() != backend_.lifetime()) check_store(backend, store, "transaction");
         if (detail::CollectionAccess::upgrade_of(transaction) != nullptr) check_usable_in_migration(*collection_);
         return {std::move(backend), collection_, {}, &first_error};
     }
@@ -321,7 +321,7 @@ protected:
         static_assert(std::same_as<Backend, BackendOf<Scope>>,
                       "kvilt: this map or table belongs to a different type of store than the snapshot. For a snapshot "
                       "of a transaction, pass t.in(map).");
-        if (backend.is_open()) check_store(detail::identity_of(*backend), "snapshot");
+        if (backend.is_open()) check_store(backend, detail::identity_of(*backend), "snapshot");
         if constexpr (std::same_as<Backend, BackendOf<Scope>>)
             return {backend, collection_, {guard}};
         else
@@ -365,8 +365,10 @@ private:
         if (first_error_ != nullptr && backend_.is_open()) keep_first_error(*first_error_, error);
     }
 
-    void check_store(const void* store, const char* scope) const {
-        backend_.check().value();
+    // Does not throw merely because another thread has closed the store of both.
+    template <class Backend>
+    void check_store(const detail::BackendRef<Backend>& other, const void* store, const char* scope) const {
+        if (!backend_.is_open() && other.is_open()) detail::throw_handle_is_closed();
         if (store != detail::identity_of(*backend_)) throw_other_store(scope);
     }
 

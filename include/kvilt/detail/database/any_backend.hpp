@@ -7,6 +7,7 @@
 #include <kvilt/detail/backend/catalogue_place.hpp>
 #include <kvilt/detail/backend/write_count.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
+#include <kvilt/detail/env/call_gate.hpp>
 
 #include <cstdlib>
 #include <memory>
@@ -66,7 +67,8 @@ struct Callback {
     void (*call)(void*, Arguments...);
 };
 
-// Each step stores the entry in `key` and `value`, so that it costs one virtual call instead of three.
+// Each step stores the entry in `key` and `value`, so that it costs one virtual call instead of three. They
+// point to a copy, because another thread may close the store while the caller reads them.
 class AnyCursor {
 public:
     virtual ~AnyCursor() = default;
@@ -74,8 +76,10 @@ public:
     virtual bool next() = 0;
     virtual bool prev() = 0;
     virtual Result<void> status() const = 0;
-    // Returns the value with its deadline, for copying. A transaction's cursors omit the deadline.
+    // Returns the value with its deadline, for copying. A transaction's cursors omit the deadline. So does a
+    // closed cursor, so check status() afterwards.
     virtual Cell cell() = 0;
+    virtual void attach(CallGate& gate) noexcept = 0;
 
     Bytes key{};
     Bytes value{};
@@ -116,6 +120,19 @@ public:
 
     const void* const identity; // the address of the real backend
     const Capabilities actual;  // the capabilities of the real backend
+    CallGate* gate = nullptr;   // set in the objects that an ErasedOwner holds
+    // Outlives the real backend: the state that a secondary's transaction reads, or the files of a store in memory.
+    std::shared_ptr<const void> keeps_open{};
+};
+
+// What take_snapshot() of a backend with a gate points to.
+struct GatedSnapshot {
+    const AnyBackend* backend = nullptr;
+    const void* real = nullptr; // null if the gate was closed
+    CallGate::Resource resource{this, [](void* erased) noexcept {
+                                    const auto& self = *static_cast<GatedSnapshot*>(erased);
+                                    if (self.real != nullptr) self.backend->release_snapshot(self.real);
+                                }};
 };
 
 class AnyTransaction : public AnyBackend {
@@ -124,12 +141,11 @@ public:
 
     virtual void hold_back_writers(std::chrono::steady_clock::duration expected) = 0;
     virtual Result<bool> try_commit(const WriteOptions& options) = 0;
-
-    std::shared_ptr<const void> keeps_open{}; // in a secondary, the state that the transaction reads
 };
 
 // Owns a store, and is its maintenance interface. Maintenance calls that do not apply to the store are no-ops if they
-// have no result to deliver, and otherwise fail.
+// have no result to deliver, and otherwise fail. Results that point into the store are valid only while the caller
+// holds a pass of the gate.
 class AnyOwner : public AnyBackend {
 public:
     using AnyBackend::AnyBackend;
@@ -166,6 +182,7 @@ public:
     virtual Result<void> check_may_close() const = 0;
     virtual void stop_events() noexcept = 0;
     virtual Result<void> close() = 0;
+    virtual void shut_down() noexcept {} // destroys the store behind a gate, without closing it first
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail

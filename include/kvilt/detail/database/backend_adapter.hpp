@@ -6,6 +6,7 @@
 #include <kvilt/detail/backend/clock_shift.hpp>
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/database/any_backend.hpp>
+#include <kvilt/detail/database/cursor_adapter.hpp>
 #include <kvilt/detail/database/erased_capabilities.hpp>
 #include <kvilt/detail/front/backend_access.hpp>
 
@@ -18,31 +19,6 @@
 #include <utility>
 
 namespace kvilt::inline KVILT_ABI::detail {
-
-template <class Cursor, bool has_deadlines>
-class CursorAdapter final : public AnyCursor {
-public:
-    template <class Open>
-    explicit CursorAdapter(Open open) : cursor_(open()) {}
-
-    void seek(Bytes target) override { cursor_.seek(target); }
-    bool next() override { return cursor_.next() && show_entry(); }
-    bool prev() override { return cursor_.prev() && show_entry(); }
-    Result<void> status() const override { return cursor_.status(); }
-    Cell cell() override {
-        if constexpr (has_deadlines) return cursor_.cell();
-        return {.value = value};
-    }
-
-private:
-    [[KVILT_ALWAYS_INLINE]] bool show_entry() {
-        key = cursor_.key();
-        value = cursor_.value();
-        return true;
-    }
-
-    Cursor cursor_;
-};
 
 // Implements `Interface` by forwarding to a backend of type B, which must outlive the adapter. An operation is
 // forwarded only if both B and the calling type `Erased` support it. The remaining virtual functions are never called,
@@ -135,7 +111,7 @@ public:
     }
     std::size_t shard_count() const final {
         if constexpr (forwards<Capability::ordered_keys>) return detail::shard_count(backend_);
-        std::abort();
+        return 1;
     }
     std::size_t shard_index(Bytes key) const final {
         if constexpr (forwards<Capability::ordered_keys>) return detail::shard_index(backend_, key);

@@ -153,8 +153,7 @@ constexpr Capabilities actual_capabilities([[maybe_unused]] const B& backend) no
 // Owns a store or one of its transactions. Both have this one type, so that a map or table has one type in both.
 class ErasedOwner : public ErasedOperations {
 public:
-    template <class Adapter, class S>
-    ErasedOwner(std::in_place_type_t<Adapter>, S& store) : ErasedOperations(*new Adapter(std::move(store))) {}
+    explicit ErasedOwner(AnyOwner& owned) noexcept : ErasedOperations(owned) {}
     // Begins a transaction.
     ErasedOwner(std::in_place_t, ErasedOwner& store)
         : ErasedOperations(*store.owner().begin_transaction()), store_(&store) {}

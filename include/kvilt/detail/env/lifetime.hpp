@@ -13,12 +13,16 @@
 //   4. A forked child never destroys a lease that it inherited from its parent: see fork_guard.hpp.
 //   5. In a forked child, an inherited owner and all its references and leases are closed. The exception is a store in
 //      memory, of which the child has a private copy.
+//   6. The lifetime of a type-erased store never ends, because other threads may be using its handles. Its backend is
+//      only a shell, which stays until the last handle is gone. A CallGate closes the store and the resources behind
+//      it.
 #pragma once
 
 #include <kvilt/core/policy.hpp>
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/core/process/spin_lock.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
+#include <kvilt/detail/env/call_gate.hpp>
 #include <kvilt/detail/env/fork_counter.hpp>
 #include <kvilt/detail/env/fork_guard.hpp>
 
@@ -30,10 +34,6 @@
 #include <utility>
 
 namespace kvilt::inline KVILT_ABI::detail {
-
-[[KVILT_COLD, KVILT_NOINLINE]] inline std::unexpected<Error> store_is_closed() {
-    return failure(Errc::closed, "use store", "the store was closed or moved from; open it again");
-}
 
 [[KVILT_COLD]] KVILT_DECL std::unexpected<Error> handle_is_closed();
 
@@ -62,9 +62,6 @@ public:
     // `watched` is the identity of a backend that has an AccessFlag, and otherwise null.
     KVILT_DECL static std::shared_ptr<Lifetime> make(bool ends_at_fork, const void* watched);
 
-    // Explains why a handle has refused a call.
-    [[KVILT_COLD]] KVILT_DECL static std::unexpected<Error> refusal(const Lifetime* lifetime, Access access);
-
     bool is_open() const noexcept { return open_.is_open(); }
     const OpenFlag& flag() const noexcept { return open_; }
     const AccessFlag& access() const noexcept { return access_; }
@@ -75,6 +72,16 @@ public:
     KVILT_DECL static void release(Link& link) noexcept;
 
     KVILT_DECL void end() noexcept;
+
+    // Makes the leases report that they are closed, but leaves their contents. Thread-safe.
+    KVILT_DECL void interrupt() noexcept;
+
+    // Keeps `object` for as long as there are handles. `gate` is that of a Database which owns this lifetime's store.
+    void keep(std::shared_ptr<const void> object, CallGate* gate = nullptr) noexcept {
+        kept_ = std::move(object);
+        gate_ = gate;
+    }
+    CallGate* gate() const noexcept { return gate_; }
 
     // Ends the lifetime of a leaked backend without releasing its leases.
     void abandon() noexcept {
@@ -87,6 +94,8 @@ private:
     OpenFlag open_{};
     SpinLock list_lock_{};
     Link* newest_ = nullptr;
+    std::shared_ptr<const void> kept_{};
+    CallGate* gate_ = nullptr;
 };
 
 // A copyable backend pointer that tracks whether the backend is still open. Dereferencing it after the backend has
@@ -108,7 +117,23 @@ public:
         return {&backend, std::shared_ptr<Lifetime>(std::shared_ptr<Lifetime>(), &endless)};
     }
 
-    bool is_open() const noexcept { return lifetime_ != nullptr && lifetime_->is_open(); }
+    // Whether the pointer can be dereferenced. Unlike is_open(), this cannot change through another thread.
+    bool has_backend() const noexcept { return lifetime_ != nullptr && lifetime_->is_open(); }
+    bool is_open() const noexcept {
+        if constexpr (Backend::provides.has(Trait::type_erased))
+            return has_backend() && detail::gate_of(*backend_)->is_open();
+        else
+            return has_backend();
+    }
+
+    // For a call that reaches past the operations of a type-erased backend into its store.
+    CallGate::Pass enter() const noexcept {
+        if constexpr (Backend::provides.has(Trait::type_erased))
+            return CallGate::Pass(has_backend() ? detail::gate_of(*backend_) : nullptr);
+        else
+            return CallGate::Pass(lifetime_ != nullptr ? lifetime_->gate() : nullptr);
+    }
+    Result<void> check(const CallGate::Pass& pass) const { return pass ? check() : pass.check(); }
 
     Result<void> check() const {
         if (is_open()) [[likely]]
@@ -121,16 +146,17 @@ public:
     [[KVILT_ALWAYS_INLINE]] Result<void> check(Access access) const {
         if (admits(access)) [[likely]]
             return {};
-        return Lifetime::refusal(lifetime_.get(), access);
+        return refusal(access);
     }
-    // Throws the error of check(access).
+    // Throws the error of check(access), unless the backend will itself report that it is closed.
     Backend& checked(Access access) const {
-        check(access).value();
+        if (const Result<void> usable = check(access); !usable && (usable.error() != Errc::closed || !has_backend()))
+            usable.value();
         return *backend_;
     }
 
     Backend* get() const {
-        if (!is_open()) [[unlikely]]
+        if (!has_backend()) [[unlikely]]
             throw_handle_is_closed();
         return backend_;
     }
@@ -155,6 +181,10 @@ private:
             return is_open() && (access != Access::write || Backend::provides.has(Trait::in_transaction) ||
                                  RunningTransaction::admits(detail::identity_of(*backend_), access));
         }
+    }
+    [[KVILT_COLD, KVILT_NOINLINE]] std::unexpected<Error> refusal(Access access) const {
+        if (lifetime_ != nullptr && !lifetime_->access().is_of_this_build()) return opened_by_other_build();
+        return is_open() ? RunningTransaction::bypasses(access) : handle_is_closed();
     }
     [[KVILT_COLD, KVILT_NOINLINE]] bool admits_exactly(Access access) const {
         if (lifetime_ == nullptr || !lifetime_->access().is_of_this_build() || !is_open()) return false;
@@ -197,6 +227,10 @@ public:
     }
 
     bool is_open() const noexcept { return body_ != nullptr && body_->open.is_open(); }
+    // Unlike is_open(), this stays true after Lifetime::interrupt().
+    bool has_value() const noexcept {
+        return is_open() || (body_ != nullptr && body_->lifetime != nullptr && body_->lifetime->is_open());
+    }
 
     Result<void> check() const {
         if (is_open()) [[likely]]
@@ -205,7 +239,7 @@ public:
     }
 
     T& operator*() const {
-        if (!is_open()) [[unlikely]]
+        if (!has_value()) [[unlikely]]
             throw_handle_is_closed();
         return body_->value;
     }
@@ -248,7 +282,9 @@ class BackendOwner {
 public:
     BackendOwner() noexcept { open_.close(); }
     explicit BackendOwner(std::unique_ptr<Backend> backend)
-        : lifetime_(begin_lifetime(*backend)), open_(lifetime_->flag()), backend_(backend.release()) {}
+        : lifetime_(begin_lifetime(*backend)), open_(lifetime_->flag()), backend_(backend.release()) {
+        if constexpr (is_gated()) lifetime_->keep(std::shared_ptr<const void>(backend_));
+    }
 
     // Borrows a backend, which must outlive this object. Handles created from this owner are closed along with it.
     explicit BackendOwner(Backend& borrowed)
@@ -288,7 +324,7 @@ public:
         return refusal(access);
     }
 
-    // Null after close() and after a move.
+    // Null after a move and, unless the backend is type-erased, after close().
     Backend* get() const noexcept { return backend_; }
     Backend& operator*() const noexcept { return *backend_; }
     Backend* operator->() const noexcept { return backend_; }
@@ -303,11 +339,21 @@ public:
         if constexpr (leaks_in_child)
             if (os::has_lost_threads()) return reset(), closed_too_late();
         end_lifetime();
-        const BackendOwner closing = std::move(*this);
-        return closing->close();
+        if constexpr (is_gated()) { // changes only atomics, because other threads may be using this object
+            access_.close();
+            open_.close();
+            return backend_->close();
+        } else {
+            const BackendOwner closing = std::move(*this);
+            return closing->close();
+        }
     }
 
 private:
+    static constexpr bool is_gated() noexcept {
+        return Backend::provides.has(Trait::type_erased) && !Backend::provides.has(Trait::in_transaction);
+    }
+
     std::shared_ptr<Lifetime> begin_lifetime(const Backend& backend) {
         if constexpr (leaks_in_child) count_forks();
         const void* const watched = HasAccessFlag<Backend> ? detail::identity_of(backend) : nullptr;
@@ -322,33 +368,48 @@ private:
     [[KVILT_COLD, KVILT_NOINLINE]] std::unexpected<Error> refusal(Access access) const {
         if (!access_.is_of_this_build()) return opened_by_other_build();
         if (is_open()) return RunningTransaction::bypasses(access);
-        return backend_ == nullptr ? store_is_closed() : CreatorProcess::inherited();
+        return backend_ == nullptr || creator_.is_current() ? store_is_closed() : CreatorProcess::inherited();
     }
 
     void end_lifetime() noexcept {
         // Stop event delivery first. In a monitored backend, which may be hidden behind type erasure, another thread
         // may be running the event hook, and the hook may use handles.
-        constexpr Capabilities provides = Backend::provides;
-        if constexpr (provides.has(Trait::monitored) ||
-                      (provides.has(Trait::type_erased) && !provides.has(Trait::in_transaction)))
+        if constexpr (Backend::provides.has(Trait::monitored) || is_gated())
             if (owns_) backend_->stop_events();
+        if (is_gated() && owns_) return lifetime_->interrupt();
         lifetime_->end();
+    }
+
+    // A callback that calls exit(), and so destroys a static Database, must not wait for itself.
+    bool is_in_own_call() const noexcept {
+        if constexpr (is_gated())
+            return owns_ && is_open() && detail::gate_of(*backend_)->may_be_inside() &&
+                   (RunningCallback::exists_for(backend_->identity()) || !backend_->check_may_close());
+        else
+            return false;
     }
 
     [[KVILT_NOINLINE]] void reset() noexcept {
         if (backend_ == nullptr) return;
-        if (leaks_in_child && (!creator_.is_current() || os::has_lost_threads())) {
+        if (leaks_in_child && (!creator_.is_current() || os::has_lost_threads() || is_in_own_call())) {
             lifetime_->abandon();
             access_.close();
             open_.close();
-            detail::leak(std::exchange(backend_, nullptr));
+            const Backend* const leaked = std::exchange(backend_, nullptr);
+            if constexpr (is_gated())
+                detail::leak(new (std::nothrow) std::shared_ptr<Lifetime>(lifetime_)); // which owns the backend
+            detail::leak(leaked);
             return;
         }
         end_lifetime();
         access_.close();
         open_.close();
         Backend* const backend = std::exchange(backend_, nullptr);
-        if (owns_) delete backend;
+        if (!owns_) return;
+        if constexpr (is_gated())
+            backend->owner().shut_down();
+        else
+            delete backend;
     }
 
     AccessFlag access_{}; // must be first

@@ -39,6 +39,12 @@ KVILT_DECL void Lifetime::end() noexcept {
     while (newest_ != nullptr) release(*newest_);
 }
 
+KVILT_DECL void Lifetime::interrupt() noexcept {
+    access_.close();
+    const std::lock_guard lock(list_lock_);
+    for (Link* link = newest_; link != nullptr; link = link->older) link->open.close();
+}
+
 KVILT_DECL std::unexpected<Error> handle_is_closed() {
     return failure(Errc::closed, "use store",
                    "this handle was moved from, or its store was closed, or its transaction has ended, or it was "
@@ -55,11 +61,6 @@ KVILT_DECL std::unexpected<Error> closed_too_late() {
     return failure(Errc::closed, "close store",
                    "the process is exiting and has ended the store's threads, so the store was left as in a crash: "
                    "close it before main() returns");
-}
-
-KVILT_DECL std::unexpected<Error> Lifetime::refusal(const Lifetime* lifetime, Access access) {
-    if (lifetime != nullptr && !lifetime->access_.is_of_this_build()) return opened_by_other_build();
-    return lifetime != nullptr && lifetime->is_open() ? RunningTransaction::bypasses(access) : handle_is_closed();
 }
 
 KVILT_DECL void throw_handle_is_closed() {

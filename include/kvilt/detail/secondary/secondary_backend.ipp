@@ -3,31 +3,21 @@
 
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
+#include <kvilt/detail/database/cursor_adapter.hpp>
+#include <kvilt/detail/database/erased_backend.hpp>
 #include <kvilt/detail/secondary/secondary_backend.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::secondary {
 
 // A cursor that keeps its generation open.
-class GenerationCursor final : public detail::AnyCursor {
-public:
-    GenerationCursor(std::shared_ptr<const Generation> generation, std::unique_ptr<detail::AnyCursor> cursor) noexcept
-        : generation_(std::move(generation)), cursor_(std::move(cursor)) {}
-
-    void seek(Bytes target) override { cursor_->seek(target); }
-    bool next() override { return cursor_->next() && show_entry(); }
-    bool prev() override { return cursor_->prev() && show_entry(); }
-    Result<void> status() const override { return cursor_->status(); }
-    Cell cell() override { return cursor_->cell(); }
-
-private:
-    bool show_entry() noexcept {
-        key = cursor_->key;
-        value = cursor_->value;
-        return true;
+struct KeptGeneration {
+    std::shared_ptr<const Generation> generation;
+};
+struct GenerationCursor : KeptGeneration, detail::ErasedCursor {
+    static detail::AnyCursor* adapt(const std::shared_ptr<const Generation>& kept, detail::ErasedCursor cursor) {
+        return new detail::CursorAdapter<GenerationCursor, true>(
+            [&] { return GenerationCursor{{kept}, std::move(cursor)}; });
     }
-
-    std::shared_ptr<const Generation> generation_;
-    std::unique_ptr<detail::AnyCursor> cursor_; // destroyed first
 };
 
 // Hashes the catalogue's entries. An unordered store has no indexes, so its handles need not notice changes.
@@ -74,15 +64,15 @@ KVILT_DECL Result<bool> SecondaryBackend::refresh() {
 
 KVILT_DECL detail::AnyCursor* SecondaryBackend::cursor(Range&& range, const void* snapshot, KeySpace keys) const {
     const Point at = point(snapshot);
-    std::unique_ptr<detail::AnyCursor> inner(at.generation->store->cursor(std::move(range), at.snapshot, keys));
-    return new GenerationCursor(at.generation, std::move(inner));
+    detail::ErasedCursor inner(at.generation->store->cursor(std::move(range), at.snapshot, keys));
+    return GenerationCursor::adapt(at.generation, std::move(inner));
 }
 
 KVILT_DECL detail::AnyCursor* SecondaryBackend::shard_cursor(std::size_t shard, Range&& range,
                                                              const void* snapshot) const {
     const Point at = point(snapshot);
-    std::unique_ptr<detail::AnyCursor> inner(at.generation->store->shard_cursor(shard, std::move(range), at.snapshot));
-    return new GenerationCursor(at.generation, std::move(inner));
+    detail::ErasedCursor inner(at.generation->store->shard_cursor(shard, std::move(range), at.snapshot));
+    return GenerationCursor::adapt(at.generation, std::move(inner));
 }
 
 KVILT_DECL const void* SecondaryBackend::take_snapshot() const {

@@ -96,6 +96,7 @@ public:
         Batch records;
         collections::OtherSiblings others;
         KVILT_TRY(collections::read_part(*from_, state, records, others, options_.memory_bytes_max));
+        KVILT_TRY(check()); // the deadlines are wrong if another thread has closed the source
         if (state.complete) KVILT_TRY(collections::verify_copied(*from_));
         return write(records, others);
     }

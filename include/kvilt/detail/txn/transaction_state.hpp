@@ -39,7 +39,7 @@ struct TransactionState {
 // Destroys the state of an explicit transaction.
 template <class Backend>
 void end_transaction(Lease<TransactionState<Backend>>* state) noexcept {
-    if (state->is_open() && RunningCallback::exists_for(&state->unchecked().backend)) {
+    if (state->has_value() && RunningCallback::exists_for(&state->unchecked().backend)) {
         // The transaction was destroyed by the callback of its own view(), which still needs the state. Close all
         // handles now, and leave the state for the store to release.
         state->unchecked().owner.lifetime()->abandon();

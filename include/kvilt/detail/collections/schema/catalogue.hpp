@@ -42,6 +42,7 @@ public:
     // Returns the catalogue of a store of type S. `backend` must outlive every call.
     template <class S>
     static Catalogue of(BackendOf<S>& backend) {
+        const detail::CallGate::Pass pass(detail::gate_of(backend));
         return {&backend,
                 {read_from<S>, swap_in<S>, sync_shards<S>, settle_shards<S>, time_in<S>},
                 backend.collections_in_use(),

@@ -75,6 +75,7 @@ private:
 
     std::mutex mutex_{}; // guards all other fields
     FileSystem* files_ = nullptr;
+    detail::CallGate* gate_ = nullptr;
     std::string path_{};
     std::map<std::string, Known> known_{};
     std::string pending_{};        // encoded records that are not yet in the file

@@ -6,12 +6,14 @@
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/containers/lean_vector.hpp>
+#include <kvilt/detail/env/call_gate.hpp>
 #include <kvilt/env/file_system.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
 KVILT_DECL std::optional<std::vector<std::string>> CatalogueCopy::attach(const detail::CataloguePlace& place) {
     const std::lock_guard lock(mutex_);
+    if (place.gate != nullptr) gate_ = place.gate;
     if (files_ != nullptr || place.files == nullptr) return std::nullopt;
     path_ = detail::join_path(place.directory, detail::CataloguePlace::file_name);
     files_ = place.files;
@@ -48,7 +50,8 @@ KVILT_DECL std::uint64_t CatalogueCopy::reserve(Bytes key, Bytes id) {
 
 KVILT_DECL void CatalogueCopy::save() {
     const std::lock_guard lock(mutex_);
-    if (!pending_.empty() && (append() == true || rewrite())) pending_.clear();
+    const detail::CallGate::Pass pass(gate_);
+    if (pass && !pending_.empty() && (append() == true || rewrite())) pending_.clear();
 }
 
 KVILT_DECL detail::LeanVector<std::pair<Bytes, Bytes>> CatalogueCopy::decode(Bytes file) {

@@ -9,6 +9,7 @@
 #include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
 #include <kvilt/detail/core/process/reentrant_mutex.hpp>
+#include <kvilt/detail/env/call_gate.hpp>
 
 #include <atomic>
 #include <cstdint>
@@ -33,6 +34,7 @@ public:
     // Returns the instance that belongs to `backend`.
     template <class Backend>
     static std::shared_ptr<CollectionsInUse> of(Backend& backend) {
+        const detail::CallGate::Pass pass(detail::gate_of(backend));
         return at(backend.collections_in_use());
     }
 

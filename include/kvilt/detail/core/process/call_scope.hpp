@@ -43,6 +43,15 @@ public:
         return any_of(kind, subject, [](const Entry&) { return true; });
     }
 
+    // Whether this thread has a scope of any kind.
+    static bool any_exists() noexcept {
+        const ThreadState& thread = ThreadState::current();
+        for (const ScopeBlock* block = thread.scopes; block != nullptr; block = block->next.load())
+            for (const Entry& entry : block->entries)
+                if (entry.owner.load(std::memory_order_relaxed) >> 8 == thread.id) return true;
+        return false;
+    }
+
 protected:
     using Entry = ScopeBlock::Entry;
 
