@@ -39,7 +39,7 @@ concept ErasableStore = std::derived_from<std::remove_cvref_t<S>, Maintenance<st
 /// Database, which has a standard set of capabilities. docs/guides/database.md describes each capability and shows
 /// which ones to list for stores that provide fewer.
 ///
-/// The operations are inherited from Reads, Writes and Maintenance, and each adds one virtual call. Maps, tables and
+/// The operations are inherited from Reads, Writes and Maintenance, and each adds two virtual calls. Maps, tables and
 /// transact() accept the handle wherever they accept a store. Maintenance operations that do not apply to the
 /// underlying store, such as flush() without SSTables, succeed and do nothing. The exceptions are checkpoint() and
 /// approximate_size(), which return Errc::invalid_argument. So do Backups::add(), BulkLoad, subscribe() and
@@ -92,7 +92,10 @@ private:
         constexpr bool movable = std::same_as<S, std::remove_cvref_t<S>>;
         constexpr Capabilities missing = Backend::required - Real::provides;
         static_assert(movable, "kvilt: a database owns its store, so pass the store with std::move().");
-        if constexpr (!missing.empty()) {
+        if constexpr (std::same_as<Backend, detail::DatabaseBackend> && missing.has(Capability::durable)) {
+            static_assert(sizeof(S) == 0, "kvilt: this database needs a write-ahead log, so add log::Mapped to the "
+                                          "store, or call Database::open_in_memory().");
+        } else if constexpr (!missing.empty()) {
             static_cast<void>(sizeof(detail::StoreLacks<detail::first_of(missing)>));
         } else if constexpr (movable) {
             static_cast<void>(sizeof(detail::HidesNothing<Backend, Real>));
@@ -151,6 +154,21 @@ public:
         return open_with(directory, options, Libraries::codecs);
     }
 
+    /// Opens a new, empty database that keeps everything in memory, for unit tests. Requires `<kvilt/database.hpp>`.
+    ///
+    /// It is the store of open() with its files in memory, so it behaves the same, except that checkpoint() fails with
+    /// Errc::invalid_argument. Its data is gone once it is closed. If `options.environment` is set, everything but its
+    /// file system is used, so a test can control the clock.
+    ///
+    /// @tparam Libraries Do not specify this; see open().
+    /// @retval Errc::invalid_option An option is out of range, `options.read_only` is true or `options.create` is
+    /// false.
+    /// @retval Errc::full There is not enough memory.
+    template <class Libraries = compression::Linked>
+    [[nodiscard]] static Result<Database> open_in_memory(const DatabaseOptions& options = {}) {
+        return open_in_memory_with(options, Libraries::codecs);
+    }
+
     /// @cond
     explicit Database(...) = delete; // kvilt: call Database::open(directory).value()
     template <class T>
@@ -164,6 +182,8 @@ private:
     template <class Unused = void>
     static Result<Database> open_with(const std::string& directory, const DatabaseOptions& options,
                                       const compression::Codecs& codecs);
+    template <class Unused = void>
+    static Result<Database> open_in_memory_with(const DatabaseOptions& options, const compression::Codecs& codecs);
 };
 
 static_assert(std::same_as<detail::BackendIn<Database>, detail::DatabaseBackend>);
