@@ -75,6 +75,24 @@ void abort_a_transaction(kvilt::Database& db) {
     expect(!paid && std::holds_alternative<Declined>(paid.error()), "a transaction can abort with a custom error");
 }
 
+using Balances = kvilt::Map<std::string, int>;
+
+void deposit(Balances balances, const std::string& name, int amount) {
+    balances.update(name, [&](std::optional<int>& balance) { balance = balance.value_or(0) + amount; }).value();
+}
+
+void share_a_function() {
+    auto db = kvilt::Database::open_in_memory().value();
+    auto balances = Balances::open(db, "balances").value();
+
+    deposit(balances, "ann", 50);
+    kvilt::transact(db, [&](auto& t) {
+        deposit(t.in(balances), "ann", -20);
+        deposit(t.in(balances), "bob", 20);
+    }).value();
+    expect(balances.get("ann").value() == 30, "one function works inside and outside a transaction");
+}
+
 // A parser calls these functions one at a time, so the import cannot be written as a single function.
 class Importer {
 public:
@@ -112,5 +130,6 @@ int main() {
     use_a_map(db);
     use_a_ttl(db);
     abort_a_transaction(db);
+    share_a_function();
     use_an_explicit_transaction(db);
 }
