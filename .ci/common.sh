@@ -7,7 +7,7 @@ suite_packages=(
     libpq-dev postgresql pgbouncer
     clang-19 llvm-19 libclang-rt-19-dev clang-format-19 python3 redis-server
     libleveldb-dev python3-plyvel libcpp-httplib-dev nlohmann-json3-dev pkgconf libprotobuf-dev protobuf-compiler
-    doxygen btrfs-progs
+    doxygen btrfs-progs libsqlite3-dev
 )
 
 # Compiling is more than half of the work, so a second run on the same machine reuses the objects whose sources have not

@@ -144,7 +144,7 @@ struct Bank {
     }
 
     void get(Id id) const { accounts.get(id).value().value(); }
-    void scan(Id id) const { (void)accounts.query().range(id, id + 20).count().value(); }
+    void scan(Id id) const { (void)accounts.query().between(id, id + 19).count().value(); }
     void transfer(Id from, Id to) {
         kvilt::transact(db, [&](auto& t) {
             t.in(accounts).update(from, [](Account& one) { --one.cents; }).value();

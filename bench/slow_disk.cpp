@@ -72,8 +72,8 @@ void run_client(Ring& ring, std::size_t client, const bench::Stopwatch& watch, c
     const auto key = [&](std::uint64_t number) { return std::to_string(mix(client, number)); };
     for (std::uint64_t number = 0; !stop.stop_requested(); ++number) {
         const double began = watch.seconds();
-        const bool written = ring.put(key(number), value, {.sync = true}).has_value();
-        const bool read = ring.get(key(mix(number) % (number + 1))).has_value();
+        const bool written = ring.put(key(number), value, {.sync = true}).ok();
+        const bool read = ring.get(key(mix(number) % (number + 1))).ok();
         samples.push_back({began, (watch.seconds() - began) * 1e3, !written || !read});
         std::this_thread::sleep_for(std::chrono::milliseconds(4));
     }

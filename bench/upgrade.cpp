@@ -73,7 +73,7 @@ void run_kvilt(const std::string& directory, int rows) {
     step("kvilt: migrate", [&](kvilt::Database& db) { ScoredUsers::open(db, "users", change).value(); });
     step("kvilt: erase half", [&](kvilt::Database& db) {
         auto users = ScoredUsers::open(db, "users", change).value();
-        users.erase(users.query().below(rows / 2)).value();
+        users.erase(users.query().less_than(rows / 2)).value();
     });
     step("kvilt: drop", [&](kvilt::Database& db) { kvilt::drop_table(db, "users").value(); });
 }

@@ -116,7 +116,7 @@ if(TARGET kvilt::postgres)
     add_dependencies(examples with_postgres)
 endif()
 
-foreach(name IN ITEMS first_program first_program_on_mirrored first_program_on_postgres)
+foreach(name IN ITEMS custom_store first_program first_program_on_mirrored first_program_on_postgres)
     if(TEST example_${name})
         set_tests_properties(example_${name} PROPERTIES PASS_REGULAR_EXPRESSION "^ann 100\nbob 97\n$")
     endif()
@@ -125,6 +125,9 @@ endforeach()
 file(GLOB sources CONFIGURE_DEPENDS store_in_one_file/*.cpp)
 kvilt_example(store_in_one_file example ${sources})
 add_dependencies(examples example_store_in_one_file)
+
+kvilt_example(asio example asio/orders.cpp)
+add_dependencies(examples example_asio)
 
 add_subdirectory(build_cache)
 add_subdirectory(codecs)

@@ -1,30 +1,28 @@
-// The first program in README.md, which quotes this file in full.
-#include <kvilt/kvilt.hpp>
+// The README's program: a table, an index and a transaction on a Database.
+#include <kvilt/database.hpp>
+#include <kvilt/table.hpp>
+#include <kvilt/transaction.hpp>
 
 #include <iostream>
-
-// A thread-safe memtable, a write-ahead log (WAL) and an LSM tree of SSTables.
-using Bank = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
 
 struct Account {
     std::string owner;
     std::int64_t cents = 0;
 };
+using Accounts = kvilt::Table<Account, kvilt::PrimaryKey<&Account::owner>, kvilt::Index<&Account::cents>>;
 
 int main() {
-    auto bank = Bank::open("bank").value(); // opens or creates the directory; value() throws on error
-    auto accounts = kvilt::Map<int, Account>::open(bank, "accounts").value();
+    auto bank = kvilt::Database::open("bank").value(); // opens or creates the directory; value() throws on error
+    auto accounts = Accounts::open(bank, "accounts").value();
+    accounts.put({"ann", 120}).value();                // survives a process crash
+    accounts.put({"bob", 77}, {.sync = true}).value(); // survives power loss
 
-    accounts.put(1, {"ann", 120}).value();                // survives a process crash
-    accounts.put(2, {"bob", 77}, {.sync = true}).value(); // survives power loss
-
-    const auto pay = [&](auto& t) -> kvilt::Result<void> {
-        const bool debited = t.in(accounts).update(1, [](Account& ann) { ann.cents -= 20; }).value();
-        const bool credited = t.in(accounts).update(2, [](Account& bob) { bob.cents += 20; }).value();
-        if (debited && credited) return {};
-        return kvilt::failure(kvilt::Errc::not_found, "pay", "no such account"); // an error rolls back
+    const auto pay = [&](kvilt::Transaction<>& t) {
+        t.in(accounts).put({"ann", t.in(accounts).get("ann").required().cents - 20});
+        t.in(accounts).put({"bob", t.in(accounts).get("bob").required().cents + 20});
     };
-    kvilt::transact(bank, pay).value(); // atomic, even across a crash
+    kvilt::transact(bank, pay).value(); // atomic, even across a crash; an exception rolls it back
 
-    for (const auto& [number, account] : accounts.scan()) std::cout << account.owner << ' ' << account.cents << '\n';
+    for (const Account& account : accounts.by<&Account::cents>().at_least(50).reverse())
+        std::cout << account.owner << ' ' << account.cents << '\n';
 }

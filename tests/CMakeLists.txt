@@ -22,6 +22,7 @@
 # Each *_test.cpp is one test, named after its path. The first two words of that name are its executable, unless the
 # file includes databases/every_store.hpp or KVILT_TESTS_TOGETHER is on.
 find_package(doctest REQUIRED)
+find_package(SQLite3 QUIET) # the oracle for queries
 
 add_library(kvilt_test_main OBJECT main.cpp)
 target_compile_features(kvilt_test_main PUBLIC cxx_std_23)
@@ -100,7 +101,7 @@ function(kvilt_test_executable name)
         set_target_properties(${name} PROPERTIES KVILT_SMALL_HEAP ON)
         add_dependencies(quick_tests ${name})
     elseif(name STREQUAL "every_store")
-        target_link_libraries(${name} PRIVATE kvilt_test_sites)
+        target_link_libraries(${name} PRIVATE kvilt_test_sites $<TARGET_NAME_IF_EXISTS:SQLite::SQLite3>)
     elseif(name MATCHES "^remote")
         foreach(component postgres etcd redis)
             target_link_libraries(${name} PRIVATE $<TARGET_NAME_IF_EXISTS:kvilt::${component}>)
@@ -125,6 +126,9 @@ endfunction()
 # Removes the sources that need a component that is not installed.
 function(kvilt_remove_without_engine variable)
     set(sources ${${variable}})
+    if(NOT SQLite3_FOUND)
+        list(FILTER sources EXCLUDE REGEX "/sqlite_test[.]cpp$")
+    endif()
     foreach(source IN LISTS sources)
         file(STRINGS ${source} engines REGEX "^#include <kvilt/(postgres|etcd|redis)[.]hpp>")
         string(REGEX MATCHALL "postgres|etcd|redis" engines "${engines}")

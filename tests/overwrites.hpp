@@ -19,7 +19,7 @@ using namespace kvilt::ext;
 
 template <class T>
 std::string error_of(const Result<T>& result) {
-    return result ? "" : result.error().message();
+    return result.ok() ? "" : result.error().message();
 }
 
 inline std::string key_of(std::uint64_t number) { return std::to_string(1'000'000'000'000'000 + number); }

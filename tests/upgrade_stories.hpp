@@ -620,7 +620,7 @@ private:
                 std::to_string(slot) + " ";
         const bool inserts = kind == Write::put && program.insert && id % 2 == 1;
         const Result<bool> written = inserts ? insert(program, fields, id) : program.write(kind, id, fields);
-        if (!written) {
+        if (!written.ok()) {
             const Errc code = written.error().code;
             const bool is_alone = !programs_[1 - slot] && World::processes == 1 && !is_outdated(program.version);
             if (code != Errc::exists && (is_alone || (code != Errc::incompatible && code != Errc::locked)))

@@ -77,7 +77,7 @@ bool send(Connection& cache, const kvilt::Commit& commit) {
     if (position.empty() || (!feed && feed.error() == kvilt::Errc::history_unavailable)) start_over();
     for (int commits = 0; commits < 1'000;) {
         const auto commit = feed.value().next(1s);
-        if (!commit.has_value() && commit.error() == kvilt::Errc::history_unavailable)
+        if (!commit.ok() && commit.error() == kvilt::Errc::history_unavailable)
             start_over();
         else if (commit.value() && send(cache, *commit.value()))
             ++commits;

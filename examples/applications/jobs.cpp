@@ -33,7 +33,7 @@ public:
 
     // Claims the earliest due job. If several threads race for a job, exactly one of them gets it.
     std::optional<Job> take(std::int64_t now) {
-        for (const Job& job : jobs_.by<&Job::state>(State::waiting).below(now + 1)) {
+        for (const Job& job : jobs_.by<&Job::state>(State::waiting).at_most(now)) {
             const auto start = [](Job& waiting) {
                 if (waiting.state != State::waiting) return false; // another thread claimed it first
                 waiting.state = State::running;
@@ -57,7 +57,7 @@ public:
     }
 
     std::uint64_t count(State state) const { return jobs_.by<&Job::state>(state).count().value(); }
-    bool is_sound() const { return jobs_.verify().has_value(); }
+    bool is_sound() const { return jobs_.verify().ok(); }
 
 private:
     Jobs jobs_;

@@ -89,7 +89,7 @@ int main() {
         for (int n = 0; n < 100; ++n) balanced = balanced && ledger.total() == 4'000;
         for (std::thread& clerk : clerks) clerk.join();
         expect(balanced, "the total never changes");
-        expect(!ledger.transfer({"ann", "bob", 5'000}), "no account can be overdrawn");
+        expect(!ledger.transfer({"ann", "bob", 5'000}).ok(), "no account can be overdrawn");
     }
     auto bank = Bank::open("bank", {.partition = {.shards = 4}}).value();
     Ledger ledger(bank);

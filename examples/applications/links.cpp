@@ -82,6 +82,6 @@ int main() {
     shortener.send_messages();
     shortener.print_beginning_with("d");
     const auto links = kvilt::Map<std::string, Link>::open(shop, "links").value();
-    expect(links.get("docs").value()->hits == 1000, "every visit was counted, and the count survived the crash");
+    expect(links.get("docs").required().hits == 1000, "every visit was counted, and the count survived the crash");
     expect(!kvilt::Map<std::string, int>::open(shop, "links"), "opening the map with the wrong value type fails");
 }

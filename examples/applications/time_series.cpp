@@ -41,13 +41,13 @@ public:
 
     double warmest(const std::string& sensor, std::int64_t from, std::int64_t to) const {
         double warmest = -273.15;
-        for (const Reading& reading : readings_.query(sensor).from(from).below(to))
+        for (const Reading& reading : readings_.query(sensor).at_least(from).less_than(to))
             warmest = std::max(warmest, reading.celsius);
         return warmest;
     }
 
     // Returns 100 readings, newest first. Each page carries a token for the next page, and tokens never expire.
-    auto page(const std::string& sensor, const std::string& token) const {
+    kvilt::Page<Reading> page(const std::string& sensor, const kvilt::PageToken& token) const {
         return readings_.query(sensor).reverse().after(token).limit(100).page().value();
     }
 
@@ -57,7 +57,7 @@ public:
 
     // A range delete: erasing a year of readings takes no longer than erasing a minute's worth.
     void forget_before(const std::string& sensor, std::int64_t second) {
-        readings_.erase(readings_.query(sensor).below(second)).value();
+        readings_.erase(readings_.query(sensor).less_than(second)).value();
     }
 
 private:
@@ -92,7 +92,7 @@ int main() {
     weather.forget_before("garden", day);
     std::size_t pages = 0;
     std::size_t rows = 0;
-    for (std::string token; pages == 0 || !token.empty(); ++pages) {
+    for (kvilt::PageToken token; pages == 0 || !token.empty(); ++pages) {
         const auto page = weather.page("garden", token);
         rows += page.rows.size();
         token = page.next;

@@ -23,7 +23,7 @@ void from_leveldb() {
     db.put("user/bob", "guest", {.sync = true}).value();
 
     const auto role = db.get("user/ann");
-    if (!role.has_value())
+    if (!role.ok())
         std::cerr << role.error().message() << '\n'; // the read failed
     else if (const std::optional<std::string>& found = role.value())
         std::cout << *found << '\n'; // the key exists
@@ -84,7 +84,7 @@ void from_lmdb() {
     tags.put({"c++", 7}).value();
     tags.put({"c++", 3}).value();
     for (const Tag& tag : tags.query("c++")) std::cout << tag.post << '\n'; // 3, then 7
-    expect(tags.query("c++").first().value()->post == 3, "the values of a tag are sorted");
+    expect(tags.query("c++").first().required().post == 3, "the values of a tag are sorted");
 }
 
 struct User {

@@ -39,7 +39,7 @@ void store_private_members(kvilt::Database& db) {
     auto accounts = kvilt::Map<int, Account>::open(db, "accounts").value();
     accounts.put(1, Account("ann")).value();
     accounts.update(1, [](Account& account) { account.deposit(120); }).value();
-    expect(accounts.get(1).value()->cents() == 120, "a class with private members can be stored");
+    expect(accounts.get(1).required().cents() == 120, "a class with private members can be stored");
 }
 
 // ---- a value codec
@@ -67,7 +67,7 @@ struct kvilt::ValueCodec<Color> {
 void use_a_value_codec(kvilt::Database& db) {
     db.put("sky", Color{0x87ceeb}).value();
     expect(db.get("sky").value() == "87ceeb", "a value codec chooses the stored bytes");
-    expect(db.get<Color>("sky").value()->rgb == 0x87ceeb, "and decodes them");
+    expect(db.get<Color>("sky").required().rgb == 0x87ceeb, "and decodes them");
     db.put("sky", "blue").value();
     expect(db.get<Color>("sky").error() == kvilt::Errc::incompatible, "or rejects them");
 }
@@ -101,7 +101,7 @@ void use_a_key_codec(kvilt::Database& db) {
     auto notes = kvilt::Map<Version, std::string>::open(db, "notes").value();
     notes.put(Version(1, 10), "tenth").value();
     notes.put(Version(1, 9), "ninth").value();
-    expect(notes.query().first().value()->first.numbers().second == 9, "version 1.9 sorts before version 1.10");
+    expect(notes.query().first().required().first.numbers().second == 9, "version 1.9 sorts before version 1.10");
 }
 
 // ---- UUIDs
@@ -143,11 +143,11 @@ void change_the_order_of_keys(kvilt::Database& db) {
     posts.put({"Ann", 100, first_id}).value();
     posts.put({"ann", 200, second_id}).value();
 
-    const Post newest = posts.query("ANN").first().value().value();
-    const std::uint64_t older = posts.query("ann").between(150, 50).count().value();
+    const Post newest = posts.query("ANN").first().required();
+    const std::uint64_t older = posts.query("ann").between(50, 150).count().value();
 
     expect(newest.time.value == 200 && older == 1, "an author's posts are sorted newest first, in any spelling");
-    expect(posts.by<&Post::id>(first_id).first().value()->author.value == "Ann", "a UUID can be an indexed field");
+    expect(posts.by<&Post::id>(first_id).first().required().author.value == "Ann", "a UUID can be an indexed field");
 }
 
 // ---- paths, dates and byte spans
@@ -175,7 +175,7 @@ void use_byte_spans(kvilt::Database& db) {
     auto blobs = kvilt::Map<std::string, std::string>::open(db, "blobs").value();
     blobs.put(kvilt::to_bytes(digest), kvilt::to_bytes(image)).value();
 
-    expect(same && blobs.get(kvilt::to_bytes(digest)).value()->size() == 1'000, "byte spans are stored as they are");
+    expect(same && blobs.get(kvilt::to_bytes(digest)).required().size() == 1'000, "byte spans are stored as they are");
 }
 
 int main() {

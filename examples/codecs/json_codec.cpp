@@ -30,13 +30,13 @@ int main() {
 
     auto settings = kvilt::Map<std::string, nlohmann::json>::open(db, "settings").value();
     settings.put("ann", dark).value();
-    expect(settings.get("ann").value().value() == dark, "a document can be a value");
+    expect(settings.get("ann").required() == dark, "a document can be a value");
     settings.update("ann", [](nlohmann::json& document) { document["theme"] = "light"; }).value();
     for (const auto& [user, document] : settings.scan()) expect(document.at("theme") == "light", "and can be updated");
 
     auto events = kvilt::Map<int, Event>::open(db, "events").value();
     events.put(1, {"saved", dark}).value();
-    expect(events.get(1).value()->details == dark, "a document can be a field");
+    expect(events.get(1).required().details == dark, "a document can be a field");
 
     db.put("garbage", "{").value();
     expect(db.get<nlohmann::json>("garbage").error() == kvilt::Errc::incompatible, "other bytes are an error");

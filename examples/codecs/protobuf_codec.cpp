@@ -32,7 +32,7 @@ int main() {
     ann.set_name("Ann");
     people.put(1, ann).value();
     people.update(1, [](contacts::Person& person) { person.add_emails("ann@example.com"); }).value();
-    const contacts::Person stored = people.get(1).value().value();
+    const contacts::Person stored = people.get(1).required();
     expect(stored.name() == "Ann" && stored.emails_size() == 1, "a message can be stored and updated");
 
     people.put(2, contacts::Person()).value();

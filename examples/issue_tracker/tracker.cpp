@@ -103,8 +103,8 @@ std::optional<Issue> Tracker::remove(std::uint64_t id) { return tables_->issues.
 Page Tracker::list(const Search& search) const {
     const auto page_of = [&](auto query) {
         const std::uint64_t total = query.count().value();
-        auto page = query.after(search.after).limit(search.limit).page().value();
-        return Page{std::move(page.rows), std::move(page.next), total};
+        auto page = query.after(kvilt::PageToken(search.after)).limit(search.limit).page().value();
+        return Page{std::move(page.rows), page.next.text(), total};
     };
     const Issues& issues = tables_->issues;
     if (!search.label.empty()) return page_of(issues.by<&Issue::labels>(search.label).reverse());

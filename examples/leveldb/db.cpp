@@ -67,8 +67,8 @@ public:
     Status status() const override { return status_; }
 
 private:
-    void keep_error(const kvilt::Answer<bool>& moved) {
-        if (!moved.has_value()) status_ = status_of(moved.error());
+    void keep_error(const kvilt::Result<bool>& moved) {
+        if (!moved.ok()) status_ = status_of(moved.error());
     }
 
     Cursor cursor_;
@@ -112,7 +112,7 @@ public:
         const auto copy = [value](Bytes bytes) { value->assign(bytes); };
         const auto found = options.snapshot != nullptr ? snapshot_of(options).view.view(bytes_of(key), copy)
                                                        : store_.view(bytes_of(key), copy);
-        if (!found.has_value()) return status_of(found.error());
+        if (!found.ok()) return status_of(found.error());
         return *found ? Status::OK() : Status::NotFound(Slice());
     }
 

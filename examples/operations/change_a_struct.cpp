@@ -58,7 +58,7 @@ void run(kvilt::Database& shop) {
     auto links = kvilt::Map<std::string, Link>::open(shop, "links", rename_url).value();
     for (const auto& [name, link] : links.scan())
         expect(!link.target.empty(), "links from both versions were migrated");
-    expect(links.get("news").value()->owner == "ann", "the rollback lost no data");
+    expect(links.get("news").required().owner == "ann", "the rollback lost no data");
     expect(!kvilt::Map<std::string, second::Link>::open(shop, "links"), "older versions can no longer open the map");
 }
 
@@ -76,7 +76,7 @@ const auto drop_scheme = kvilt::migration<2>([](Link link) {
 
 void run(kvilt::Database& shop) {
     auto links = kvilt::Map<std::string, Link>::open(shop, "links", rename_url, drop_scheme).value();
-    expect(links.get("docs").value()->target == "example.org/docs", "each migration is applied exactly once");
+    expect(links.get("docs").required().target == "example.org/docs", "each migration is applied exactly once");
 }
 
 } // namespace fourth
@@ -90,7 +90,7 @@ void store_documents(kvilt::Database& shop) {
     auto pages = kvilt::Map<std::string, Json>::open(shop, "pages").value();
     const std::map<std::string, Json> tea{{"name", {"tea"}}, {"prices", {std::vector<Json>{{2.5}, {3.0}}}}};
     pages.put("tea", {tea}).value();
-    expect(pages.get("tea").value()->value.index() == 5, "a nested document survives a round trip");
+    expect(pages.get("tea").required().value.index() == 5, "a nested document survives a round trip");
 }
 
 int main() {

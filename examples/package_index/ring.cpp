@@ -126,7 +126,7 @@ void merge_concurrent_writes(HashRing& ring) {
         return tags;
     };
     ring.update(key, unite, [](std::string&) {}).value();
-    const std::string merged = ring.get(key).value().value();
+    const std::string merged = ring.get(key).required();
     std::cout << "\n       update() merges them into " << std::quoted(merged) << '\n';
     expect(merged == "editor, terminal", "both concurrent writes were kept");
 }

@@ -45,5 +45,6 @@ int main() {
     disks.replace(kvilt::NodeId{0}, {.directory = "disk4"}).value();
 
     expect(disks.health().empty(), "the new disk has been filled");
-    expect(accounts.get(1).value()->cents == 80 && accounts.get(2).value()->cents == 117, "both transfers are there");
+    expect(accounts.get(1).required().cents == 80 && accounts.get(2).required().cents == 117,
+           "both transfers are there");
 }

@@ -31,5 +31,5 @@ int main() {
     };
     expect(move(7, 2).has_value(), "a transaction within one customer commits");
     expect(move(8, 1).error() == kvilt::Errc::invalid_argument, "one that spans two customers is refused");
-    expect(cards.by<&Card::customer, &Card::cents>(7).first().value()->cents == 100, "the index is up to date");
+    expect(cards.by<&Card::customer, &Card::cents>(7).first().required().cents == 100, "the index is up to date");
 }

@@ -26,7 +26,7 @@ int main() {
 
     pay(bank, 1, 2, 2'000).value();
     expect(pay(bank, 1, 3, 500).error() == kvilt::Errc::not_found, "a payment to a missing account fails");
-    expect(bank.accounts.get(1).value()->cents == 10'000, "the failed payment was rolled back");
-    expect(bank.accounts.get(2).value()->cents == 2'000, "the first payment was credited");
+    expect(bank.accounts.get(1).required().cents == 10'000, "the failed payment was rolled back");
+    expect(bank.accounts.get(2).required().cents == 2'000, "the first payment was credited");
     bank.db.close().value();
 }

@@ -47,9 +47,9 @@ if(Python3_Interpreter_FOUND)
     add_test(NAME tool_stores COMMAND Python3::Interpreter -B ${scripts}/stores.py $<TARGET_FILE:kvilt_tool>
         ${CMAKE_SOURCE_DIR}/tests/golden)
     add_test(NAME tool_page COMMAND Python3::Interpreter -B ${scripts}/page.py $<TARGET_FILE:kvilt_tool>
-        $<TARGET_FILE:example_first_program> ${CMAKE_SOURCE_DIR}/docs/reference/tool.md)
+        $<TARGET_FILE:example_custom_store> ${CMAKE_SOURCE_DIR}/docs/reference/tool.md)
     add_test(NAME tool_import COMMAND Python3::Interpreter -B ${scripts}/import.py $<TARGET_FILE:kvilt_tool>
-        $<TARGET_FILE:example_first_program> $<TARGET_FILE:example_jobs> ${CMAKE_SOURCE_DIR}/tests/golden)
+        $<TARGET_FILE:example_custom_store> $<TARGET_FILE:example_jobs> ${CMAKE_SOURCE_DIR}/tests/golden)
     add_test(NAME tool_export COMMAND Python3::Interpreter -B ${scripts}/export.py $<TARGET_FILE:kvilt_tool>
         ${CMAKE_SOURCE_DIR}/tests/golden)
     add_test(NAME tool_rings COMMAND Python3::Interpreter -B ${scripts}/rings.py $<TARGET_FILE:kvilt_tool>

@@ -55,7 +55,7 @@ void print_row(std::string json, const Cursor& entry) {
 
 // Shows a counter as a number, and a set as an array.
 void append_crdt(std::string& to, Bytes value) {
-    if (const auto count = kvilt::decode_value<std::int64_t>(value)) {
+    if (const auto count = kvilt::decode_value<std::int64_t>(value); count.ok()) {
         to += std::to_string(*count);
         return;
     }

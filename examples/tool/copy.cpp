@@ -207,7 +207,7 @@ Result<void> with_store(const std::string& text, Access access, Use use) {
 
 Result<void> copy(const std::string& from, const std::string& to) {
     const kvilt::FileSystem& files = *kvilt::Environment::system().files;
-    if (const auto id = files.identify(from); id && files.identify(to) == *id)
+    if (const auto id = files.identify(from); id && kvilt::detail::yields(files.identify(to), *id))
         return kvilt::failure(kvilt::Errc::invalid_argument, "copy",
                               "the source and the destination are the same store");
     return with_store(from, Access::read, [&](auto& source) -> Result<void> {

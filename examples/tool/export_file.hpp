@@ -120,8 +120,8 @@ public:
         KVILT_TRY(read_header());
         KVILT_TRY(kvilt::detail::engine::prepare_checkpoint(environment_, directory_, {}));
         kvilt::Result<bool> more = true;
-        for (; more && *more; progress(entries_)) more = take_line();
-        const kvilt::Result<void> done = more ? finish() : std::unexpected(more.error());
+        for (; more.ok() && *more; progress(entries_)) more = take_line();
+        const kvilt::Result<void> done = more.ok() ? finish() : std::unexpected(more.error());
         if (done) return entries_;
         static_cast<void>(remove_files(existed));
         return std::unexpected(done.error());

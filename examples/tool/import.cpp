@@ -126,7 +126,7 @@ Result<void> import_rows(const std::string& directory, const std::string& name) 
         else if (std::ranges::count(json->names, "@siblings") != 0)
             written = refuse_import(Errc::siblings, "the key has concurrent values, but a store can hold only one: "
                                                     "merge its rows into one without @siblings");
-        else if (const auto deadline = take_deadline(*store, *json); !deadline)
+        else if (const auto deadline = take_deadline(*store, *json); !deadline.ok())
             written = std::unexpected(deadline.error());
         else
             written = name == own_keys ? write_own(*store, *json, *deadline)

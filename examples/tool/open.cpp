@@ -134,7 +134,7 @@ Result<std::unique_ptr<Store>> Store::open(const std::string& given, Access acce
     if (access != Access::read) return open_files(directory, access, kvilt::Environment::system());
     const auto frozen = freeze(files, directory);
     if (!frozen && frozen.error() == Errc::not_found &&
-        kvilt::detail::engine::Manifest::exists(files, directory) == false)
+        !kvilt::detail::engine::Manifest::exists(files, directory).value_or(true))
         return refuse(Errc::not_found, directory + " does not contain a store");
     if (!frozen) return std::unexpected(frozen.error());
     kvilt::Environment environment = kvilt::Environment::system();

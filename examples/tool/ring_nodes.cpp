@@ -16,7 +16,7 @@ using kvilt::detail::ring::Position;
 
 MemberTable read_members_file(const std::string& directory) {
     const auto table = kvilt::detail::ring::MembersFile(*kvilt::Environment::system().files, directory).read();
-    return table && *table ? **table : MemberTable(); // the nodes have the table too
+    return table.ok() && *table ? **table : MemberTable(); // the nodes have the table too
 }
 
 Result<void> load_node(RingNode& node) {

@@ -275,7 +275,7 @@ public:
         for (auto& [number, node] : ring_.all()) {
             if (!node.store) continue;
             const auto checked = node.store->verify();
-            if (!checked) node.problem = checked.error().reason();
+            if (!checked.ok()) node.problem = checked.error().reason();
             bytes += checked.value_or(0);
         }
         KVILT_TRY(check_all_readable());

@@ -20,7 +20,7 @@ int main() {
 
     const auto show = [&](const char* step) {
         const auto tea = stock.get("tea");
-        std::cout << step << ": " << (tea.has_value() ? std::to_string(*tea.value()) : tea.error().message()) << '\n';
+        std::cout << step << ": " << (tea.ok() ? std::to_string(*tea.value()) : tea.error().message()) << '\n';
     };
 
     kvilt::WriteSummary written = stock.put("tea", 20).value();

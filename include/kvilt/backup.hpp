@@ -8,6 +8,7 @@
 #include <kvilt/core/path.hpp>
 #include <kvilt/detail/admin/backup_nodes.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/core/callbacks/stored_callback.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/engine/any_engines.hpp>
 #include <kvilt/detail/engine/backup_files.hpp>
@@ -16,7 +17,6 @@
 
 #include <algorithm>
 #include <charconv>
-#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -108,13 +108,13 @@ public:
     }
 
     /// Sets a callback that add(), restore() and verify() call repeatedly with the bytes read so far and the total.
-    KVILT_DECL void on_progress(std::function<void(std::uint64_t done, std::uint64_t all)> show);
+    KVILT_DECL void on_progress(detail::StoredCallback<std::uint64_t, std::uint64_t> show);
 
     /// Returns all complete backups, oldest first.
     ///
     /// @retval Errc::not_found The backup directory does not exist.
     /// @retval Errc::io The directory could not be read.
-    [[nodiscard]] KVILT_DECL Answer<std::vector<Backup>> list() const;
+    [[nodiscard]] KVILT_DECL Result<std::vector<Backup>> list() const;
 
     /// Restores a backup to a new directory, verifying each file. The directory can then be opened as a store.
     ///
@@ -143,7 +143,7 @@ public:
     /// @retval Errc::not_found The backup directory does not exist.
     /// @retval Errc::locked Another operation is modifying the backup directory.
     /// @retval Errc::io A file operation failed.
-    [[nodiscard]] KVILT_DECL Answer<std::uint64_t> verify();
+    [[nodiscard]] KVILT_DECL Result<std::uint64_t> verify();
 
     /// Deletes all but the latest `count` backups.
     ///

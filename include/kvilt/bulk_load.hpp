@@ -147,7 +147,7 @@ public:
                           "kvilt: a bulk load is not atomic across shards, so rows could end up without index entries. "
                           "Load into a table without indexes, then reopen it with the indexes to build them.");
             load_.add_one([&] {
-                if constexpr (Access::has_indexes<Table>) load_.use_indexed(Access::row_prefix(collection_));
+                if constexpr (Access::has_indexes<Table>) load_.use_indexed_table(collection_);
                 [[maybe_unused]] const std::size_t at = load_.pairs_.bytes().size();
                 if (!load_.error_) load_.keep_error(Access::load_row(collection_, load_.pairs_, row));
                 if constexpr (Access::has_sequence<Table>) load_.note_id(collection_, at);
@@ -294,7 +294,13 @@ private:
         return failure(Errc::invalid_argument, "bulk load", "an earlier call threw an exception: start a new load");
     }
     void keep_error(Result<void> result) {
-        if (!result && !error_) error_ = std::move(result).error();
+        if (!result && !error_) keep_first_error(result.error());
+    }
+    // The engine reports a duplicate by its key: see AnyLoad::require_absent().
+    [[KVILT_COLD, KVILT_NOINLINE]] void keep_first_error(Error& error) {
+        const std::string key = std::exchange(error_.emplace(std::move(error)).constraint, {});
+        for (const auto& [key_prefix, name] : constraints_)
+            if (key.starts_with(key_prefix)) error_->subject += " in " + (error_->constraint = name);
     }
 
     // Enables TTLs in this store before adding raw records with deadlines, such as those from a change feed.
@@ -302,7 +308,7 @@ private:
         if constexpr (detail::collections::Has<S, Capability::expires>) {
             typename S::PutOptions options{};
             options.expires_in.emplace();
-            if (auto begun = backend_->deadline_of(options); !begun)
+            if (auto begun = backend_->deadline_of(options); !begun.ok())
                 keep_error(std::unexpected(std::move(begun).error()));
         } else {
             keep_error(failure(Errc::incompatible, "bulk load",
@@ -420,6 +426,13 @@ private:
                            "a table without indexes, then reopen it with the indexes to build them"));
     }
 
+    template <class Table>
+    void use_indexed_table(const Table& table) {
+        const std::size_t known = absent_.size();
+        use_indexed(detail::CollectionAccess::row_prefix(table));
+        if (!error_ && absent_.size() != known) detail::CollectionAccess::list_constraints(table, constraints_);
+    }
+
     // Called by both the loading thread and the worker.
     Result<void> write(const Group& group) {
         // While the input stays sorted, all entries go into a single run.
@@ -428,8 +441,8 @@ private:
         records.reserve(group.pairs.count());
         for (std::size_t at = 0; at < group.end; at += records.back()->bytes())
             records.push_back(record_at(group.pairs, at));
-        const auto [in_order, has_two_values] = table::detail::sort_records(records);
-        return runs_->write(records, group.sequences, in_order, has_two_values && group.one_value);
+        const auto [in_order, duplicate] = table::detail::sort_records(records);
+        return runs_->write(records, group.sequences, in_order, group.one_value ? duplicate : nullptr);
     }
 
     // ---- the worker, which writes one group while the caller fills the next
@@ -482,6 +495,7 @@ private:
     Batch schema_checks_{};                           // the schema checks of all groups so far; holds no records
     std::size_t last_at_ = 0;                         // offset of the last entry added; a row's index entries follow it
     std::vector<std::string> absent_{};               // key prefixes that must not exist in the store
+    std::vector<std::pair<std::string, std::string>> constraints_{}; // the key prefix and the name of each
     std::vector<LastRow> last_rows_{};
     bool in_order_ = true;     // all entries so far were added in key order
     std::string key_last_{};   // the last key of the sorted groups

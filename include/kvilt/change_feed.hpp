@@ -197,7 +197,7 @@ template <class S, class = typename detail::CanSubscribe<S>::Feed>
 ///
 /// To resume after a restart, subscribe from the saved position:
 ///
-///     auto feed = kvilt::subscribe(shop, copy.get("position").value().value());
+///     auto feed = kvilt::subscribe(shop, copy.get("position").required());
 ///
 /// The replica receives the maps, tables and TTLs of the original. While `position_key` exists, creating, renaming or
 /// dropping a collection fails with Errc::read_only, and opening one writes nothing. To promote the replica to a

@@ -164,7 +164,7 @@ public:
     /// @retval Errc::io In a ring with leaders, a system call failed on the node that served the read.
     /// @retval Errc::closed The store is closed.
     template <class Value = std::string>
-    [[nodiscard]] Answer<Fetched<Value>> fetch(KeyView key, const ReadOptions& options = {}) const
+    [[nodiscard]] Result<Fetched<Value>> fetch(KeyView key, const ReadOptions& options = {}) const
         requires replicated
     {
         KVILT_TRY(check_usable());

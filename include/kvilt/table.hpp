@@ -20,7 +20,7 @@ namespace kvilt::inline KVILT_ABI {
 /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
 ///     Errc::history_unavailable.
 template <class S>
-[[nodiscard]] Answer<std::vector<std::string>> table_names(S& store) {
+[[nodiscard]] Result<std::vector<std::string>> table_names(S& store) {
     static_cast<void>(detail::collections::CanHoldCollections<S>());
     KVILT_TRY_ASSIGN(catalogue, detail::collections::catalogue_of(store));
     return catalogue.names("table");
@@ -54,7 +54,7 @@ template <class S>
 /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
 ///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
 template <class S>
-[[nodiscard]] Answer<bool> drop_table(S& store, std::string_view name) {
+[[nodiscard]] Result<bool> drop_table(S& store, std::string_view name) {
     static_cast<void>(detail::collections::CanHoldCollections<S>());
     static_assert(detail::collections::Has<S, Capability::ordered_keys>,
                   "kvilt: drop_table() needs ordered keys to find a table's rows, and this store is unordered. Erase "

@@ -112,6 +112,8 @@ public:
     Transaction& operator=(Transaction&& other) noexcept = default;
 
     /// @cond
+    using ReadsLazily = void;
+
     // `owned` keeps the state of an explicit transaction alive. It is null inside transact().
     explicit Transaction(State& state, std::shared_ptr<void> owned = nullptr) noexcept
         : backend_(state.owner.ref()), state_(&state), owned_(std::move(owned)) {}
@@ -233,7 +235,7 @@ private:
 
     template <class T>
     Result<T> keep_error(Result<T> result) {
-        if (!result && backend_.is_open() && !state_->error) state_->error = result.error();
+        if (!result.ok() && backend_.is_open() && !state_->error) state_->error = result.error();
         return result;
     }
 
@@ -297,17 +299,17 @@ inline void pause_after_conflict(std::size_t attempt) noexcept {
 /// function is run again, so it should have no side effects outside the transaction. If it returns an error or throws,
 /// nothing is written.
 ///
-/// | The function returns                 | transact() returns                         | Commits                 |
-/// | ------------------------------------ | ------------------------------------------ | ----------------------- |
-/// | `void`                               | `Result<void>`                             | always                  |
-/// | a `T`                                | `Result<T>`                                | always                  |
-/// | a `bool`, optional or container      | `Answer<T>`                                | always, even on `false` |
-/// | `Result<T>` or `Answer<T>`           | `Result<T>` or `Answer<T>`, as above       | unless it is an error   |
-/// | `std::expected<T, E>` for your own E | `std::expected<T, std::variant<E, Error>>` | unless it is an error   |
+/// | The function returns                 | transact() returns                  | Commits                 |
+/// | ------------------------------------ | ----------------------------------- | ----------------------- |
+/// | `void`                               | `Result<void>`                      | always                  |
+/// | a `T`                                | `Result<T>`                         | always, even on `false` |
+/// | `Result<T>`                          | `Result<T>`                         | unless it is an error   |
+/// | `std::expected<T, E>` for your own E | `Result<T, std::variant<E, Error>>` | unless it is an error   |
 ///
-/// The result therefore has a value if and only if the transaction committed. A function that needs to report both its
+/// The result is therefore ok() if and only if the transaction committed. A function that needs to report both its
 /// own errors and kvilt's can return `std::expected<T, std::variant<E, Error>>` directly. Ambiguous return types, such
-/// as `std::error_code` and `std::optional<kvilt::Error>`, are rejected at compile time.
+/// as `std::error_code` and `std::optional<kvilt::Error>`, are rejected at compile time. So are coroutines, and
+/// results that would refer to the transaction after its end, such as a `std::string_view`, a scan or a query.
 ///
 /// **Progress.** The first three attempts are optimistic and do not block anyone. The fourth attempt blocks writes from
 /// other threads, so it cannot fail because of those writes or an expiring TTL. If `attempts_max` is 2 or 3, the
@@ -336,8 +338,8 @@ inline void pause_after_conflict(std::size_t attempt) noexcept {
 /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
 ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
 template <class S, class Function>
-[[nodiscard]] auto transact(S& store, Function&& function, const TransactionOptions& options = {})
-    -> detail::TransactResult<std::remove_cvref_t<std::invoke_result_t<Function&, Transaction<S>&>>> {
+[[nodiscard]] auto transact(S& store, Function&& function, const TransactionOptions& options = {}) ->
+    typename detail::OutcomeOf<std::remove_cvref_t<std::invoke_result_t<Function&, Transaction<S>&>>>::type {
     using Returned = std::remove_cvref_t<std::invoke_result_t<Function&, Transaction<S>&>>;
     using Outcome = typename detail::OutcomeOf<Returned>::type;
     static_cast<void>(detail::HasClearOutcome<Returned>());
@@ -361,7 +363,7 @@ template <class S, class Function>
             if constexpr (std::is_void_v<Returned>) {
                 function(transaction);
                 return {};
-            } else if constexpr (std::derived_from<Returned, Outcome>) {
+            } else if constexpr (std::same_as<Returned, Outcome>) {
                 return function(transaction);
             } else {
                 return detail::flatten<Outcome, Returned>(function(transaction));
@@ -369,7 +371,7 @@ template <class S, class Function>
         };
         std::optional<detail::RunningTransaction> running(std::in_place, backend, KVILT_FRAME_ADDRESS());
         Outcome outcome = run();
-        if (!outcome) return outcome;
+        if (!outcome.ok()) return outcome;
         if (running->has_refused()) return detail::RunningTransaction::ignored_refusal();
         interleaved = interleaved || running->was_interleaved();
         running.reset();

@@ -73,14 +73,14 @@ void test_maps(Suite& suite) {
                    };
                    CHECK(keys(map.scan()) == std::vector{-4, 0, 3, 500});
                    CHECK(keys(map.scan().reverse()) == std::vector{500, 3, 0, -4});
-                   CHECK(keys(map.query().range(-3, 500)) == std::vector{0, 3});
+                   CHECK(keys(map.query().at_least(-3).less_than(500)) == std::vector{0, 3});
                    CHECK(map.count().value() == 4);
                    const auto page = map.query().limit(3).page().value();
                    CHECK(keys(page.rows) == std::vector{-4, 0, 3});
                    CHECK(keys(map.query().after(page.next)) == std::vector{500});
                    CHECK(keys_of(store.scan(kvilt::all())).empty()); // shows no rows of maps
                    CHECK(map.pop_first().value() == std::pair(-4, -8));
-                   map.erase(map.query().range(1, 100)).value();
+                   map.erase(map.query().at_least(1).less_than(100)).value();
                    CHECK(keys(map.scan()) == std::vector{0, 500});
                    map.clear().value();
                    CHECK(keys(map.scan()).empty());
@@ -146,7 +146,7 @@ void test_tables(Suite& suite) {
         std::uint64_t rows = 0;
         for (int due = 0; due < 4; ++due) rows += jobs.template by<&Job::due>(due).count().value();
         CHECK(rows == 9);
-        CHECK(jobs.verify().has_value());
+        CHECK(jobs.verify().ok());
         CHECK(jobs.template by<&Job::request>("job 4").first().value()->id == 4);
     });
     suite.test(covers<collections, Needs::a_store, scan, apply, Needs::threads>,

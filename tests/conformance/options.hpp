@@ -53,7 +53,7 @@ void check_synced_map(F& f, const CheckSyncedCall& check) {
         KVILT_CHECK_SYNCED(f.in(map).take(not_an_int, {.sync = true}));
     }
     if constexpr (Suite<F>::has(erase_range) && Suite<F>::has(scan)) {
-        KVILT_CHECK_SYNCED(f.in(map).erase(f.in(map).query().range(3, 2), {.sync = true}));
+        KVILT_CHECK_SYNCED(f.in(map).erase(f.in(map).query().at_least(3).less_than(2), {.sync = true}));
         KVILT_CHECK_SYNCED(f.in(map).erase(f.in(map).query().limit(0), {.sync = true}));
         KVILT_CHECK_SYNCED(f.in(map).clear({.sync = true}));
         KVILT_CHECK_SYNCED(f.in(map).pop_first({.sync = true}));

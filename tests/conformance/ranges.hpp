@@ -88,7 +88,7 @@ void test_cursors(Suite& suite) {
         const std::string greatest(20, '\xff');
         for (const std::string& key : Texts{"a", "c", "e", "g", greatest}) store.put(key, key).value();
         auto cursor = f.reader().cursor();
-        const auto at = [&](const kvilt::Answer<bool>& moved) {
+        const auto at = [&](const kvilt::Result<bool>& moved) {
             CHECK(moved.value() == cursor.valid());
             if (cursor.valid()) CHECK(cursor.value() == cursor.key());
             return cursor.valid() ? std::string(cursor.key()) : "nothing";

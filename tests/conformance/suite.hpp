@@ -188,7 +188,7 @@ inline std::vector<std::string> keys_of(auto&& entries) {
 
 template <class T>
 bool fails(const kvilt::Result<T>& result, kvilt::Errc why) {
-    return !result && result.error() == why;
+    return !result.ok() && result.error() == why;
 }
 
 using Texts = std::vector<std::string>;

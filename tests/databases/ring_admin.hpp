@@ -18,9 +18,9 @@ public:
     virtual std::vector<kvilt::HealthProblem> health() const = 0;
     virtual kvilt::Result<void> stop(kvilt::NodeId node) = 0;
     virtual kvilt::Result<void> start(kvilt::NodeId node) = 0;
-    virtual kvilt::Answer<kvilt::RebuildReport> rebuild(kvilt::NodeId node) = 0;
-    virtual kvilt::Answer<kvilt::RepairReport> repair() = 0;
-    virtual kvilt::Answer<std::uint64_t> differences() = 0;
+    virtual kvilt::Result<kvilt::RebuildReport> rebuild(kvilt::NodeId node) = 0;
+    virtual kvilt::Result<kvilt::RepairReport> repair() = 0;
+    virtual kvilt::Result<std::uint64_t> differences() = 0;
     virtual kvilt::MaintainReport maintain(const kvilt::MaintainOptions& options) = 0;
     virtual kvilt::Result<void> maintain_every(kvilt::Duration interval, const kvilt::MaintainOptions& options) = 0;
 };
@@ -33,9 +33,9 @@ public:
     std::vector<kvilt::HealthProblem> health() const override { return admin_.health(); }
     kvilt::Result<void> stop(kvilt::NodeId node) override { return admin_.stop(node); }
     kvilt::Result<void> start(kvilt::NodeId node) override { return admin_.start(node); }
-    kvilt::Answer<kvilt::RebuildReport> rebuild(kvilt::NodeId node) override { return admin_.rebuild(node); }
-    kvilt::Answer<kvilt::RepairReport> repair() override { return admin_.repair(); }
-    kvilt::Answer<std::uint64_t> differences() override { return admin_.differences(); }
+    kvilt::Result<kvilt::RebuildReport> rebuild(kvilt::NodeId node) override { return admin_.rebuild(node); }
+    kvilt::Result<kvilt::RepairReport> repair() override { return admin_.repair(); }
+    kvilt::Result<std::uint64_t> differences() override { return admin_.differences(); }
     kvilt::MaintainReport maintain(const kvilt::MaintainOptions& options) override { return admin_.maintain(options); }
     kvilt::Result<void> maintain_every(kvilt::Duration interval, const kvilt::MaintainOptions& options) override {
         return admin_.maintain_every(interval, options);

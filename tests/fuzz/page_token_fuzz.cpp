@@ -20,12 +20,12 @@ using Orders = Table<Order, PrimaryKey<&Order::customer, &Order::number>, Index<
 // Reads a page with a token whose bytes or text the input has edited.
 template <class Query, class Belongs>
 void read_page(fuzz::Input& input, bool edits_text, Query query, Belongs belongs) {
-    query.limit(2);
-    const std::string valid = query.page().value().next;
+    query = query.limit(2);
+    const std::string valid = query.page().value().next.text();
     std::string token = edits_text ? valid : detail::collections::from_base64(valid).value();
     const bool intact = input.empty();
     input.edit(std::array{&token});
-    const auto page = query.after(edits_text ? token : detail::collections::to_base64(token)).page();
+    const auto page = query.after(PageToken(edits_text ? token : detail::collections::to_base64(token))).page();
     if (!page) return fuzz::require(!intact && page.error() == Errc::invalid_argument);
     fuzz::require(page->rows.size() <= 2 && std::ranges::all_of(page->rows, belongs));
 }

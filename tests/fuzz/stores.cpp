@@ -134,7 +134,7 @@ Files valid_files() {
 template <class S>
 bool read_everything(S& store) {
     bool ok = true;
-    for (int i = 0; i < keys; ++i) ok &= store.get(key(i)).has_value();
+    for (int i = 0; i < keys; ++i) ok &= store.get(key(i)).ok();
     for (const Range& range : {all(), Range{key(5), key(17)}}) {
         std::size_t steps = 0;
         ok &= store.scan(range, [&](Bytes, Bytes) { require(++steps < steps_max); }).has_value();
@@ -144,7 +144,7 @@ bool read_everything(S& store) {
             ok = false;
         }
     }
-    return ok & store.verify().has_value();
+    return ok & store.verify().ok();
 }
 
 // Whatever salvage() has found, its result must be a sound store.
@@ -223,8 +223,8 @@ void history(Input input) {
     std::size_t commits = 0;
     while (feed) {
         const auto commit = feed->next();
-        require(commit.has_value() || !intact);
-        if (!commit.has_value() || !*commit) break;
+        require(commit.ok() || !intact);
+        if (!commit.ok() || !*commit) break;
         require(++commits < steps_max);
         for (const Change& change : **commit) require(change.key.size() <= 64_KiB);
     }
@@ -257,7 +257,7 @@ void backup_lists(Input input) {
     Backups backups("backups", world.environment());
     bool ok = backups.list().has_value();
     ok &= backups.restore("restored").has_value();
-    ok &= backups.verify().has_value();
+    ok &= backups.verify().ok();
     require(valid.first.are_in(world));
     Sharded store = open<Sharded>(world).value();
     ok &= backups.add(store).has_value();

@@ -8,5 +8,5 @@ bool use_cache(std::string_view key, std::string_view value) {
     Cache cache{{.memtable = {.bytes_max = 64 << 20}}};
     if (!cache.put(key, value) || !cache.erase(value)) return false;
     const auto found = cache.get(key);
-    return found.has_value() && *found == value;
+    return found.ok() && *found == value;
 }

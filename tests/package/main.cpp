@@ -15,5 +15,5 @@ int main() {
     const auto count = [&](kvilt::Bytes, kvilt::Bytes value) { found += value == "value"; };
     if (!store->scan(kvilt::prefix("k"), count)) return 1;
     const auto read = store->get("key");
-    return found == 1 && read.has_value() && *read == "value" && store->close() ? 0 : 1;
+    return found == 1 && read.ok() && *read == "value" && store->close() ? 0 : 1;
 }

@@ -111,7 +111,7 @@ TEST_CASE("golden stores open in place") {
     for (const char* name : {"v1/tree", "v6/maps", "v9/urls", "v10/urls", "v14/maps", "present/maps"}) {
         INFO(std::string(name));
         auto db = Database::open(std::filesystem::path(KVILT_GOLDEN_DIR) / name, {.read_only = true}).value();
-        CHECK(db.verify().has_value());
+        CHECK(db.verify().ok());
     }
 }
 
@@ -165,7 +165,7 @@ TEST_CASE("a ring whose path ends in a separator keeps its nodes inside and acce
     CHECK(files.exists(place / "aa/CURRENT").value());
     for (const char* name : {"dd/System Volume Information", "dd/.fseventsd"})
         files.create_directory(place / name).value();
-    CHECK(store.cluster().join({.directory = place / "dd"}).has_value());
+    CHECK(store.cluster().join({.directory = place / "dd"}).ok());
 }
 
 TEST_CASE("a checkpoint and a secondary outlive the files that the writer replaces") {
@@ -233,13 +233,13 @@ TEST_CASE("a waiting store gets the lock when it is released") {
         Environment::system().clock->sleep_for(50ms);
         db.close().value();
     });
-    CHECK(Database::open(place.path(), {.lock_timeout = 10min}).has_value());
+    CHECK(Database::open(place.path(), {.lock_timeout = 10min}).ok());
     closer.join();
 }
 
 TEST_CASE("a long that does not fit is an error") {
     Store<> store;
     store.put("wide", INT64_MAX).value();
-    CHECK(store.get<long>("wide").has_value() == (sizeof(long) == 8));
-    CHECK(KeyCodec<long>::decode(std::string(8, '\xff')).has_value() == (sizeof(long) == 8));
+    CHECK(store.get<long>("wide").ok() == (sizeof(long) == 8));
+    CHECK(KeyCodec<long>::decode(std::string(8, '\xff')).ok() == (sizeof(long) == 8));
 }

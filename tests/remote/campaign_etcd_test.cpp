@@ -114,7 +114,7 @@ private:
     static int sum_of(const Accounts& accounts) {
         try {
             int sum = 0;
-            for (const auto& [account, cents] : accounts.query().from(1)) sum += cents;
+            for (const auto& [account, cents] : accounts.query().at_least(1)) sum += cents;
             return sum;
         } catch (const Exception&) {
             return -1;

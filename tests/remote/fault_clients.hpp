@@ -134,7 +134,7 @@ private:
         case Operation::Kind::read: {
             operation.value = sim::detail::no_value;
             const auto found = store.get(key);
-            if (found.has_value() && *found) {
+            if (found.ok() && *found) {
                 operation.value = std::strtoull((*found)->c_str(), nullptr, 10);
                 if (**found != value_of(operation.value)) client.surprise = "nobody has written " + **found;
             }
@@ -149,7 +149,7 @@ private:
             const auto swapped = operation.expected == sim::detail::no_value
                                      ? store.put_if_absent(key, desired)
                                      : store.compare_and_set(key, value_of(operation.expected), desired);
-            operation.swapped = !swapped.has_value() || *swapped;
+            operation.swapped = !swapped.ok() || *swapped;
             return outcome_of(client, swapped);
         }
         }
@@ -157,7 +157,7 @@ private:
 
     template <class T>
     static Outcome outcome_of(Client& client, const Result<T>& result) {
-        if (result) return Outcome::ok;
+        if (result.ok()) return Outcome::ok;
         if (result.error() == Errc::outcome_unknown) return Outcome::unknown;
         if (result.error() != Errc::unavailable) client.surprise = result.error().message();
         return Outcome::failed;

@@ -39,7 +39,7 @@ public:
 private:
     template <class Result>
     static Result plant(Result result) {
-        if (bug == Bug::time_outs_are_failures && !result.has_value() && result.error() == kvilt::Errc::outcome_unknown)
+        if (bug == Bug::time_outs_are_failures && !result.ok() && result.error() == kvilt::Errc::outcome_unknown)
             return kvilt::failure(kvilt::Errc::unavailable, "write", "planted");
         return result;
     }

@@ -77,7 +77,7 @@ auto until_answered(Call call) {
     const auto end = std::chrono::steady_clock::now() + patience;
     for (;;) {
         auto result = call();
-        if (result.has_value() || std::chrono::steady_clock::now() > end) return std::move(result).value();
+        if (result.ok() || std::chrono::steady_clock::now() > end) return std::move(result).value();
         std::this_thread::sleep_for(std::chrono::milliseconds(10));
     }
 }

@@ -88,7 +88,7 @@ private:
         if (now < seen_ && !loses_time_) return "the time of the store went back";
         for (const auto& [key, writes] : writes_) {
             const auto value = store->get(key);
-            if (!value.has_value()) return value.error().message();
+            if (!value.ok()) return value.error().message();
             if (!possible(writes, *value, now)) return key + " is wrong: " + value->value_or("absent");
         }
         return {};

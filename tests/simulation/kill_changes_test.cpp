@@ -138,7 +138,7 @@ private:
         for (; commits > 0; --commits) {
             auto commit = feed_->next();
             if (source_.failed()) return; // the answer has not arrived
-            if (!commit.has_value() && commit.error() == Errc::history_unavailable) return feed_.reset();
+            if (!commit.ok() && commit.error() == Errc::history_unavailable) return feed_.reset();
             if (!commit.value()) return;
             check_new(**commit);
             kvilt::apply(copy_.store(), **commit, position_key).value();

@@ -116,7 +116,7 @@ void kill_repeatedly(const typename Store::Options& options, std::size_t value_b
         const std::string broken = history.check(found, history.acknowledged(), history.begun(), commits);
         REQUIRE(broken == "");
         history.truncate_to(commits);
-        REQUIRE(store->verify().has_value());
+        REQUIRE(store->verify().ok());
         REQUIRE(store->close());
     }
     MESSAGE("seed " << seed << ": " << rounds << " rounds, " << acknowledged << " acknowledged writes, none lost");

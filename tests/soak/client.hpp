@@ -49,7 +49,7 @@ public:
 
     bool count(const auto& outcome) {
         ++counts_[operations];
-        if (outcome.has_value()) return true;
+        if (outcome.ok()) return true;
         ++counts_[errors];
         if (!std::exchange(has_failed_, true))
             std::fprintf(stderr, "first error: %s\n", outcome.error().message().c_str());

@@ -28,7 +28,7 @@ public:
 
 template <class Outcome>
 Result<void> status_of(const Outcome& outcome) {
-    if (outcome.has_value()) return {};
+    if (outcome.ok()) return {};
     return std::unexpected(outcome.error());
 }
 

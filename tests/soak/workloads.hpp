@@ -31,7 +31,7 @@ inline Round time_series(Client& client, double kept_bytes, int bytes, int batch
         for (const int end = line + lines_per_round; line < end; ++line) {
             const int device = 1 + line / batch % devices, oldest = line / batch / devices * batch;
             client.put({device, oldest + kept + line % batch}, bytes);
-            if ((line + 1) % batch == 0) client.count(lines.erase(lines.query(device).below(oldest + batch)));
+            if ((line + 1) % batch == 0) client.count(lines.erase(lines.query(device).less_than(oldest + batch)));
         }
     };
 }

@@ -148,11 +148,12 @@ private:
         std::fill_n(&next_.stamps[space_][first], end - first, absent);
         const auto erase_rows = [&](Transaction& t) { // not atomic outside a transaction, because of the indexes
             auto rows = t.in(data_.items);
-            rows.erase(rows.query(id_).from(first).below(end)).value();
+            rows.erase(rows.query(id_).at_least(first).less_than(end)).value();
         };
         commit([&] {
             if (space_ == plain) db_.erase_range(keys_of(id_, first, end), {.sync = sync_}).value();
-            if (space_ == map) (clears ? map_.clear() : map_.erase(map_.query().from(first).below(end))).value();
+            if (space_ == map)
+                (clears ? map_.clear() : map_.erase(map_.query().at_least(first).less_than(end))).value();
             if (space_ == table) kvilt::transact(db_, erase_rows).value();
         });
     }
@@ -275,11 +276,12 @@ private:
         if (space_ == plain) {
             for (const auto [name, value] : db_.scan(keys_of(id_, slot_)).reverse()) found.push_back(stamp_in(value));
         } else if (space_ == map) {
-            for (const auto& [slot, value] : map_.query().from(slot_).reverse()) found.push_back(stamp_in(value));
+            for (const auto& [slot, value] : map_.query().at_least(slot_).reverse()) found.push_back(stamp_in(value));
         } else {
-            std::string token;
+            kvilt::PageToken token;
             do {
-                const auto page = data_.items.query(id_).from(slot_).reverse().after(token).limit(16).page().value();
+                const auto page =
+                    data_.items.query(id_).at_least(slot_).reverse().after(token).limit(16).page().value();
                 for (const Item& item : page.rows) found.push_back(stamp_in(item));
                 token = page.next;
             } while (!token.empty());

@@ -58,12 +58,12 @@ def check_unreadable(tool):
     need(done.returncode == 1 and b"cannot read standard input" in done.stderr, f"import of a directory: {done}")
 
 
-def check_map(tool, first_program):
+def check_map(tool, bank_program):
     """The program reads what the tool has written."""
-    run(first_program)
+    run(bank_program)
     code, _, err = run(tool, "import", "bank", "accounts", rows=[{"key": 3, "value": {"owner": "zoe", "cents": -5}}])
     need(code == 0, f"import into a map: {err}")
-    code, out, err = run(first_program)
+    code, out, err = run(bank_program)
     need((code, out) == (0, "ann 100\nbob 97\nzoe -5\n"), f"the program then prints {out}{err}")
 
 
@@ -137,13 +137,13 @@ def check_compact(tool, golden):
 
 
 def main():
-    tool, first_program, jobs, golden = (Path(word).absolute() for word in sys.argv[1:])
+    tool, bank_program, jobs, golden = (Path(word).absolute() for word in sys.argv[1:])
     with tempfile.TemporaryDirectory() as place:
         os.chdir(place)
         run(jobs)
         check_table(tool)
         check_unreadable(tool)
-        check_map(tool, first_program)
+        check_map(tool, bank_program)
         check_own_keys(tool, golden)
         check_ttls(tool)
         check_shards(tool, golden)

@@ -8,7 +8,7 @@
 
 template <class T>
 std::optional<kvilt::Errc> error_of(const kvilt::Result<T>& result) {
-    return result ? std::nullopt : std::optional(result.error().code);
+    return result.ok() ? std::nullopt : std::optional(result.error().code);
 }
 
 template <class Call>

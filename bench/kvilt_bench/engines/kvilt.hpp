@@ -15,7 +15,7 @@ namespace bench {
 
 template <class T>
 T must(kvilt::Result<T> result) {
-    if (!result) throw kvilt::Exception(std::move(result).error());
+    if (!result.ok()) throw kvilt::Exception(std::move(result).error());
     if constexpr (!std::is_void_v<T>) return std::move(*result);
 }
 

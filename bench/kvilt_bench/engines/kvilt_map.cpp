@@ -41,7 +41,7 @@ public:
                 return --count == 0 ? kvilt::Visit::stop : kvilt::Visit::more;
             }));
         };
-        if (direction == Direction::forward) return add(map_.query().from(from));
+        if (direction == Direction::forward) return add(map_.query().at_least(from));
         from.empty() ? add(map_.query().reverse()) : add(map_.query().between(Bytes(), from).reverse());
     }
 

@@ -20,8 +20,8 @@ namespace kvilt::inline KVILT_ABI {
 /// A `T` that sorts in reverse, like a column with `DESC` in an SQL index.
 ///
 /// Use it as a key, as a part of a composite key, or as an indexed field. Lookups and queries also accept a plain `T`.
-/// Query bounds follow the order of the keys, so the larger value comes first: `between(20, 10)`. Query::prefix() works
-/// if it works for `T`.
+/// As in SQL, it changes the order of a query's results but not its conditions: `less_than(10)` selects values that are
+/// less than 10. Query::prefix() works if it works for `T`.
 ///
 /// As a value or a field, it is stored exactly like a `T`, so an existing field can become Descending without a
 /// migration, unless it is part of the primary key.
@@ -55,6 +55,11 @@ struct Descending {
     friend constexpr bool operator==(const Descending& a, const Descending& b) { return a.value == b.value; }
     /// Compares the wrapped values in reverse, which is the order of the keys.
     friend constexpr auto operator<=>(const Descending& a, const Descending& b) { return b.value <=> a.value; }
+    /// @cond
+    template <class Plain>
+        requires(!detail::codec::WrapsKey<Plain> && std::convertible_to<const Plain&, T>)
+    void operator<=>(const Plain&) const = delete; // kvilt: this would compare in reverse, so compare .value instead
+    /// @endcond
 };
 
 /// @cond

@@ -30,12 +30,10 @@ bool append_leading_field(std::string& to, const Argument& argument) {
         if constexpr (whole) {
             return codec::append_part_as<Field>(to, argument);
         } else {
-            static_assert(HasPrefixes<Field>,
+            static_assert(PartHasPrefixes<Field>,
                           "kvilt: the last argument of prefix<Key>() must belong to a string field. "
                           "To match whole fields, use keys_with<Key>().");
-            std::string beginning;
-            codec::append_key_prefix<Field>(beginning, argument);
-            append_unterminated(to, beginning);
+            codec::append_part_prefix<Field>(to, argument);
             return true;
         }
     }
@@ -76,6 +74,8 @@ template <class Key, class... Fields>
         std::string head;
         detail::codec::append_key_prefix<Key>(head, fields...);
         return prefix(head);
+    } else if constexpr (detail::codec::Nullable<Key>::value) {
+        return prefix<std::tuple<Key>>(fields...);
     } else {
         return detail::codec::leading_fields_range<Key, sizeof...(Fields) - 1>(std::index_sequence_for<Fields...>(),
                                                                                fields...);

@@ -128,8 +128,9 @@ struct ValueOf {
     using type = T;
 };
 template <class T>
-struct ValueOf<Result<T>> {
-    using type = T;
+    requires is_result_or_expected<T>
+struct ValueOf<T> {
+    using type = typename T::value_type;
 };
 
 template <class Function>
@@ -176,6 +177,7 @@ Conversion conversion_by(Function function) {
     if constexpr (names_its_type) {
         using Old = typename ArgumentOf<Function>::type;
         using Returned = typename ArgumentOf<Function>::Output;
+        detail::refuse_coroutine<Returned>();
         using New = typename ValueOf<Returned>::type;
         static_assert(codec::has_schema<Old> && codec::has_schema<New> && codec::has_schema<Value>,
                       "kvilt: migration functions work only with built-in types and structs. Strings and types with a "

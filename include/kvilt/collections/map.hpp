@@ -179,7 +179,7 @@ public:
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
     template <class K = BracedKey>
-    [[nodiscard]] Answer<bool> put_if_absent(const K& key, ValueArgument value, const PutOptions& options = {}) {
+    [[nodiscard]] Result<bool> put_if_absent(const K& key, ValueArgument value, const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
         detail::collections::NeedsOneStore<S>();
         const std::optional<RowKey> row = row_of(key);
@@ -208,7 +208,7 @@ public:
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
     template <class K = BracedKey, class Change>
-    [[nodiscard]] Answer<bool> update(const K& key, Change&& change, const PutOptions& options = {}) {
+    [[nodiscard]] Result<bool> update(const K& key, Change&& change, const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
         return change_row(row_of(key), options, [&](std::optional<Value>& value) -> Result<bool> {
             const bool present = value.has_value();
@@ -231,7 +231,7 @@ public:
     ///     Errc::unavailable, Errc::outcome_unknown.
     template <class K = BracedKey, class Merge, class Change>
         requires(!std::convertible_to<Change, PutOptions>)
-    [[nodiscard]] Answer<bool> update(const K& key, Merge&& merge, Change&& change, const PutOptions& options = {}) {
+    [[nodiscard]] Result<bool> update(const K& key, Merge&& merge, Change&& change, const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
         const std::optional<RowKey> row = row_of(key);
         if (!row) return this->honor_sync(options, false);
@@ -248,7 +248,7 @@ public:
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
     template <class K = BracedKey, class Change>
-    [[nodiscard]] Answer<std::optional<Value>> update_and_get(const K& key, Change&& change,
+    [[nodiscard]] Result<std::optional<Value>> update_and_get(const K& key, Change&& change,
                                                               const PutOptions& options = {}) {
         std::optional<Value> written;
         KVILT_TRY(update(key, detail::copying_result(change, written), options));
@@ -329,7 +329,7 @@ public:
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
     template <class K = BracedKey>
-    [[nodiscard]] Answer<std::optional<Value>> take(const K& key, const EraseOptions& options = {}) {
+    [[nodiscard]] Result<std::optional<Value>> take(const K& key, const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         return take_row(row_of(key), options);
     }
@@ -344,7 +344,7 @@ public:
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
-    [[nodiscard]] Answer<std::optional<std::pair<Key, Value>>> pop_first(const EraseOptions& options = {}) {
+    [[nodiscard]] Result<std::optional<std::pair<Key, Value>>> pop_first(const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         KVILT_TRY_ASSIGN(first, this->abort_on_error(take_first(options)));
         if (!first) KVILT_TRY(this->honor_sync(options));
@@ -363,7 +363,7 @@ public:
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
-    [[nodiscard]] Answer<std::uint64_t> migrate() { return this->migrate_rows(); }
+    [[nodiscard]] Result<std::uint64_t> migrate() { return this->migrate_rows(); }
 
     // ---- reading
 
@@ -374,7 +374,7 @@ public:
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::history_unavailable.
     template <class K = BracedKey>
-    [[nodiscard]] Answer<std::optional<Value>> get(const K& key) const {
+    [[nodiscard]] Result<std::optional<Value>> get(const K& key) const {
         if (collection_ == nullptr) [[unlikely]] // otherwise read_value() checks, once the key's codec has run
             KVILT_TRY(this->check());
         return this->read_value(row_of(key));
@@ -391,7 +391,7 @@ public:
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::history_unavailable.
     template <class Keys = std::initializer_list<BracedKey>>
-    [[nodiscard]] Answer<std::vector<std::optional<Value>>> get_many(const Keys& keys) const {
+    [[nodiscard]] Result<std::vector<std::optional<Value>>> get_many(const Keys& keys) const {
         KVILT_TRY(this->check());
         return this->read_values(keys, [this](const auto& key) { return this->row_of(key); });
     }
@@ -416,7 +416,7 @@ public:
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
     ///     Errc::history_unavailable.
     template <class K = BracedKey>
-    [[nodiscard]] Answer<bool> contains(const K& key) const {
+    [[nodiscard]] Result<bool> contains(const K& key) const {
         KVILT_TRY(this->check());
         return this->has_row(row_of(key));
     }
@@ -428,7 +428,7 @@ public:
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
     ///     Errc::history_unavailable.
     template <class K = BracedKey>
-    [[nodiscard]] Answer<ext::RemainingTtl> ttl(const K& key) const {
+    [[nodiscard]] Result<ext::RemainingTtl> ttl(const K& key) const {
         KVILT_TRY(this->check());
         return this->ttl_of(row_of(key));
     }
@@ -459,7 +459,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::history_unavailable.
-    [[nodiscard]] Answer<std::uint64_t> count() const { return query().count(); }
+    [[nodiscard]] Result<std::uint64_t> count() const { return query().count(); }
 
     /// Estimates how many bytes the map takes, without scanning. See Maintenance::approximate_size().
     ///
@@ -469,7 +469,7 @@ public:
     /// @retval Errc::io An SSTable could not be read.
     /// @retval Errc::corruption An SSTable is damaged.
     /// @retval Errc::closed The store is closed.
-    [[nodiscard]] Answer<std::uint64_t> approximate_size() const {
+    [[nodiscard]] Result<std::uint64_t> approximate_size() const {
         KVILT_TRY(this->check());
         KVILT_TRY(this->check_exists());
         return detail::approximate_size(*backend_, all_rows());
@@ -491,7 +491,7 @@ public:
     /// A write that changes only the TTL is a change too. Other events are passed to `visit` as a single argument: an
     /// ErasedRows, a DroppedCollection or a RenamedCollection.
     ///
-    /// `visit` can return `void`, or any Result or Answer, whose error ends the call and is returned.
+    /// `visit` can return `void`, or any Result, whose error ends the call and is returned.
     ///
     /// @retval Errc::invalid_argument The commit erased a range, but `visit` does not accept an ErasedRows.
     /// @retval Errc::history_unavailable The commit dropped or renamed the map and `visit` does not accept that event,
@@ -521,11 +521,12 @@ public:
              "options, as in put(key, value, {.expires_in = 10s}). In a transaction, call t.in(map).put(key, value).")
     KVILT_MISUSED_OPTIONS(detail::AnyArgument, detail::AnyArgument)
     KVILT_MISUSE(erase, "erase() needs a map that is not const, and takes one key or a query, as in "
-                        "erase(map.query().range(first, end)).")
+                        "erase(map.query().between(low, high)).")
     KVILT_MISUSE(get, "get() takes one key and returns the value, as in get(key).value(), which is a std::optional. In "
                       "a transaction or a snapshot, call t.in(map).get(key).")
-    KVILT_MISUSE(scan, "scan() reads everything and takes no arguments. To select keys, call query().range(first, end) "
-                       "or query().prefix(text).")
+    KVILT_MISUSE(scan,
+                 "scan() reads everything and takes no arguments. To select keys, call query().between(low, high) "
+                 "or query().prefix(text).")
     KVILT_MISUSE(count, "count() counts everything and takes no arguments. Call contains(key), or count() of a query.")
     KVILT_MISUSE(at, "at() takes a consistency level, such as kvilt::level::one. To look up a key, call get(key).")
     /// @endcond
@@ -661,6 +662,8 @@ class detail::InTransaction<Map<Key, Value, S>> : public Map<Key, Value, S> {
     using Base = kvilt::Map<Key, Value, S>;
 
 public:
+    using ReadsLazily = void;
+
     explicit InTransaction(Base&& map) : Base(std::move(map)) {}
 
     using Base::erase, Base::put;

@@ -3,11 +3,13 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
-#include <kvilt/detail/codec/key_argument.hpp>
+#include <kvilt/collections/page.hpp>
+#include <kvilt/detail/codec/key_order.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
 #include <kvilt/detail/collections/page_token.hpp>
 #include <kvilt/detail/collections/query_scope.hpp>
 #include <kvilt/detail/collections/siblings.hpp>
+#include <kvilt/detail/core/misuse.hpp>
 #include <kvilt/front/scan_range.hpp>
 
 #include <algorithm>
@@ -62,7 +64,10 @@ struct KeyLayout {
     static codec::Fit append(std::string& to, const Argument& argument) {
         return codec::fit_part<std::tuple_element_t<position, Members>>(to, argument);
     }
-    static void append_beginning(std::string& to, std::string_view text) { codec::append_unterminated(to, text); }
+    template <class Field>
+    static void append_prefix(std::string& to, std::string_view text) {
+        codec::append_part_prefix<Field>(to, text);
+    }
     static Range keys_with(const std::string& members) { return prefix(members); }
 };
 
@@ -77,7 +82,13 @@ struct KeyLayout<Key, true> {
     static codec::Fit append(std::string& to, const Argument& argument) {
         return codec::fit_key<Key>(to, argument);
     }
-    static void append_beginning(std::string& to, std::string_view text) { to.append(text); }
+    template <class>
+    static void append_prefix(std::string& to, std::string_view text) {
+        if constexpr (codec::Nullable<Key>::value)
+            codec::append_part_prefix<Key>(to, text);
+        else
+            codec::append_key_prefix<Key>(to, text);
+    }
     static Range keys_with(const std::string& key) { return {key, key + '\0'}; }
 };
 
@@ -93,6 +104,21 @@ struct PrefixText {
 
     Bytes bytes{};
 };
+
+enum class Comparison : std::uint8_t { less_than, at_most, at_least, greater_than };
+
+// Returns the keys whose values satisfy `comparison` with a bound, given the keys whose values equal it.
+inline Range keys_that_compare(Comparison comparison, Range equal, bool descends) {
+    const bool inclusive = comparison == Comparison::at_most || comparison == Comparison::at_least;
+    if ((comparison >= Comparison::at_least) != descends) return {std::move(inclusive ? equal.from : *equal.to)};
+    return {{}, std::move(inclusive ? *equal.to : equal.from)};
+}
+
+// Out of line, because g++ 16 otherwise warns that it reads an unset bound.
+[[KVILT_NOINLINE]] inline void intersect(Range& range, Range&& other) noexcept {
+    if (other.from > range.from) range.from.swap(other.from);
+    if (other.to && range.before_end(*other.to)) range.to.swap(other.to);
+}
 
 // The sources of index queries that must not have a condition, and that must have one. See IndexChoice.
 template <class Source>
@@ -149,11 +175,19 @@ struct QueryRange<Cursor, std::pair<Key, Value>, true> {
 /// returns the entries that exist at that time, in key order. A table query that specifies the partition key reads from
 /// a single shard.
 ///
-/// **Conditions.** from(), below(), range(), between() and prefix() apply to the *next field*: the first key field that
-/// was not passed to `query()`. A non-composite key counts as a single field. A bound can also be a tuple of the next
-/// field and the ones after it, which compares like `(a, b) >= (1, 2)` in SQL. An integer outside the range of its
-/// field sorts before or after all keys. Multiple conditions are combined with AND. They modify the query in place, so
-/// you can add them step by step: `if (newest) query.reverse();`
+/// **Queries are values.** Conditions, reverse(), limit() and after() return a new query and leave the original as it
+/// is. To build one step by step, assign the result: `if (newest) query = query.reverse();`. As in SQL, the limit
+/// applies after all conditions.
+///
+/// **Conditions** apply to the *next field*: the first key field that was not passed to `query()`. A non-composite key
+/// counts as a single field. They have the same meaning as in SQL, and are combined with AND:
+///
+/// - An empty optional satisfies no condition, whether it is in the row or is the bound. It sorts before all values.
+///   To select such rows, pass `std::nullopt` to `query()` or `by()`.
+/// - A Descending field is compared by its value.
+/// - An integer outside the range of its field is less or greater than all values. NaN is greater than all numbers.
+/// - A bound can be a tuple of the next field and the ones after it, as in `(a, b) >= (1, 2)`. This compiles only if
+///   the matches are adjacent: the fields must sort in one direction, and only the first can be optional.
 ///
 /// **Multi-valued indexes.** A row that matches through several elements appears once, at its first match in the
 /// query's order. This also holds for count(), for limit() and across pages, as long as the row does not change between
@@ -167,6 +201,7 @@ template <class Source, class Entry, class Keys, std::size_t named>
 class Query {
     using Layout = detail::collections::KeyLayout<Keys, Source::is_map>;
     using Members = typename Layout::Members;
+    using Comparison = detail::collections::Comparison;
     using Bound = typename detail::collections::BracedBound<Members, named>::type;
     // These aliases are templates so that they are instantiated only when a query is run. A store that cannot scan a
     // map can then still use a Query to erase a range of it.
@@ -179,18 +214,9 @@ class Query {
     using Entries = typename detail::collections::QueryRange<Cursor<From>, Entry, Source::is_map>::type;
 
 public:
-    /// One page of results, with a token for requesting the next page.
-    template <class Element>
-    struct PageOf {
-        /// The entries on this page, in query order.
-        std::vector<Element> rows{};
-        /// The token to pass to after() to get the next page. Empty if this is the last page.
-        std::string next{};
-    };
-    /// The result of page().
-    using Page = PageOf<Entry>;
-
     /// @cond
+    using ReadsLazily = void;
+
     // Used by Map and Table. Selects the keys that start with the prefix `first`, or no keys if `first` is
     // std::nullopt. The leading `placed` bytes of the prefix determine the shard.
     Query(Source source, const std::optional<std::string>& first, std::size_t placed)
@@ -202,99 +228,131 @@ public:
 
     // ---- conditions
 
-    /// Restricts the query to entries whose next field is greater than or equal to `first`.
-    template <class First = Bound>
-    Query& from(const First& first) & {
-        return narrow({keys_with(first).from, std::nullopt});
+    /// Returns a query for the entries whose next field is less than `bound`.
+    template <class Value = Bound>
+    [[nodiscard]] Query less_than(const Value& bound) const& {
+        return Query(*this).less_than(bound);
     }
-    /// Restricts the query to entries whose next field is less than `end`.
-    template <class End = Bound>
-    Query& below(const End& end) & {
-        return narrow({{}, keys_with(end).from});
+    /// Returns a query for the entries whose next field is less than or equal to `bound`.
+    template <class Value = Bound>
+    [[nodiscard]] Query at_most(const Value& bound) const& {
+        return Query(*this).at_most(bound);
     }
-    /// Restricts the query to entries whose next field is in the half-open range [`first`, `end`).
-    template <class First = Bound, class End = Bound>
-    Query& range(const First& first, const End& end) & {
-        return from(first).below(end);
+    /// Returns a query for the entries whose next field is greater than or equal to `bound`.
+    template <class Value = Bound>
+    [[nodiscard]] Query at_least(const Value& bound) const& {
+        return Query(*this).at_least(bound);
     }
-    /// Restricts the query to entries whose next field is between `first` and `last`, inclusive.
-    template <class First = Bound, class Last = Bound>
-    Query& between(const First& first, const Last& last) & {
-        return from(first).narrow({{}, keys_with(last).to});
+    /// Returns a query for the entries whose next field is greater than `bound`.
+    template <class Value = Bound>
+    [[nodiscard]] Query greater_than(const Value& bound) const& {
+        return Query(*this).greater_than(bound);
     }
-    /// Restricts the query to entries whose next field starts with `text`.
+    /// Returns `at_least(low).at_most(high)`.
     ///
-    /// The field must be a string, or a type whose KeyCodec has `append_prefix()`, such as CaseInsensitive, a
-    /// Descending string or a path.
-    Query& prefix(detail::collections::PrefixText text) & {
-        using Next = typename detail::collections::NextMember<Members, named>::type;
-        static_assert(detail::codec::HasPrefixes<Next>,
-                      "kvilt: prefix() requires the next key field to be a string. To select keys by their leading "
-                      "fields, pass those fields to query().");
-        std::string beginning;
-        if constexpr (detail::codec::HasPrefixes<Next>) detail::codec::append_key_prefix<Next>(beginning, text.bytes);
-        std::string key = first_;
-        Layout::append_beginning(key, beginning);
-        return narrow(kvilt::prefix(key));
+    /// On a Descending field, the query fails with Errc::invalid_argument if `low` is greater than `high`, because the
+    /// bounds were then most likely given in the order of the keys.
+    template <class Low = Bound, class High = Bound>
+    [[nodiscard]] Query between(const Low& low, const High& high) const& {
+        return Query(*this).between(low, high);
     }
+    /// Returns a query for the entries whose next field starts with `text`.
+    ///
+    /// The field must be a string, a type whose KeyCodec has `append_prefix()`, such as CaseInsensitive, a Descending
+    /// string or a path, or an optional of one of these.
+    [[nodiscard]] Query prefix(detail::collections::PrefixText text) const& { return Query(*this).prefix(text); }
 
     // ---- order and pagination
 
-    /// Reverses the order of the results. Calling it again restores the original order.
-    Query& reverse() & {
-        reverse_ = !reverse_;
-        return *this;
-    }
-    /// Limits the query to `rows_max` entries. A negative limit is treated as 0. If you set several limits, the
+    /// Returns a query with the opposite order.
+    ///
+    /// Call it before limit(). Otherwise the query fails with Errc::invalid_argument, because `limit(3).reverse()`
+    /// could mean either the first or the last three entries.
+    [[nodiscard]] Query reverse() const& { return Query(*this).reverse(); }
+    /// Returns a query for at most `rows_max` entries. A negative limit is treated as 0. If you set several limits, the
     /// smallest one applies.
     template <std::integral Count = std::size_t>
-    Query& limit(Count rows_max) & {
-        rows_max_ = std::min(rows_max_, static_cast<std::size_t>(std::max(rows_max, Count{0})));
-        return *this;
+    [[nodiscard]] Query limit(Count rows_max) const& {
+        return Query(*this).limit(rows_max);
     }
-    /// Continues after an earlier page, which may have been read by another process.
+    /// Returns a query that continues after an earlier page, which may have been read by another process.
     ///
-    /// `token` is that page's `next` field; an empty token starts from the beginning. The conditions and order must
-    /// match the query that produced the token, but the limit may differ.
-    Query& after(std::string_view token) & {
+    /// `token` is that page's `next` field, and replaces any earlier token. The conditions and order must match the
+    /// query that produced it, but the limit may differ.
+    [[nodiscard]] Query after(const PageToken& token) const& { return Query(*this).after(token); }
+
+    /// @cond
+    // A temporary is refined in place. It is returned by value, so that a range-based for loop keeps it alive.
+    template <class Value = Bound>
+    [[nodiscard]] Query less_than(const Value& bound) && {
+        compare(Comparison::less_than, bound);
+        return std::move(*this);
+    }
+    template <class Value = Bound>
+    [[nodiscard]] Query at_most(const Value& bound) && {
+        compare(Comparison::at_most, bound);
+        return std::move(*this);
+    }
+    template <class Value = Bound>
+    [[nodiscard]] Query at_least(const Value& bound) && {
+        compare(Comparison::at_least, bound);
+        return std::move(*this);
+    }
+    template <class Value = Bound>
+    [[nodiscard]] Query greater_than(const Value& bound) && {
+        compare(Comparison::greater_than, bound);
+        return std::move(*this);
+    }
+    template <class Low = Bound, class High = Bound>
+    [[nodiscard]] Query between(const Low& low, const High& high) && {
+        compare(Comparison::at_least, low);
+        compare(Comparison::at_most, high);
+        if constexpr (order_of<Low>().descends) {
+            const std::optional<Range> lowest = keys_with(low);
+            const std::optional<Range> highest = keys_with(high);
+            if (lowest && highest && lowest->from < highest->from && *lowest->to <= highest->from)
+                mistake_ = "between() takes the smaller value first, even for a Descending field";
+        }
+        return std::move(*this);
+    }
+    [[nodiscard]] Query prefix(detail::collections::PrefixText text) && {
+        using Next = typename detail::collections::NextMember<Members, named>::type;
+        static_assert(detail::codec::PartHasPrefixes<Next>,
+                      "kvilt: prefix() requires the next key field to be a string. To select keys by their leading "
+                      "fields, pass those fields to query().");
+        std::string key = first_;
+        if constexpr (detail::codec::PartHasPrefixes<Next>) Layout::template append_prefix<Next>(key, text.bytes);
+        narrow(kvilt::prefix(key));
+        return std::move(*this);
+    }
+    [[nodiscard]] Query reverse() && {
+        if (rows_max_ != no_limit)
+            mistake_ = "it is unclear which end limit() keeps if reverse() follows it: call reverse() first";
+        reverse_ = !reverse_;
+        return std::move(*this);
+    }
+    template <std::integral Count = std::size_t>
+    [[nodiscard]] Query limit(Count rows_max) && {
+        rows_max_ = std::min(rows_max_, static_cast<std::size_t>(std::max(rows_max, Count{0})));
+        return std::move(*this);
+    }
+    [[nodiscard]] Query after(const PageToken& token) && {
         token_ = token;
+        starts_over_ = token.empty() && !token.is_end_;
+        return std::move(*this);
+    }
+
+    template <detail::BytesLike Text>
+    auto after(const Text&) const& {
+        static_assert(sizeof(Text) == 0, "kvilt: after() continues a page, so pass page.next or "
+                                         "kvilt::PageToken(text). To compare a field, call greater_than().");
         return *this;
     }
-
-    // The overloads for temporaries return by value, because a range-based for loop in C++20 keeps only the final
-    // result of its range expression alive.
-
-    /// Applies from() to a temporary query and returns the query by value.
-    template <class First = Bound>
-    Query from(const First& first) && {
-        return std::move(from(first));
-    }
-    /// Applies below() to a temporary query and returns the query by value.
-    template <class End = Bound>
-    Query below(const End& end) && {
-        return std::move(below(end));
-    }
-    /// Applies range() to a temporary query and returns the query by value.
-    template <class First = Bound, class End = Bound>
-    Query range(const First& first, const End& end) && {
-        return std::move(range(first, end));
-    }
-    /// Applies between() to a temporary query and returns the query by value.
-    template <class First = Bound, class Last = Bound>
-    Query between(const First& first, const Last& last) && {
-        return std::move(between(first, last));
-    }
-    /// Applies prefix() to a temporary query and returns the query by value.
-    Query prefix(detail::collections::PrefixText text) && { return std::move(prefix(text)); }
-    /// Applies reverse() to a temporary query and returns the query by value.
-    Query reverse() && { return std::move(reverse()); }
-    /// Applies limit() to a temporary query and returns the query by value.
-    template <std::integral Count = std::size_t>
-    Query limit(Count rows_max) && {
-        return std::move(limit(rows_max));
-    }
-    /// Applies after() to a temporary query and returns the query by value.
-    Query after(std::string_view token) && { return std::move(after(token)); }
+    // These are the names of the ranges of raw keys, which follow the order of the bytes.
+    KVILT_MISUSE(from, "a query compares values as SQL does. Call at_least() or greater_than().")
+    KVILT_MISUSE(below, "a query compares values as SQL does. Call less_than() or at_most().")
+    KVILT_MISUSE(range, "a query compares values as SQL does. Call at_least(low).less_than(high), or between().")
+    /// @endcond
 
     // ---- reading
 
@@ -339,7 +397,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::history_unavailable.
-    [[nodiscard]] Answer<std::optional<Entry>> first() const {
+    [[nodiscard]] Result<std::optional<Entry>> first() const {
         if constexpr (Source::is_unique_key) {
             KVILT_TRY_ASSIGN(selection, selected());
             if (selection.empty() || rows_max_ == 0) return std::optional<Entry>();
@@ -362,7 +420,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::history_unavailable.
-    [[nodiscard]] Answer<std::uint64_t> count() const {
+    [[nodiscard]] Result<std::uint64_t> count() const {
         std::uint64_t count = 0;
         if constexpr (detail::collections::Has<typename Source::Store, Capability::siblings>) {
             KVILT_TRY_ASSIGN(selection, selected());
@@ -386,15 +444,12 @@ public:
 
     /// Returns up to limit() results, and a token that lets a later query continue where this page ends.
     ///
-    /// Iterate over `page().value().rows`, or store the page in a variable. Before g++ 15 and clang 19, a range-based
-    /// for loop over `page()->rows` reads a destroyed vector, because `->` does not extend the lifetime of the result.
-    ///
     /// @retval Errc::invalid_argument The limit is 0, or the token passed to after() came from a different query.
     /// @retval Errc::siblings On a ring with vector clocks, a key has several concurrent values. Use fetch().
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::history_unavailable.
-    [[nodiscard]] Answer<Page> page() const {
+    [[nodiscard]] Result<Page<Entry>> page() const {
         KVILT_TRY_ASSIGN(rows, cursor(rows_max_ == no_limit ? no_limit : rows_max_ + 1));
         return read_page<Entry>(
             rows, [&] { return decode(rows.key(), rows.value()); }, [&](Bytes key) { return source_.stored_key(key); });
@@ -413,9 +468,9 @@ public:
         static_cast<void>(detail::collections::HasSiblings<typename Source::Store>());
         if constexpr (detail::collections::Has<typename Source::Store, Capability::replicated>) {
             using Element = typename decltype(fetch_entry(source_.stored_cursor({}, {})))::value_type;
-            return [&]() -> Answer<PageOf<Element>> {
+            return [&]() -> Result<Page<Element>> {
                 KVILT_TRY_ASSIGN(selection, selected());
-                if (selection.empty()) return PageOf<Element>();
+                if (selection.empty()) return last_page<Element>();
                 const detail::RunningCallback running(detail::identity_of(*source_.backend)); // a migration function
                 auto rows = source_.stored_cursor(placed_key(), std::move(selection));
                 rows.keep_siblings();
@@ -461,14 +516,21 @@ private:
         }
     }
 
+    template <class Element>
+    static Page<Element> last_page() {
+        Page<Element> page;
+        page.next.is_end_ = true;
+        return page;
+    }
+
     // current() decodes the element under the cursor. stored_key(key) maps a cursor key to its key in the store.
     template <class Element, class Rows, class Current, class StoredKey>
-    Result<PageOf<Element>> read_page(Rows& rows, Current current, StoredKey stored_key) const {
+    Result<Page<Element>> read_page(Rows& rows, Current current, StoredKey stored_key) const {
         if (rows_max_ == 0) return failure(Errc::invalid_argument, "read page", "a page needs a limit of at least 1");
-        PageOf<Element> page;
+        Page<Element> page = last_page<Element>();
         for (std::string last; detail::step(rows, direction());) {
             if (page.rows.size() == rows_max_) { // this extra entry proves that there is another page
-                page.next = detail::collections::make_page_token(stored_key(last), identity());
+                page.next = PageToken(detail::collections::make_page_token(stored_key(last), identity()));
                 return page;
             }
             last = rows.key();
@@ -479,31 +541,67 @@ private:
         return page;
     }
 
-    Query& narrow(Range to) {
+    void narrow(Range&& to) {
         static_assert(
             !requires { typename Source::RefusesConditions; },
             "kvilt: several indexes start with these fields, so this condition is ambiguous. Name its field "
             "too, as in by<&Order::status, &Order::day>(status), or pass the index, as in "
             "by(kvilt::Index<&Order::status>(), status).");
         has_condition_ = true;
-        rows_.from = std::max(rows_.from, std::move(to.from));
-        if (to.to) rows_.to = std::min(*rows_.to, std::move(*to.to));
-        return *this;
+        detail::collections::intersect(rows_, std::move(to));
     }
 
-    // Appends the encoding of `bound` to `key`. A tuple normally supplies values for several consecutive fields.
-    // However, if the next field is itself composite, the tuple is the value of that one field.
+    // The number of key fields that a bound of this type is taken apart into, or 0 if it is the value of the next
+    // field. A tuple normally supplies several consecutive fields, unless the next field is itself composite.
     template <class Argument>
-    detail::codec::Fit append_bound(std::string& key, const Argument& bound) const {
+    static constexpr std::size_t fields_in() {
         using Next = typename detail::collections::NextMember<Members, named>::type;
         constexpr std::size_t left = std::tuple_size_v<Members> - named;
-        constexpr bool is_simple = !detail::codec::takes_tuple<Next>;
         if constexpr (named == 0 && detail::codec::CompositeKey<Keys> && std::same_as<Argument, Keys>) {
-            return detail::codec::fit_part<Keys>(key, bound);
+            return left;
         } else if constexpr (detail::codec::is_tuple<Argument> &&
-                             (is_simple || (left > 1 && std::same_as<Argument, Bound>))) {
+                             (!detail::codec::takes_tuple<Next> || (left > 1 && std::same_as<Argument, Bound>))) {
             static_assert(std::tuple_size_v<Argument> <= left,
                           "kvilt: this bound has more fields than the key has left.");
+            return std::tuple_size_v<Argument>;
+        } else {
+            return 0;
+        }
+    }
+
+    // The order of the fields that a bound of this type is compared with, among the keys whose next field has a value.
+    template <class Argument>
+    static constexpr detail::codec::KeyOrder order_of() {
+        using Next = typename detail::collections::NextMember<Members, named>::type;
+        constexpr std::size_t further = std::max(fields_in<Argument>(), std::size_t{1}) - 1;
+        return detail::codec::order_of<typename detail::codec::Nullable<Next>::Value>() |
+               detail::codec::order_of_members<Members, named + 1>(std::make_index_sequence<further>());
+    }
+
+    template <class Argument>
+    void compare(Comparison comparison, const Argument& bound) {
+        using Next = typename detail::collections::NextMember<Members, named>::type;
+        constexpr detail::codec::KeyOrder order = order_of<Argument>();
+        static_assert(
+            !order.has_optional,
+            "kvilt: a bound of several fields cannot skip the rows in which a later or nested field is empty. "
+            "Pass the leading fields to query() or by(), and compare the optional field alone.");
+        static_assert(!(order.ascends && order.descends),
+                      "kvilt: the fields of this bound sort in different directions, so its matches are not adjacent. "
+                      "Compare one field, or continue a page with after().");
+        std::optional<Range> equal = keys_with(bound);
+        if (!equal) return narrow({{}, std::string()});
+        if constexpr (detail::codec::Nullable<Next>::value) narrow({first_ + '\1'});
+        narrow(detail::collections::keys_that_compare(comparison, std::move(*equal), order.descends));
+    }
+
+    template <class Argument>
+    detail::codec::Fit append_bound(std::string& key, const Argument& bound) const {
+        if constexpr (fields_in<Argument>() == 0) {
+            return Layout::template append<named>(key, bound);
+        } else if constexpr (std::same_as<Argument, Keys>) {
+            return detail::codec::fit_part<Keys>(key, bound);
+        } else {
             detail::codec::Fit fit = detail::codec::Fit::exact;
             [&]<std::size_t... n>(std::index_sequence<n...>) {
                 static_cast<void>((((fit = Layout::template append<named + n>(key, std::get<n>(bound))) ==
@@ -511,20 +609,21 @@ private:
                                    ...));
             }(std::make_index_sequence<std::tuple_size_v<Argument>>());
             return fit;
-        } else {
-            return Layout::template append<named>(key, bound);
         }
     }
 
-    // Returns the range of keys whose fields equal `bound`. If no key can match, the range is empty but still
-    // positioned where such keys would sort.
+    // Returns the range of keys whose fields equal `bound`, or nothing if the bound is an empty optional. If no key can
+    // have the value, the range is empty but still positioned where such keys would sort.
     template <class Argument>
-    Range keys_with(const Argument& bound) const {
+    std::optional<Range> keys_with(const Argument& bound) const {
+        if (first_.empty()) return std::nullopt; // the query selects nothing
         std::string key = first_;
         const detail::codec::Fit fit = append_bound(key, bound);
+        if constexpr (detail::codec::Nullable<std::tuple_element_t<named, Members>>::value)
+            if (Bytes(key).substr(first_.size()).starts_with('\0')) return std::nullopt;
         if (fit == detail::codec::Fit::exact) return Layout::keys_with(key);
-        if (fit == detail::codec::Fit::above_all) key = kvilt::prefix(key).to.value_or(*rows_.to);
-        return {key, key};
+        if (fit == detail::codec::Fit::above_all) key = *kvilt::prefix(key).to;
+        return Range{key, key};
     }
 
     // A hash of the query's range and direction, which ties a page token to its query.
@@ -538,13 +637,15 @@ private:
                 return failure(Errc::invalid_argument, "query",
                                "the index lacks the rows whose vector or set is empty: add a condition on that field, "
                                "or query an index without it");
+        if (mistake_ != nullptr) return failure(Errc::invalid_argument, "query", mistake_);
+        if (token_.is_end_) return Range{{}, std::string()};
         Range rows = rows_;
         if (!token_.empty()) {
-            const auto last = detail::collections::read_page_token(token_, identity());
+            const auto last = detail::collections::read_page_token(token_.text(), identity());
             if (!last)
                 return failure(Errc::invalid_argument, "query",
-                               "the page token came from a different query: use the same key, conditions and order as "
-                               "for that page");
+                               "the page token is malformed or came from a different query: use the same key, "
+                               "conditions and order as for that page");
             if (reverse_)
                 rows.to = std::min(*rows.to, *last);
             else
@@ -576,7 +677,9 @@ private:
     std::size_t rows_max_ = no_limit;
     bool reverse_ = false;
     bool has_condition_ = false;
-    std::string token_{};
+    bool starts_over_ = false;      // after() got an empty text, which may have come from the last page
+    const char* mistake_ = nullptr; // reported when the query runs
+    PageToken token_{};
 };
 
 /// @cond

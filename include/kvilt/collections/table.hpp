@@ -159,7 +159,10 @@ public:
 
     // ---- writing
 
-    /// Inserts `row` under a new id, and returns that id. The table must be declared with AutoIncrement.
+    /// Inserts a new row. Unlike put(), it never replaces one. A ring needs leaders for this.
+    ///
+    /// Without AutoIncrement, the row keeps its primary key, and the result has no value. The rest of this description
+    /// applies to a table with AutoIncrement, which stores the row under a new id and returns that id:
     ///
     ///     const auto id = issues.insert({.title = "Crash on startup"}).value();
     ///
@@ -179,20 +182,25 @@ public:
     /// In a remote store, it takes three round trips, or four in a transaction.
     ///
     /// @retval Errc::invalid_argument The row's id is not 0. To choose the id yourself, call put_if_absent().
-    /// @retval Errc::exists The row would violate a unique index. An enclosing transaction can still commit.
+    /// @retval Errc::exists The row would violate the primary key or a unique index; violates() tells which. An
+    ///     enclosing transaction can still commit.
     /// @retval Errc::full The table has held the largest value of the id's type, or the disk is full.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
-    [[nodiscard]] Result<Id> insert(Row row, const PutOptions& options = {}) {
+    [[nodiscard]] Result<std::conditional_t<has_sequence, Id, void>> insert(Row row, const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
-        static_assert(has_sequence, "kvilt: insert() assigns an id, so the table needs kvilt::AutoIncrement after its "
-                                    "primary key. To choose the key yourself, call put() or put_if_absent().");
-        if constexpr (has_sequence)
+        if constexpr (has_sequence) {
             KVILT_TRY(this->write_conditionally(
                 [&](const Definition& current) { return insert_row(current, row, options); }));
-        return row.*partition;
+            return row.*partition;
+        } else {
+            KVILT_TRY_ASSIGN(is_new, put_if_absent(row, options));
+            if (is_new) return {};
+            return detail::collections::duplicate_key(collection_->definition().entry,
+                                                      Bytes(key_of(row)).substr(collection_->rows().size()));
+        }
     }
 
     /// Inserts `row`, replacing any row with the same primary key, and updates the indexes.
@@ -222,7 +230,7 @@ public:
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
-    [[nodiscard]] Answer<bool> put_if_absent(const Row& row, const PutOptions& options = {}) {
+    [[nodiscard]] Result<bool> put_if_absent(const Row& row, const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
         detail::collections::NeedsOneStore<S>();
         if constexpr (has_sequence) KVILT_TRY(check_has_id(row));
@@ -258,7 +266,7 @@ public:
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
     template <class Change>
-    [[nodiscard]] Answer<bool> update(Argument<partition> first, Argument<sort>... rest, Change&& change,
+    [[nodiscard]] Result<bool> update(Argument<partition> first, Argument<sort>... rest, Change&& change,
                                       const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
         return update_row(find_key(first, rest...), options, change);
@@ -276,7 +284,7 @@ public:
     ///     Errc::unavailable, Errc::outcome_unknown.
     template <class Merge, class Change>
         requires(!std::convertible_to<Change, PutOptions>)
-    [[nodiscard]] Answer<bool> update(Argument<partition> first, Argument<sort>... rest, Merge&& merge, Change&& change,
+    [[nodiscard]] Result<bool> update(Argument<partition> first, Argument<sort>... rest, Merge&& merge, Change&& change,
                                       const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
         const std::optional<std::string> key = find_key(first, rest...);
@@ -294,7 +302,7 @@ public:
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
     template <class Change>
-    [[nodiscard]] Answer<std::optional<Row>> update_and_get(Argument<partition> first, Argument<sort>... rest,
+    [[nodiscard]] Result<std::optional<Row>> update_and_get(Argument<partition> first, Argument<sort>... rest,
                                                             Change&& change, const PutOptions& options = {}) {
         std::optional<Row> written;
         KVILT_TRY(update(first, rest..., detail::copying_result(change, written), options));
@@ -318,7 +326,7 @@ public:
         return erase_row(find_key(first, rest...), options);
     }
 
-    /// Removes the rows that a query selects: `readings.erase(readings.query("attic").below(day))`.
+    /// Removes the rows that a query selects: `readings.erase(readings.query("attic").less_than(day))`.
     ///
     /// If the table has no indexes and the query has no limit, this writes a range tombstone, and the cost does not
     /// depend on the number of rows. Otherwise the rows are erased in batches, or one at a time inside a transaction; a
@@ -379,7 +387,7 @@ public:
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
-    [[nodiscard]] Answer<std::optional<Row>> take(Argument<partition> first, Argument<sort>... rest,
+    [[nodiscard]] Result<std::optional<Row>> take(Argument<partition> first, Argument<sort>... rest,
                                                   const EraseOptions& options = {}) {
         KVILT_TRY(this->check_write());
         std::optional<Row> taken;
@@ -396,7 +404,7 @@ public:
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
-    [[nodiscard]] Answer<std::uint64_t> migrate() { return this->migrate_rows(); }
+    [[nodiscard]] Result<std::uint64_t> migrate() { return this->migrate_rows(); }
 
     /// Drops an index that this program no longer declares, and erases its entries: `orders.drop_index({"status"})`.
     ///
@@ -413,7 +421,7 @@ public:
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
     ///     Errc::not_found, Errc::read_only, Errc::full, Errc::io, Errc::corruption, Errc::invalid_option,
     ///     Errc::unavailable, Errc::outcome_unknown.
-    [[nodiscard]] Answer<bool> drop_index(std::initializer_list<std::string_view> fields) {
+    [[nodiscard]] Result<bool> drop_index(std::initializer_list<std::string_view> fields) {
         KVILT_TRY(this->check_write());
         static_assert(
             detail::collections::CommitsRows<Backend> && !detail::collections::is_transaction<S> &&
@@ -425,6 +433,23 @@ public:
                                                {.backend = &erased, .erase = detail::collections::erase_number<>});
     }
 
+    /// Returns whether `error` reports a duplicate in this table's unique index or primary key on exactly `members`.
+    ///
+    ///     if (!added.ok() && users.violates<&User::email>(added.error())) ...
+    ///
+    /// Any other fields are a compile-time error. The call does not access the store. See also Error::constraint.
+    template <auto... members>
+    [[nodiscard]] bool violates(const Error& error) const {
+        using Unique = UniqueIndex<members...>;
+        static_assert(
+            Indexes::template contains<Unique> || std::same_as<Unique, UniqueIndex<partition, sort...>>,
+            "kvilt: violates() takes the fields of one of this table's unique indexes, or of its primary key.");
+        std::string fields;
+        Unique::template append_schema_text<Row>(fields);
+        return collection_ != nullptr &&
+               error.constraint == detail::collections::constraint_name(collection_->definition().entry, fields);
+    }
+
     // ---- reading
 
     /// Returns the row with the given primary key, or an empty optional if there is none. Costs one point lookup.
@@ -433,7 +458,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::history_unavailable.
-    [[nodiscard]] Answer<std::optional<Row>> get(Argument<partition> first, Argument<sort>... rest) const {
+    [[nodiscard]] Result<std::optional<Row>> get(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(this->check());
         return this->read_value(find_key(first, rest...));
     }
@@ -448,7 +473,7 @@ public:
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::history_unavailable.
     template <class Keys = std::initializer_list<typename detail::collections::BracedBound<Members, 0>::type>>
-    [[nodiscard]] Answer<std::vector<std::optional<Row>>> get_many(const Keys& keys) const {
+    [[nodiscard]] Result<std::vector<std::optional<Row>>> get_many(const Keys& keys) const {
         KVILT_TRY(this->check());
         return this->read_values(keys, [this](const auto& key) {
             if constexpr (sizeof...(sort) == 0)
@@ -473,7 +498,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
     ///     Errc::history_unavailable.
-    [[nodiscard]] Answer<bool> contains(Argument<partition> first, Argument<sort>... rest) const {
+    [[nodiscard]] Result<bool> contains(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(this->check());
         return this->has_row(find_key(first, rest...));
     }
@@ -484,7 +509,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
     ///     Errc::history_unavailable.
-    [[nodiscard]] Answer<ext::RemainingTtl> ttl(Argument<partition> first, Argument<sort>... rest) const {
+    [[nodiscard]] Result<ext::RemainingTtl> ttl(Argument<partition> first, Argument<sort>... rest) const {
         KVILT_TRY(this->check());
         return this->ttl_of(find_key(first, rest...));
     }
@@ -527,7 +552,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::history_unavailable.
-    [[nodiscard]] Answer<std::uint64_t> count() const { return query().count(); }
+    [[nodiscard]] Result<std::uint64_t> count() const { return query().count(); }
 
     /// Returns a Query that uses a secondary index: `orders.by<&Order::status>("open")`.
     ///
@@ -572,7 +597,7 @@ public:
     /// @retval Errc::io An SSTable could not be read.
     /// @retval Errc::corruption An SSTable is damaged.
     /// @retval Errc::closed The store is closed.
-    [[nodiscard]] Answer<std::uint64_t> approximate_size() const {
+    [[nodiscard]] Result<std::uint64_t> approximate_size() const {
         KVILT_TRY(this->check());
         KVILT_TRY(this->check_exists());
         KVILT_TRY_ASSIGN(bytes, detail::approximate_size(*backend_, prefix(collection_->rows())));
@@ -619,7 +644,7 @@ public:
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,
     ///     Errc::unavailable, Errc::history_unavailable.
-    [[nodiscard]] Answer<std::uint64_t> verify() const {
+    [[nodiscard]] Result<std::uint64_t> verify() const {
         KVILT_TRY(this->check());
         detail::collections::NeedsOneStore<S>();
         static_assert(detail::collections::Has<S, Capability::ordered_keys>,
@@ -651,8 +676,9 @@ public:
     KVILT_MISUSE(erase, "erase() needs a table that is not const, and takes either a value for each field of the "
                         "primary key, or a query.")
     KVILT_MISUSE(by, "by() takes the indexed fields as template arguments, as in by<&Order::status>(status).")
-    KVILT_MISUSE(scan, "scan() reads everything and takes no arguments. To select keys, call query().range(first, end) "
-                       "or query().prefix(text).")
+    KVILT_MISUSE(scan,
+                 "scan() reads everything and takes no arguments. To select keys, call query().between(low, high) "
+                 "or query().prefix(text).")
     KVILT_MISUSE(count, "count() counts everything and takes no arguments. Call contains(key), or count() of a query.")
     KVILT_MISUSE(at, "at() takes a consistency level, such as kvilt::level::one. To look up a key, call get(key).")
     /// @endcond
@@ -914,6 +940,8 @@ class detail::InTransaction<Table<Row, PrimaryKey<partition, sort...>, Rest...>>
     using Field = collections::KeyArgument<collections::TypeOf<member>>;
 
 public:
+    using ReadsLazily = void;
+
     explicit InTransaction(Base&& table) : Base(std::move(table)) {}
 
     using Base::erase, Base::put;

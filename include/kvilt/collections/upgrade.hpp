@@ -123,7 +123,7 @@ template <class S, class... Declarations>
         for (Result<detail::collections::Opening>& one :
              std::array<Result<detail::collections::Opening>, sizeof...(Declarations)>{
                  declarations.opening(store, erased)...}) {
-            if (!one) return std::unexpected(std::move(one).error());
+            if (!one.ok()) return std::unexpected(std::move(one).error());
             openings.push_back(std::move(*one));
         }
         KVILT_TRY(detail::collections::open_declared(catalogue, openings));

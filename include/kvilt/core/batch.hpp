@@ -6,6 +6,7 @@
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/range.hpp>
 #include <kvilt/core/storage/record.hpp>
+#include <kvilt/detail/core/callbacks/return_types.hpp>
 #include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/core/misuse.hpp>
@@ -145,6 +146,7 @@ public:
     void for_each(Visitor visit) const {
         for (std::size_t at = 0; at < bytes_.size();) {
             const auto* record = reinterpret_cast<const ext::LogRecord*>(bytes_.data() + at);
+            detail::refuse_coroutine<decltype(visit(*record))>();
             visit(*record);
             at += record->bytes();
         }

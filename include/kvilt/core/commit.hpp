@@ -6,6 +6,7 @@
 
 #include <kvilt/core/batch.hpp>
 #include <kvilt/core/storage/deadline.hpp>
+#include <kvilt/detail/core/callbacks/return_types.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/env/os/chrono.hpp>
 
@@ -129,6 +130,7 @@ public:
     // Passes `records` to use(const Commit&), which returns void or Result<void>.
     template <class Use>
     Result<void> pass_on(Batch& records, std::string position, Use& use) {
+        detail::refuse_coroutine<std::invoke_result_t<Use&, const Commit&>>();
         Commit commit(std::exchange(records, Batch()));
         commit.set_position(std::move(position));
         const std::string previous = std::exchange(last_, prefix_ + std::to_string(chunks_++));

@@ -5,9 +5,9 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/bytes.hpp>
+#include <kvilt/detail/core/callbacks/stored_callback.hpp>
 
 #include <cstdint>
-#include <functional>
 
 namespace kvilt::inline KVILT_ABI {
 
@@ -27,7 +27,7 @@ struct CopyOptions {
     /// writes.
     std::size_t memory_bytes_max = 1_MiB;
     /// An optional callback that is called after each chunk is written.
-    std::function<void(const CopyProgress&)> on_progress{};
+    detail::StoredCallback<const CopyProgress&> on_progress{};
 };
 
 } // namespace kvilt::inline KVILT_ABI

@@ -120,6 +120,9 @@ struct Error {
     const char* operation = "";
     /// The file, key or option involved, what was wrong with it and, where possible, how to fix it.
     std::string subject{};
+    /// If a write would violate a unique index or a primary key, the table and the fields, such as "users(email)" or
+    /// "tracks(album, number)". Otherwise empty. Table::violates() compares it for you.
+    std::string constraint{};
 
     /// Returns the complete message, for example "open: locked: /data/ledger/LOCK is held by process 4711".
     KVILT_DECL std::string message() const;
@@ -127,7 +130,7 @@ struct Error {
     /// Returns the message without the operation and the code, for embedding in another error.
     KVILT_DECL std::string reason() const;
 
-    /// Converts to a failed Result or Answer, so that a function can pass an error on: `return found.error();`
+    /// Converts to a failed Result, so that a function can pass an error on: `return found.error();`
     ///
     /// A result whose value can itself hold an Error needs `std::unexpected(error)` to fail.
     template <class R>

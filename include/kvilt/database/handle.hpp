@@ -162,7 +162,7 @@ public:
     ///
     /// @tparam Libraries Do not specify this; see open().
     /// @retval Errc::invalid_option An option is out of range, `options.read_only` is true or `options.create` is
-    /// false.
+    ///     false.
     /// @retval Errc::full There is not enough memory.
     template <class Libraries = compression::Linked>
     [[nodiscard]] static Result<Database> open_in_memory(const DatabaseOptions& options = {}) {
@@ -195,6 +195,7 @@ extern template class detail::BackendOwner<detail::DatabaseBackend, true>;
 extern template class detail::BackendRef<detail::DatabaseBackend>;
 extern template class detail::BackendRef<detail::DatabaseTransaction>;
 extern template class detail::ErasedTransaction<detail::DatabaseBackend>;
+extern template Result<void> detail::sync_unwritten(detail::DatabaseBackend&, Bytes);
 extern template void detail::BackendOwner<detail::DatabaseTransaction>::reset() noexcept;
 /// @endcond
 #endif

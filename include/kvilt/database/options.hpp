@@ -6,9 +6,9 @@
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/compression.hpp>
 #include <kvilt/core/duration.hpp>
+#include <kvilt/detail/core/callbacks/stored_callback.hpp>
 
 #include <cstddef>
-#include <functional>
 #include <optional>
 
 namespace kvilt::inline KVILT_ABI {
@@ -72,7 +72,7 @@ struct DatabaseOptions {
     /// The function to call for each Event, such as a flush, a stall or a background error. Implies `metrics`.
     ///
     /// Monitored describes on which threads it runs and what it may do. `<kvilt/monitoring/event.hpp>` defines Event.
-    std::function<void(const Event&)> on_event{};
+    detail::StoredCallback<const Event&> on_event{};
     /// If true, opens the store for reading only. This fails with Errc::locked while a writer has the store open,
     /// and keeps writers from opening it. To read concurrently with a writer, use open_secondary().
     bool read_only = false;

@@ -61,8 +61,9 @@ KVILT_DECL bool detail::lies_within(const FileSystem& files, const std::string& 
     if (is_within(path, directory)) return true;
     const auto wanted = files.identify(directory);
     for (Bytes start = path; wanted && start.size() > root_of(start).size(); start = directory_of(start))
-        if (files.identify(std::string(start)) == *wanted) return true;
-    return wanted && !root_of(path).empty() && files.identify(std::string(root_of(path))) == *wanted; // a mapped drive
+        if (detail::yields(files.identify(std::string(start)), *wanted)) return true;
+    return wanted && !root_of(path).empty() &&
+           detail::yields(files.identify(std::string(root_of(path))), *wanted); // a mapped drive
 }
 
 } // namespace kvilt::inline KVILT_ABI

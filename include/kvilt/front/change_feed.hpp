@@ -65,7 +65,7 @@ public:
     /// @retval Errc::full The disk filled up while the log was being synced.
     /// @retval Errc::not_found The store's files were deleted while it was open.
     /// @retval Errc::closed The store is closed.
-    [[nodiscard]] Answer<std::optional<Commit>> next() {
+    [[nodiscard]] Result<std::optional<Commit>> next() {
         const auto pass = backend_.enter();
         KVILT_TRY(backend_.check(pass));
         if (!history_->is_on())
@@ -91,7 +91,7 @@ public:
     /// @return The commit, or an empty optional if the wait timed out.
     /// @retval other The same codes as next(): Errc::history_unavailable, Errc::read_only, Errc::io, Errc::full,
     ///     Errc::not_found, Errc::closed.
-    [[nodiscard]] Answer<std::optional<Commit>> next(Duration wait_at_most) {
+    [[nodiscard]] Result<std::optional<Commit>> next(Duration wait_at_most) {
         static_assert(ext::Provides<Backend, Capability::threads_many>,
                       "kvilt: this store is single-threaded, so no commit can arrive while next() "
                       "waits. Call next() without a timeout, or use threads::Many.");
@@ -101,7 +101,7 @@ public:
         const std::uint64_t begin_us = detail::to_us(clock.monotonic_time());
         for (std::uint64_t pause_us = 50;; pause_us = std::min(2 * pause_us, pause_us_max)) {
             auto commit = next();
-            if (!commit.has_value() || *commit) return commit;
+            if (!commit.ok() || *commit) return commit;
             const std::uint64_t waited_us = detail::to_us(clock.monotonic_time()) - begin_us;
             const auto limit_us = static_cast<std::uint64_t>(std::max<std::int64_t>(0, wait_at_most.count()));
             if (waited_us >= limit_us) return commit;
@@ -203,7 +203,7 @@ private:
         descriptor->all_of([&](std::size_t shard, Sequence needed) {
             if ((*readers_)[shard]->seen() >= needed) return true;
             const auto frame = (*readers_)[shard]->peek(needed);
-            if (!frame)
+            if (!frame.ok())
                 error = frame.error();
             else if ((*frame)->kind != ext::FrameKind::part || descriptor_of(**frame) != parts)
                 late = shard;

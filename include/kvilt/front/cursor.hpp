@@ -44,10 +44,10 @@ public:
     explicit Cursor(Source source) : source_(std::move(source)) {}
 
     /// Moves to the first entry of the range. Returns false if the range is empty.
-    [[nodiscard]] Answer<bool> first() { return seek(Bytes()); }
+    [[nodiscard]] Result<bool> first() { return seek(Bytes()); }
 
     /// Moves to the last entry of the range. Returns false if the range is empty.
-    [[nodiscard]] Answer<bool> last() {
+    [[nodiscard]] Result<bool> last() {
         // There is no greatest key to seek to, so try longer and longer keys until no entry follows.
         for (std::size_t bytes = 8;; bytes *= 2) {
             source_.seek(std::string(bytes, '\xff'));
@@ -58,7 +58,7 @@ public:
     /// Moves to the first entry whose key is greater than or equal to `target`. Returns false if there is none.
     ///
     /// `target` may lie outside the range, and may be a view of the current key or value.
-    [[nodiscard]] Answer<bool> seek(KeyView target) {
+    [[nodiscard]] Result<bool> seek(KeyView target) {
         source_.seek(target);
         return next();
     }
@@ -66,16 +66,16 @@ public:
     /// Moves to the last entry whose key is less than or equal to `target`. Returns false if there is none.
     ///
     /// `target` may lie outside the range, and may be a view of the current key or value.
-    [[nodiscard]] Answer<bool> seek_for_prev(KeyView target) {
+    [[nodiscard]] Result<bool> seek_for_prev(KeyView target) {
         source_.seek(std::string(Bytes(target)) + '\0'); // the smallest key after `target`
         return prev();
     }
 
     /// Moves to the following entry. Returns false if there is none.
-    [[nodiscard]] Answer<bool> next() { return finish_move(source_.next()); }
+    [[nodiscard]] Result<bool> next() { return finish_move(source_.next()); }
 
     /// Moves to the preceding entry. Returns false if there is none.
-    [[nodiscard]] Answer<bool> prev() { return finish_move(source_.prev()); }
+    [[nodiscard]] Result<bool> prev() { return finish_move(source_.prev()); }
 
     /// Returns true if the last move landed on an entry and the store is still open.
     [[nodiscard]] bool valid() const noexcept { return on_entry_ && source_.is_open(); }
@@ -100,7 +100,7 @@ public:
     }
 
 private:
-    Answer<bool> finish_move(bool found) {
+    Result<bool> finish_move(bool found) {
         on_entry_ = found;
         if (!found) KVILT_TRY(source_.status());
         return found;

@@ -92,7 +92,7 @@ public:
     /// @retval Errc::io An SSTable could not be read.
     /// @retval Errc::corruption An SSTable is damaged.
     /// @retval Errc::closed The store is closed.
-    [[nodiscard]] Answer<std::uint64_t> approximate_size(const Range& range = all()) const {
+    [[nodiscard]] Result<std::uint64_t> approximate_size(const Range& range = all()) const {
         KVILT_TRY(detail::BackendAccess::check(self()));
         const auto& backend = detail::BackendAccess::backend(self());
         const Range before_rows = detail::remainder(range, detail::Direction::backward, detail::row_marker);
@@ -130,7 +130,7 @@ public:
     /// @retval Errc::not_found A file has been deleted.
     /// @retval Errc::io A file could not be read.
     /// @retval Errc::closed The store is closed.
-    [[nodiscard]] Answer<std::uint64_t> verify() const {
+    [[nodiscard]] Result<std::uint64_t> verify() const {
         static_assert(offers(ext::Trait::files), "kvilt: this store has no local files to verify.");
         KVILT_TRY(detail::BackendAccess::check(self()));
         if constexpr (offers(ext::Trait::files)) return detail::BackendAccess::backend(self()).verify();
@@ -166,7 +166,7 @@ public:
     /// @retval Errc::incompatible The directory now holds a different store.
     /// @retval Errc::closed The store is closed.
     /// @retval other The errors of open_secondary(): Errc::not_found, Errc::corruption, Errc::unavailable, Errc::io.
-    [[nodiscard]] Answer<bool> refresh() {
+    [[nodiscard]] Result<bool> refresh() {
         static_assert(offers(ext::Trait::type_erased),
                       "kvilt: only a secondary needs refresh(). To read a store while another process writes to it, "
                       "use kvilt::open_secondary() from <kvilt/secondary.hpp>.");

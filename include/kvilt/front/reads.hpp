@@ -63,11 +63,11 @@ constexpr ConsistencyLevel level_of([[maybe_unused]] Level level) noexcept {
 
 // Returns the value of `key` as a Value, or an empty optional.
 template <class Value, class B>
-Answer<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B> at = {}) {
+Result<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B> at = {}) {
     std::optional<Value> value;
     std::optional<Error> error;
     KVILT_TRY(detail::view_value(backend, key, at, [&](Bytes bytes) {
-        if (auto decoded = decode_value<Value>(bytes))
+        if (auto decoded = decode_value<Value>(bytes); decoded.ok())
             value.emplace(std::move(*decoded));
         else
             error = std::move(decoded).error();
@@ -79,10 +79,10 @@ Answer<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B>
 // A string cannot fail to decode, so it is built in place in the result.
 template <class Value, class B>
     requires std::same_as<Value, std::string>
-Answer<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B> at = {}) {
-    Answer<std::optional<Value>> answer(std::optional<Value>{});
+Result<std::optional<Value>> read_value(const B& backend, Bytes key, ReadAtOf<B> at = {}) {
+    Result<std::optional<Value>> answer(std::optional<Value>{});
     Result<bool> found = detail::view_value(backend, key, at, [&](Bytes bytes) { answer->emplace(bytes); });
-    if (!found) answer = take_error(found.error());
+    if (!found.ok()) answer = take_error(found.error());
     return answer;
 }
 
@@ -146,7 +146,7 @@ public:
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
     ///     Errc::history_unavailable.
     template <class Value = std::string, class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
-    [[nodiscard]] Answer<std::optional<Value>> get(KeyView key, Level level = {}) const {
+    [[nodiscard]] Result<std::optional<Value>> get(KeyView key, Level level = {}) const {
         static_cast<void>(detail::NeedsOwnBytes<Value>());
         KVILT_TRY(check_readable(key));
         return detail::read_value<Value>(backend(), key, read_at(level));
@@ -159,10 +159,10 @@ public:
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
     ///     Errc::history_unavailable.
     template <class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
-    [[nodiscard]] Answer<bool> contains(KeyView key, Level level = {}) const {
+    [[nodiscard]] Result<bool> contains(KeyView key, Level level = {}) const {
         KVILT_TRY(check_readable(key));
         const Result<bool> found = detail::view_value(backend(), key, read_at(level), [](Bytes) {});
-        if (!found && found.error() == Errc::siblings) return true;
+        if (!found.ok() && found.error() == Errc::siblings) return true;
         return found;
     }
 
@@ -178,7 +178,8 @@ public:
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
     ///     Errc::history_unavailable.
     template <class Use, class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
-    [[nodiscard, KVILT_ALWAYS_INLINE]] Answer<bool> view(KeyView key, Use&& use, Level level = {}) const {
+    [[nodiscard, KVILT_ALWAYS_INLINE]] Result<bool> view(KeyView key, Use&& use, Level level = {}) const {
+        detail::refuse_lost_result<decltype(use(Bytes()))>();
         KVILT_TRY(check_readable(key));
         auto at = read_at(level);
         [[maybe_unused]] const auto guard = guard_callback(at);
@@ -199,13 +200,13 @@ public:
     ///     Errc::history_unavailable.
     template <class Value = std::string, class Keys = std::initializer_list<KeyView>, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
-    [[nodiscard]] Answer<std::vector<std::optional<Value>>> get_many(const Keys& keys, Level level = {}) const {
+    [[nodiscard]] Result<std::vector<std::optional<Value>>> get_many(const Keys& keys, Level level = {}) const {
         static_cast<void>(detail::NeedsOwnBytes<Value>());
         std::vector<std::optional<Value>> values(std::size(keys));
         std::optional<Error> error;
         const auto decode = [&](std::size_t n, Bytes bytes) {
             auto decoded = decode_value<Value>(bytes);
-            if (decoded)
+            if (decoded.ok())
                 values[n].emplace(std::move(*decoded));
             else if (!error)
                 error = std::move(decoded).error();
@@ -228,6 +229,7 @@ public:
     template <class Keys = std::initializer_list<KeyView>, class Use, class Self = Derived,
               detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
     [[nodiscard]] Result<void> view_many(const Keys& keys, Use&& use, Level level = {}) const {
+        detail::refuse_lost_result<decltype(use(std::size_t(), Bytes()))>();
         KVILT_TRY(detail::BackendAccess::check(self(), detail::Access::read));
         const std::span given(keys); // contiguous only: a range that generates strings would leave dangling views
         std::vector<Bytes> converted;
@@ -255,7 +257,7 @@ public:
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
     ///     Errc::history_unavailable.
     template <class Self = Derived, detail::ReadLevel Level = detail::ReadOptionsOf<Self>>
-    [[nodiscard]] Answer<ext::RemainingTtl> ttl(KeyView key, Level level = {}) const {
+    [[nodiscard]] Result<ext::RemainingTtl> ttl(KeyView key, Level level = {}) const {
         constexpr bool expires = ext::Provides<Self, Capability::expires>;
         static_assert(expires, "kvilt: this store does not support TTLs. Add "
                                "conflict::Expiring. A ring needs conflict::LastWriteWins, "

@@ -6,6 +6,7 @@
 #include <kvilt/core/codec.hpp>
 #include <kvilt/core/range.hpp>
 #include <kvilt/detail/backend/cursor.hpp>
+#include <kvilt/detail/core/callbacks/return_types.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 
 #include <cstddef>
@@ -60,6 +61,8 @@ concept DecodesInPlace = requires(Bytes bytes, T& value, Result<void>& status) {
 template <Cursor Inner>
 class LeasedCursor {
 public:
+    using ReadsLazily = void;
+
     // make() creates the cursor. It is not called if the store is already closed.
     template <class Make>
     LeasedCursor(const std::shared_ptr<Lifetime>& lifetime, Make make) : lease_(lifetime, std::move(make)) {
@@ -102,7 +105,9 @@ template <class Visitor, class... Arguments>
         requires { visit(std::forward<Arguments>(arguments)...); },
         "kvilt: this visitor has the wrong parameters. It receives the key and the value as two arguments, or one row "
         "of a table, so take them by value or by const reference.");
-    if constexpr (std::is_void_v<decltype(visit(std::forward<Arguments>(arguments)...))>)
+    using Returned = decltype(visit(std::forward<Arguments>(arguments)...));
+    detail::refuse_coroutine<Returned>();
+    if constexpr (std::is_void_v<Returned>)
         return visit(std::forward<Arguments>(arguments)...), true;
     else
         return visit(std::forward<Arguments>(arguments)...) != Visit::stop;
@@ -143,20 +148,20 @@ template <class Key, class Value, class Leased, class Visitor>
     using KeyOrBytes = std::conditional_t<std::is_void_v<Key>, Bytes, Key>;
     VisitorArgument<KeyOrBytes> keys;
     VisitorArgument<Value> values;
-    std::optional<Result<void>> stopped;
-    const auto stop = [&](Result<void> result) { return stopped = std::move(result), false; };
+    Result<void> result;
+    bool stopped = false;
     leased.repeat([&](auto& cursor) KVILT_INLINE_LAMBDA {
         if (!detail::step(cursor, direction)) return false;
         auto key = decode_key<ScanDecoded<KeyOrBytes>>(cursor.key());
-        if (!key) return stop(std::unexpected(std::move(key).error()));
+        if (!key.ok()) return detail::set_error(result, key.error()), false;
         auto value = decode_value<ScanDecoded<Value>>(cursor.value());
-        if (!value) return stop(std::unexpected(std::move(value).error()));
+        if (!value.ok()) return detail::set_error(result, value.error()), false;
         if constexpr (std::is_void_v<Key>)
-            return detail::wants_more(visit, values.from(*value)) || stop({});
+            return detail::wants_more(visit, values.from(*value)) || (stopped = true, false);
         else
-            return detail::wants_more(visit, keys.from(*key), values.from(*value)) || stop({});
+            return detail::wants_more(visit, keys.from(*key), values.from(*value)) || (stopped = true, false);
     });
-    return stopped ? std::move(*stopped) : leased.status();
+    return stopped || !result.ok() ? std::move(result) : leased.status();
 }
 
 } // namespace detail
@@ -184,7 +189,7 @@ public:
     /// Returns a range over the same elements in the opposite order.
     ///
     /// @throws Exception With Errc::invalid_argument if iteration has already started.
-    ScanRange reverse() && {
+    [[nodiscard]] ScanRange reverse() && {
         if (begun_) Result<void>(detail::scan_has_begun()).value();
         direction_ = opposite(direction_);
         return std::move(*this);
@@ -261,7 +266,7 @@ public:
     using Iterator = BasicIterator<ScanRange*>;
 
     /// Gives up the underlying cursor, for example to wrap it in a range with different element types.
-    Cursor release() && { return std::move(cursor_); }
+    [[nodiscard]] Cursor release() && { return std::move(cursor_); }
 
     /// Starts the iteration. A range can be iterated only once.
     ///
@@ -271,6 +276,7 @@ public:
     Iterator end() const noexcept { return {}; }
 
     /// @cond
+    void reverse() & = delete; // kvilt: a scan is read only once, so write scan().reverse() or std::move(it).reverse()
     template <class T>
     operator std::vector<T>() const = delete; // kvilt: construct the vector from begin() and end()
     /// @endcond
@@ -287,7 +293,7 @@ public:
     /// @retval other The common read errors (see Reads): Errc::io, Errc::corruption, Errc::unavailable,
     ///     Errc::history_unavailable.
     template <class Visitor>
-    Result<void> for_each(Visitor&& visit) {
+    [[nodiscard]] Result<void> for_each(Visitor&& visit) {
         if (std::exchange(begun_, true)) return detail::scan_has_begun();
         return detail::visit_entries<Key, Value>(cursor_, direction_, visit);
     }

@@ -58,6 +58,10 @@ private:
 template <class Backend>
 class Snapshot : public Reads<Snapshot<Backend>> {
 public:
+    /// @cond
+    using ReadsLazily = void;
+    /// @endcond
+
     /// Takes a snapshot of `backend`. Applications call Reads::snapshot() instead.
     explicit Snapshot(detail::BackendRef<Backend> backend)
         : backend_(std::move(backend)), at_(std::make_shared<const Guard>(backend_.lifetime(), [this] {

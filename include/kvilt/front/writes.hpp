@@ -117,7 +117,7 @@ public:
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
     ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
     template <class Value, class Self = Derived>
-    [[nodiscard]] Answer<bool> put_if_absent(KeyView key, const Value& value,
+    [[nodiscard]] Result<bool> put_if_absent(KeyView key, const Value& value,
                                              const typename Self::PutOptions& options = {}) {
         return write(key, value, ext::Equals(), options);
     }
@@ -138,16 +138,16 @@ public:
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
     ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
     template <class Expected, class Value, class Self = Derived>
-    [[nodiscard]] Answer<bool> compare_and_set(KeyView key, const Expected& expected, const Value& desired,
+    [[nodiscard]] Result<bool> compare_and_set(KeyView key, const Expected& expected, const Value& desired,
                                                const typename Self::PutOptions& options = {}) {
         static_assert(!std::is_arithmetic_v<Expected> || !std::is_arithmetic_v<Value> || std::same_as<Expected, Value>,
                       "kvilt: these two numbers have different types, so compare_and_set() would change the type of "
                       "the stored value. Pass both as the stored type.");
         const detail::ValueBytes<Expected> current(expected);
         const detail::ValueBytes<Value> next(desired);
-        Answer<bool> written = write(key, Bytes(next), ext::Equals{Bytes(current)}, options);
+        Result<bool> written = write(key, Bytes(next), ext::Equals{Bytes(current)}, options);
         if constexpr (!detail::ValueStoredAsBytes<Expected>)
-            if (written.has_value() && !*written) written = after_mismatch<Expected>(key, current, next, options);
+            if (written.ok() && !*written) written = after_mismatch<Expected>(key, current, next, options);
         return written;
     }
 
@@ -174,7 +174,7 @@ public:
     /// @retval other The common write errors (see Writes): Errc::read_only, Errc::full, Errc::io, Errc::corruption,
     ///     Errc::invalid_option, Errc::unavailable, Errc::outcome_unknown.
     template <class Value = std::string, class Merge, class Change, class Self = Derived>
-    [[nodiscard]] Answer<bool> update(KeyView key, Merge&& merge, Change&& change,
+    [[nodiscard]] Result<bool> update(KeyView key, Merge&& merge, Change&& change,
                                       const typename Self::PutOptions& options = {}) {
         KVILT_TRY(check_writable());
         KVILT_TRY(detail::check_no_row_key(key));
@@ -342,20 +342,20 @@ private:
             std::string older(expected); // kvilt 0.6 hashed variants with named alternatives differently
             detail::coding::store(older.data(), Codec::unnamed_schema);
             Result<bool> written = write(key, desired, ext::Equals{Bytes(older)}, options);
-            if (!written || *written) return written;
+            if (!written.ok() || *written) return written;
         }
         if constexpr (requires { requires Codec::has_library_ticks; }) {
             std::string foreign; // the value may have been written with another standard library
             static_cast<void>(detail::view_value(backend(), key, {}, [&](Bytes bytes) { foreign = bytes; }));
             if (const auto value = Codec::decode(foreign);
-                value && Bytes(detail::ValueBytes<Expected>(*value)) == expected)
+                value.ok() && Bytes(detail::ValueBytes<Expected>(*value)) == expected)
                 return write(key, desired, ext::Equals{Bytes(foreign)}, options);
         }
         if constexpr (requires { Codec::decode(expected); }) {
             // Read the value to detect a type mismatch. Any other read error is ignored, because the comparison has
             // already failed and false is still the correct result.
             auto stored = detail::read_value<Expected>(backend(), key);
-            if (!stored.has_value() && stored.error() == Errc::incompatible) {
+            if (!stored.ok() && stored.error() == Errc::incompatible) {
                 Result<bool> failed = std::unexpected(std::move(stored).error());
                 if constexpr (in_transaction()) return self().keep_error(std::move(failed));
                 return failed;

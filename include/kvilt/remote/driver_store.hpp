@@ -53,7 +53,7 @@ public:
     /// @retval Errc::unavailable No server could be reached in time.
     /// @retval Errc::io The server rejected the request.
     /// @retval Errc::closed The store is closed.
-    [[nodiscard]] Answer<std::optional<Commit>> next(Duration wait_at_most = {}) {
+    [[nodiscard]] Result<std::optional<Commit>> next(Duration wait_at_most = {}) {
         KVILT_TRY(feed_.check());
         KVILT_TRY_ASSIGN(found, feed_->next(wait_at_most));
         position_ = feed_->position();

@@ -60,20 +60,20 @@ inline constexpr std::size_t sites_of<R> = R::sites;
 // The members that only the protocols with leaders and with sites use.
 template <class R, class Options, bool diagnose>
 consteval bool has_protocol_members() {
-    constexpr std::size_t copies = R::replication_factor;
     constexpr bool has_leader = R::kind == ReplicationKind::leader;
     KVILT_REQUIRE(
         "a replication policy with ReplicationKind::leader must derive from replication::LeaderFollower, and keep its "
         "Options, its capability `expires` and its constants.",
         !has_leader || requires(const Options& options) {
-            requires copies >= 2 && R::majority == copies / 2 + 1 && R::all_nodes_vote == (copies < 3);
+            requires R::replication_factor >= 2 && R::majority == R::replication_factor / 2 + 1;
+            requires R::all_nodes_vote == (R::replication_factor < 3);
             requires R::provides.has(Capability::expires) && sites_of<R> == 1;
             options.recent_writes_max + options.recent_bytes_max + options.catch_up_page_bytes;
         })
     KVILT_REQUIRE(
         "a replication policy with several `sites` must derive from replication::MultiLeader, and keep its Options.",
         sites_of<R> == 1 || requires(const Options& options, const NodeList& nodes) {
-            requires copies % R::sites == 0;
+            requires R::replication_factor % R::sites == 0;
             { R::asks_every_site(ConsistencyLevel::all) } -> std::same_as<bool>;
             { R::check_sites(options, nodes) } -> std::same_as<Result<void>>;
             { options.site } -> std::same_as<const std::string&>;

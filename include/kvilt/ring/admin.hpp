@@ -81,7 +81,7 @@ public:
     /// @retval Errc::invalid_argument The ring has no node `observer`.
     /// @retval Errc::unavailable The observer is down.
     /// @retval Errc::closed The store has been closed.
-    Answer<std::vector<PeerView>> view(NodeId observer) const {
+    Result<std::vector<PeerView>> view(NodeId observer) const {
         const auto call = cluster_.enter();
         KVILT_TRY(cluster_.check(call));
         const Pass pass(cluster_->nodes().gate());
@@ -200,7 +200,7 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Answer<RebuildReport> rebuild(NodeId node) { return rebuild({node}, detail::ring::AcceptedLoss::some_writes); }
+    Result<RebuildReport> rebuild(NodeId node) { return rebuild({node}, detail::ring::AcceptedLoss::some_writes); }
 
     /// Rebuilds several nodes, **accepting the loss of any shard that has no surviving replica**.
     ///
@@ -215,7 +215,7 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Answer<RebuildReport> rebuild(const std::vector<NodeId>& nodes) {
+    Result<RebuildReport> rebuild(const std::vector<NodeId>& nodes) {
         return rebuild(nodes, detail::ring::AcceptedLoss::everything);
     }
 
@@ -236,7 +236,7 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Answer<RepairReport> repair() {
+    Result<RepairReport> repair() {
         const auto call = cluster_.enter();
         KVILT_TRY(cluster_.check(call));
         return cluster_->scheduler().repair();
@@ -281,7 +281,7 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Answer<std::uint64_t> scrub() {
+    Result<std::uint64_t> scrub() {
         const auto call = cluster_.enter();
         KVILT_TRY(cluster_.check(call));
         return cluster_->scheduler().scrub();
@@ -294,7 +294,7 @@ public:
     /// @retval Errc::io A system call failed on one of the nodes.
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::closed The store has been closed.
-    Answer<std::uint64_t> differences() {
+    Result<std::uint64_t> differences() {
         const auto call = cluster_.enter();
         KVILT_TRY(cluster_.check(call));
         return cluster_->scheduler().count_differences();
@@ -386,7 +386,7 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Answer<RebuildReport> replace(NodeId node, const NodeSpec& spec) {
+    Result<RebuildReport> replace(NodeId node, const NodeSpec& spec) {
         const auto call = cluster_.enter();
         KVILT_TRY(cluster_.check(call));
         return changes().replace(node, spec);
@@ -499,7 +499,7 @@ private:
     }
 
     // Rebuilds lost nodes before damaged ones, because a damaged node may still hold data that a lost node needs.
-    Answer<RebuildReport> rebuild(const std::vector<NodeId>& nodes, detail::ring::AcceptedLoss accepted) {
+    Result<RebuildReport> rebuild(const std::vector<NodeId>& nodes, detail::ring::AcceptedLoss accepted) {
         const auto call = cluster_.enter();
         KVILT_TRY(cluster_.check(call));
         const std::lock_guard lock(cluster_->operator_mutex());

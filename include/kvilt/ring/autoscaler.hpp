@@ -130,7 +130,7 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    [[nodiscard]] Answer<ScalingReport> step() {
+    [[nodiscard]] Result<ScalingReport> step() {
         KVILT_TRY(store_.check());
         auto cluster = store_->cluster();
         RingLoad load = cluster.load();

@@ -178,13 +178,13 @@ public:
     /// @retval Errc::io In a ring with leaders, a system call failed on the node that served the read.
     /// @retval Errc::closed The store has been closed.
     template <class Value = std::string>
-    [[nodiscard]] Answer<Fetched<Value>> fetch(KeyView key, const ReadOptions& options = {}) const {
+    [[nodiscard]] Result<Fetched<Value>> fetch(KeyView key, const ReadOptions& options = {}) const {
         static_cast<void>(detail::NeedsOwnBytes<Value>());
         Fetched<Value> fetched;
         Result<void> result;
         const auto add = [&](Bytes bytes) {
             auto decoded = decode_value<Value>(bytes);
-            if (decoded)
+            if (decoded.ok())
                 fetched.values.push_back(std::move(*decoded));
             else
                 result = std::unexpected(std::move(decoded).error());

@@ -55,7 +55,7 @@ public:
     /// @retval Errc::invalid_argument The key is reserved, or the store does not support `options.level`.
     /// @retval Errc::corruption Every replica that answered has damaged data.
     /// @retval Errc::closed The store has been closed.
-    [[nodiscard]] Answer<std::int64_t> get(KeyView key, const ReadOptions& options = {}) const {
+    [[nodiscard]] Result<std::int64_t> get(KeyView key, const ReadOptions& options = {}) const {
         std::int64_t sum = 0;
         KVILT_TRY(client_.read(key, options.level, [&sum](const Cell& cell) {
             sum = Ring::Conflict::count(cell);

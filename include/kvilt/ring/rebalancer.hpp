@@ -105,7 +105,7 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    [[nodiscard]] Answer<RebalancingReport> step() {
+    [[nodiscard]] Result<RebalancingReport> step() {
         KVILT_TRY(store_.check());
         if (detail::is_nan(options_.imbalance_max) || options_.imbalance_max < 1)
             return failure(Errc::invalid_option, "rebalance", "imbalance_max must be at least 1");

@@ -4,10 +4,10 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/core/node_id.hpp>
+#include <kvilt/detail/core/callbacks/stored_callback.hpp>
 
 #include <cstddef>
 #include <cstdint>
-#include <functional>
 #include <string>
 #include <vector>
 
@@ -97,7 +97,7 @@ struct MoveReport {
 
 /// A callback that reports the progress of a membership change. It runs after each batch of shards, on the thread that
 /// is making the change. It may read and write the store, but cannot close it.
-using MoveProgress = std::function<void(const MoveReport&)>;
+using MoveProgress = detail::StoredCallback<const MoveReport&>;
 
 } // namespace kvilt::inline KVILT_ABI
 

@@ -67,7 +67,7 @@ public:
     /// @retval Errc::read_only The replicas have stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     template <class Item>
-    Answer<bool> remove(KeyView key, const Item& item, const detail::RingWriteOptions& options = {}) {
+    Result<bool> remove(KeyView key, const Item& item, const detail::RingWriteOptions& options = {}) {
         const detail::ValueBytes<Item> bytes(item);
         for (int attempt = 1;; ++attempt) {
             KVILT_TRY_ASSIGN(fence_epoch, client_.fence_epoch()); // must be taken before the read
@@ -83,7 +83,7 @@ public:
                 return false;
             }
             const auto written = client_.write(key, operation, options);
-            if (written) return true;
+            if (written.ok()) return true;
             const bool purged = written.error() == Errc::conflict; // a purge ran between the read and the write
             if (!purged || attempt == attempts_max) return std::unexpected(written.error());
         }
@@ -98,7 +98,7 @@ public:
     /// @retval Errc::corruption Every replica that answered has damaged data.
     /// @retval Errc::closed The store has been closed.
     template <class Item = std::string>
-    [[nodiscard]] Answer<std::vector<Item>> get(KeyView key, const ReadOptions& options = {}) const {
+    [[nodiscard]] Result<std::vector<Item>> get(KeyView key, const ReadOptions& options = {}) const {
         std::vector<Item> items;
         KVILT_TRY(client_.read(key, options.level, [&](const Cell& cell) -> Result<void> {
             for (const Bytes bytes : Ring::Conflict::items(cell)) {

@@ -44,6 +44,8 @@ template Result<void> rename_entry<>(const Catalogue&, detail::AnyBackend&, std:
 template Result<Catalogue> catalogue_of(Database&);
 template Result<std::optional<std::string>> read_replaced(const detail::DatabaseBackend&, const Collection&,
                                                           const Definition&, Bytes);
+template Result<void> check_exists(const detail::DatabaseBackend&, const Collection&,
+                                   ReadAtOf<detail::DatabaseBackend>);
 template Result<bool> swap_value(detail::DatabaseBackend&, const Definition&, Bytes, std::optional<Bytes>,
                                  std::optional<Bytes>, const ExpiringWriteOptions&);
 template Result<void> put_over<Database>(detail::DatabaseBackend&, const Collection&, const Definition&, Bytes,

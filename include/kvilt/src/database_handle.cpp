@@ -8,6 +8,7 @@ template class detail::BackendOwner<detail::DatabaseBackend, true>;
 template class detail::BackendRef<detail::DatabaseBackend>;
 template class detail::BackendRef<detail::DatabaseTransaction>;
 template class detail::ErasedTransaction<detail::DatabaseBackend>;
+template Result<void> detail::sync_unwritten(detail::DatabaseBackend&, Bytes);
 template void detail::BackendOwner<detail::DatabaseTransaction>::reset() noexcept;
 
 } // namespace kvilt::inline KVILT_ABI

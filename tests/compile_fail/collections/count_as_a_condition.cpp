@@ -1,5 +1,5 @@
-// expect: kvilt: testing this result as a bool is ambiguous
+// expect: kvilt: testing this result is ambiguous
 #include <kvilt/map.hpp>
 #include <kvilt/store.hpp>
 
-bool refused(kvilt::Map<int, int, kvilt::Store<>>& map) { return map.query().from(7).count() ? true : false; }
+bool refused(kvilt::Map<int, int, kvilt::Store<>>& map) { return map.query().at_least(7).count() ? true : false; }

@@ -1,4 +1,4 @@
-// expect: kvilt: testing this result as a bool is ambiguous
+// expect: kvilt: testing this result is ambiguous
 #include <kvilt/ring/presets.hpp>
 
 using Differences = decltype(std::declval<kvilt::presets::Cassandra&>().cluster().differences());

@@ -137,9 +137,9 @@ private:
             }
         } else {
             if (last == pairs.end())
-                map.erase(map.query().from(key), {.sync = kind == 4}).value();
+                map.erase(map.query().at_least(key), {.sync = kind == 4}).value();
             else
-                map.erase(map.query().range(key, last->first)).value();
+                map.erase(map.query().at_least(key).less_than(last->first)).value();
             pairs.erase(first, last);
         }
         expect_equal(map.scan(), pairs.begin(), pairs.end());
@@ -195,9 +195,9 @@ private:
             expect_equal(texts_->scan().reverse(), text_pairs_.rbegin(), text_pairs_.rend());
             expect_equal(items_->scan(), item_pairs_.begin(), item_pairs_.end());
             const ItemKey from(255, "");
-            expect_equal(items_->query().from(from), item_pairs_.lower_bound(from), item_pairs_.end());
+            expect_equal(items_->query().at_least(from), item_pairs_.lower_bound(from), item_pairs_.end());
             expect_equal(items_->query(255), item_pairs_.lower_bound(from), item_pairs_.lower_bound({256, ""}));
-            expect_equal(items_->query().range({0, "a"}, from), item_pairs_.lower_bound({0, "a"}),
+            expect_equal(items_->query().at_least({0, "a"}).less_than(from), item_pairs_.lower_bound({0, "a"}),
                          item_pairs_.lower_bound(from));
             compare_raw_scans(*store_);
             compare_raw_scans(store_->snapshot());

@@ -144,12 +144,12 @@ private:
             break;
         case 2:
             if constexpr (detail::collections::ordered<S>)
-                erase(items_->query().from(a.owner).below(b.owner),
+                erase(items_->query().at_least(a.owner).less_than(b.owner),
                       rows_where([&](const Item& row) { return row.owner >= a.owner && row.owner < b.owner; }));
             break;
         case 5:
             if constexpr (indexed)
-                erase(items_->template by<&Item::number>(a.number).from(b.name),
+                erase(items_->template by<&Item::number>(a.number).at_least(b.name),
                       rows_where([&](const Item& row) { return row.number == a.number && row.name >= b.name; }));
             break;
         case 6:
@@ -198,7 +198,7 @@ private:
     void check(Query query, std::vector<Item> expected, RandomNumbers& draw) {
         const bool reverse = draw.one_in(2);
         if (reverse) std::reverse(expected.begin(), expected.end());
-        if (reverse) query.reverse();
+        if (reverse) query = query.reverse();
         check_in_order(query, expected, draw);
     }
     template <class Query>
@@ -208,9 +208,9 @@ private:
         REQUIRE(rows == expected);
         REQUIRE(query.count().value() == expected.size());
         rows.clear();
-        std::string token;
+        PageToken token;
         do {
-            auto page = Query(query).limit(draw.from_to(1, 5)).after(token).page().value();
+            auto page = query.limit(draw.from_to(1, 5)).after(token).page().value();
             std::move(page.rows.begin(), page.rows.end(), std::back_inserter(rows));
             token = page.next;
         } while (!token.empty());
@@ -239,7 +239,7 @@ private:
                              draw);
             case 3: {
                 const int below = static_cast<int>(draw.below(5)) * 20'000 - 1;
-                return check(items_->query(a.owner, a.name).from(b.number).below(below),
+                return check(items_->query(a.owner, a.name).at_least(b.number).less_than(below),
                              rows_where([&](const Item& row) {
                                  return row.owner == a.owner && row.name == a.name && row.number >= b.number &&
                                         row.number < below;
@@ -247,7 +247,7 @@ private:
                              draw);
             }
             default:
-                return check(items_->query(a.owner).below(a.name),
+                return check(items_->query(a.owner).less_than(a.name),
                              rows_where([&](const Item& row) { return row.owner == a.owner && row.name < a.name; }),
                              draw);
             }
@@ -260,7 +260,7 @@ private:
         auto rows = rows_where([&](const Item& row) { return row.number == a.number && row.name >= b.name; });
         std::sort(rows.begin(), rows.end(),
                   [](const Item& x, const Item& y) { return std::tie(x.name, x.owner) < std::tie(y.name, y.owner); });
-        check(items_->template by<&Item::number>(a.number).from(b.name), rows, draw);
+        check(items_->template by<&Item::number>(a.number).at_least(b.name), rows, draw);
         const int mark = static_cast<int>(draw.below(8));
         check(items_->template by<&Item::marks>(mark), rows_marked(mark, mark, false), draw);
         if constexpr (detail::collections::ordered<S>) ask_everywhere(a, b, draw);
@@ -268,13 +268,13 @@ private:
 
     // Queries that name no member.
     void ask_everywhere(const Item& a, const Item& b, RandomNumbers& draw) {
-        check(items_->query().from(a.owner).below(b.owner),
+        check(items_->query().at_least(a.owner).less_than(b.owner),
               rows_where([&](const Item& row) { return row.owner >= a.owner && row.owner < b.owner; }), draw);
         auto rows = rows_where([&](const Item& row) { return row.ticket >= a.ticket; });
         std::sort(rows.begin(), rows.end(), [](const Item& x, const Item& y) {
             return std::tuple(x.ticket, key_of(x)) < std::tuple(y.ticket, key_of(y));
         });
-        check(items_->template by<&Item::ticket>().from(a.ticket), rows, draw);
+        check(items_->template by<&Item::ticket>().at_least(a.ticket), rows, draw);
         rows = rows_where([&](const Item& row) { return row.number <= b.number; });
         std::sort(rows.begin(), rows.end(), [](const Item& x, const Item& y) {
             return std::tie(x.number, x.name, x.owner) < std::tie(y.number, y.name, y.owner);
@@ -283,7 +283,7 @@ private:
         const int mark = static_cast<int>(draw.below(8));
         auto marked = items_->template by<&Item::marks>().between(mark, mark + 3);
         const bool reverse = draw.one_in(2);
-        if (reverse) marked.reverse();
+        if (reverse) marked = marked.reverse();
         check_in_order(marked, rows_marked(mark, mark + 3, reverse), draw);
     }
 

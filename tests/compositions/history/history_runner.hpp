@@ -361,7 +361,7 @@ private:
     }
     template <class T>
     T must(Result<T> result) const {
-        if (!result) fail("fails: " + result.error().message());
+        if (!result.ok()) fail("fails: " + result.error().message());
         return std::move(*result);
     }
     void expect(bool agrees, Bytes key, const std::string& what) const {

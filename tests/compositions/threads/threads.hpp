@@ -48,7 +48,7 @@ public:
     }
     template <class T>
     std::optional<T> take(kvilt::Result<T> result) {
-        if (result) return std::move(*result);
+        if (result.ok()) return std::move(*result);
         fail(result.error().message());
         return std::nullopt;
     }

@@ -161,7 +161,7 @@ TEST_CASE_TEMPLATE("resume() does not close a file that verify() is reading", S,
             std::this_thread::sleep_for(std::chrono::milliseconds(1));
         CHECK(!has_resumed);
     });
-    CHECK(store.verify().has_value());
+    CHECK(store.verify().ok());
     REQUIRE(resumer.joinable());
     resumer.join();
     world.on_call({});

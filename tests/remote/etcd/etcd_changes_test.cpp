@@ -62,7 +62,7 @@ TEST_CASE("a change feed subscriber on etcd") {
         auto rest =
             copy_and_subscribe(config, [&](const Commit& part) { return apply(copy, part, "position"); }).value();
         counts.put("7", 700).value();
-        counts.erase(counts.query().range("8", "9")).value();
+        counts.erase(counts.query().at_least("8").less_than("9")).value();
         while (auto commit = rest.next().value()) apply(copy, *commit, "position").value();
         auto copied = Map<std::string, int>::open(copy, "counts").value();
         CHECK(copied.get("7").value() == 700);

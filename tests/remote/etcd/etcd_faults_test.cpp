@@ -74,7 +74,7 @@ TEST_CASE("a store on a three-member etcd cluster") {
             if (written % 3 != 0) continue;
             CHECK(wait_until([&] {
                 const auto commit = feed.next(100ms);
-                if (!commit.has_value() || !*commit) return false;
+                if (!commit.ok() || !*commit) return false;
                 const int seen = ValueCodec<int>::decode(*(*commit)->begin()->value).value();
                 CHECK((seen == next || seen == next - 1)); // the latter if a write was repeated
                 next = seen + 1;

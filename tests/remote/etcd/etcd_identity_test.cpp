@@ -25,7 +25,7 @@ Config::Options options_for(std::vector<std::string> endpoints, std::string pref
 // Returns the error that ends a feed, or nothing if it delivers a commit.
 std::optional<Errc> fate_of(Feed& feed) {
     const auto next = feed.next(patience);
-    return next.has_value() ? std::nullopt : std::optional(next.error().code);
+    return next.ok() ? std::nullopt : std::optional(next.error().code);
 }
 
 } // namespace

@@ -62,13 +62,13 @@ private:
     void increment(int thread) {
         for (int n = thread; !stopped_; ++n) {
             const auto present = sessions_.get<int>(key(n % keys));
-            if (!present.has_value() || !*present) {
+            if (!present.ok() || !*present) {
                 ++errors;
                 continue;
             }
             const auto written = sessions_.compare_and_set(key(n % keys), **present, **present + 1);
-            if (!written.has_value()) ++errors;
-            if (written.has_value() && *written) ++increments;
+            if (!written.ok()) ++errors;
+            if (written.ok() && *written) ++increments;
         }
     }
     void write_batches() {

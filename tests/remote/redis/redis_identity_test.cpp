@@ -110,7 +110,7 @@ TEST_CASE("a server that evicts keys is refused unless the store is a cache") {
                                    .allow_eviction = is_cache});
         };
         const auto is_refused = [](const auto& result) {
-            return !result.has_value() && result.error() == Errc::incompatible &&
+            return !result.ok() && result.error() == Errc::incompatible &&
                    result.error().subject.contains("allow_eviction");
         };
         Sessions earlier = open(servers.endpoints(), false).value();

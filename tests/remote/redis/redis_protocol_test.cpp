@@ -237,7 +237,7 @@ TEST_CASE("a reply of the wrong type is an error for every command and an unknow
     batch.put("a", "1");
     const Bytes keys[] = {"a"};
     const auto code = [](const auto& result) {
-        return result.has_value() ? std::nullopt : std::optional(result.error().code);
+        return result.ok() ? std::nullopt : std::optional(result.error().code);
     };
     struct Command {
         std::string fitting; // the names of the replies that it accepts

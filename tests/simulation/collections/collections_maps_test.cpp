@@ -80,7 +80,7 @@ private:
         for (const auto& [name, creation] : whole_)
             if (std::find(names->begin(), names->end(), name) == names->end()) return name + " is lost";
         const auto first = Map<std::string, std::string>::open(*store, "new").value().pop_first();
-        if (!first.has_value() || *first) return "a new map has pairs";
+        if (!first.ok() || *first) return "a new map has pairs";
         names->emplace_back("new");
         for (const std::string& name : *names) drop_map(*store, name).value();
         auto rows = detail::BackendAccess::backend(*store).cursor(prefix(detail::row_marker), {}, KeySpace::all);

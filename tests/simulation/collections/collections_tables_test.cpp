@@ -75,7 +75,7 @@ private:
         auto orders = T::open(store, "orders");
         if (!orders) return orders.error().message();
         const auto checked = orders->verify();
-        if (!checked.has_value()) return checked.error().message();
+        if (!checked.ok()) return checked.error().message();
         std::size_t found = 0;
         for (const char* status : {"open", "paid"})
             for (const Order& order : orders->template by<&Order::status>(status)) found += order.status == status;

@@ -127,7 +127,7 @@ private:
         later_allocations_fail = mix(action_, nth_) % 2 == 0;
         allocation_to_fail = allocations + nth_;
         try {
-            done = call().has_value();
+            done = call().ok();
         } catch (const std::bad_alloc&) {
         }
         allocation_failed_ = allocations >= allocation_to_fail;

@@ -57,7 +57,7 @@ Content restored_by(Backups& backups, std::uint64_t number, auto open) {
 }
 
 void check_refused(const auto& result, Errc code, const std::string& part) {
-    REQUIRE_FALSE(result.has_value());
+    REQUIRE_FALSE(result.ok());
     CHECK(result.error() == code);
     CHECK_MESSAGE(result.error().message().find(part) != std::string::npos, result.error().message());
 }

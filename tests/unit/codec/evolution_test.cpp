@@ -341,12 +341,12 @@ TEST_CASE("the documented evolution rules hold for C++ types") {
     CHECK(read_as<std::vector<int>>(std::array{2, 1}).value() == std::vector{2, 1});
     CHECK(read_as<std::vector<std::byte>>(std::vector<char>{'a'}).value().at(0) == std::byte{'a'});
 
-    CHECK_FALSE(read_as<std::int32_t>(std::uint32_t{1}));
-    CHECK_FALSE(read_as<std::uint64_t>(std::int8_t{1}));
-    CHECK_FALSE(read_as<float>(std::int32_t{1}));
-    CHECK_FALSE(read_as<float>(1.0));
-    CHECK_FALSE(read_as<int>(true));
-    CHECK_FALSE(read_as<int>(std::optional<int>(1)));
+    CHECK_FALSE(read_as<std::int32_t>(std::uint32_t{1}).ok());
+    CHECK_FALSE(read_as<std::uint64_t>(std::int8_t{1}).ok());
+    CHECK_FALSE(read_as<float>(std::int32_t{1}).ok());
+    CHECK_FALSE(read_as<float>(1.0).ok());
+    CHECK_FALSE(read_as<int>(true).ok());
+    CHECK_FALSE(read_as<int>(std::optional<int>(1)).ok());
     CHECK_FALSE(read_as<std::set<int>>(std::vector<int>{1, 1}));
     CHECK_FALSE(read_as<std::variant<bool>>(Two(true)));
     CHECK_FALSE(read_as<std::map<OnlyX, std::string>>(Points{{{1, 2}, "a"}, {{1, 3}, "b"}}));

@@ -134,7 +134,7 @@ TEST_CASE("types without a codec cannot be keys") {
     static_assert(!detail::CodableKey<bank::Unknown> && !detail::CodableKey<std::tuple<int, bank::Unknown>>);
     static_assert(!detail::CodableKey<long double> && !detail::CodableKey<wchar_t> && !detail::CodableKey<int*>);
     const auto refused = KeyCodec<std::uint32_t>::decode("abc");
-    REQUIRE_FALSE(refused);
+    REQUIRE_FALSE(refused.ok());
     CHECK(refused.error().message() == "decode key: incompatible: 3 bytes are not a valid key of the requested type: "
                                        "read the key with the type that wrote it");
 }

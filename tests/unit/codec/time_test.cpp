@@ -70,7 +70,7 @@ TEST_CASE_ON(every_store, "chrono types work in table keys and in indexed rows")
     calls.put({"ann", noon + 1h, 2s}).value();
     calls.put({"ann", sys_seconds(-1s), 1h}).value();
     CHECK(calls.get("ann", noon).value() == Call{"ann", noon, 1500ms, 0.5s});
-    CHECK(calls.query("ann").from(noon).count().value() == 2);
+    CHECK(calls.query("ann").at_least(noon).count().value() == 2);
     CHECK(calls.query("ann").first().value()->length == 1h);
     CHECK(calls.by<&Call::length>(2s).first().value()->at == noon + 1h);
 }

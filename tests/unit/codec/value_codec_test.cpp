@@ -27,7 +27,7 @@ void check(std::size_t count = 40) {
 
 template <class T>
 Errc code_of(const Result<T>& result) {
-    return result ? Errc{} : result.error().code;
+    return result.ok() ? Errc{} : result.error().code;
 }
 
 template <class T>

@@ -55,12 +55,12 @@ TEST_CASE_ON(every_store, "a bound outside the range of the key type sorts befor
             CAPTURE(last);
             for (const int key : keys) map.put(key, key).value();
             const auto inside = std::ranges::count_if(keys, [&](int key) { return first <= key && key < last; });
-            CHECK(count_of(map.query().range(first, last)) == inside);
-            map.erase(map.query().range(first, last)).value();
+            CHECK(count_of(map.query().at_least(first).less_than(last)) == inside);
+            map.erase(map.query().at_least(first).less_than(last)).value();
             CHECK(count_of(map.scan()) == 4 - inside);
         }
-    map.erase(map.query().from(256)).value();
-    CHECK(count_of(map.query().from(-1)) == 4);
+    map.erase(map.query().at_least(256)).value();
+    CHECK(count_of(map.query().at_least(-1)) == 4);
 }
 
 TEST_CASE_ON(every_store, "integers nested in composite or chrono types do not wrap around") {
@@ -70,13 +70,13 @@ TEST_CASE_ON(every_store, "integers nested in composite or chrono types do not w
     for (const int a : {1, 2})
         for (const int b : {0, 255}) pairs.put(std::pair(a, b), 0).value();
     CHECK(!pairs.contains(std::pair(1, -1)).value());
-    CHECK(count_of(pairs.query().range(std::pair(1, -1), std::tuple(1, 256))) == 2);
-    CHECK(count_of(pairs.query().from(std::pair(1, 300))) == 2);
-    CHECK(count_of(pairs.query().range({1, 0}, {2, 0})) == 2);
+    CHECK(count_of(pairs.query().at_least(std::pair(1, -1)).less_than(std::tuple(1, 256))) == 2);
+    CHECK(count_of(pairs.query().at_least(std::pair(1, 300))) == 2);
+    CHECK(count_of(pairs.query().at_least({1, 0}).less_than({2, 0})) == 2);
 
     auto times = Map<sys_time<nanoseconds>, int>::open(store, "times").value();
     times.put(sys_seconds(seconds(5)), 0).value();
-    CHECK(count_of(times.query().range(sys_seconds::min(), sys_seconds::max())) == 1);
+    CHECK(count_of(times.query().at_least(sys_seconds::min()).less_than(sys_seconds::max())) == 1);
     CHECK(!times.put(sys_seconds::max(), 0));
 
     auto events = Table<Alarm, PrimaryKey<&Alarm::hour>>::open(store, "events").value();
@@ -84,8 +84,8 @@ TEST_CASE_ON(every_store, "integers nested in composite or chrono types do not w
     events.put({255}).value();
     CHECK(!events.contains(-1).value());
     CHECK(!events.contains(std::optional(-1)).value());
-    CHECK(events.query().from(-1).count().value() == 1);
-    CHECK(events.query().below(256).count().value() == 2);
+    CHECK(events.query().at_least(-1).count().value() == 1);
+    CHECK(events.query().less_than(256).count().value() == 1);
     events.erase(events.query().limit(-91)).value();
     CHECK(events.query().count().value() == 2);
 }

@@ -120,7 +120,7 @@ TEST_CASE_ON(disk, "handles that were opened before an interrupted upgrade could
             CHECK(db.apply(batch));
             CHECK(transact(db, [&](Transaction<>& t) { t.in(users).erase(1); }));
             CHECK(users.update(2, [](auto& user) { user.age = 99; }).value());
-            CHECK(users.erase(users.query().from(4)));
+            CHECK(users.erase(users.query().at_least(4)));
             CHECK(users.verify().value() == 3);
         };
         bool was_old = false;

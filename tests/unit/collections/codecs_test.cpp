@@ -89,15 +89,12 @@ TEST_CASE_ON(every_store, "queries over descending and case-insensitive fields m
         const int high = some_rank();
         const int low = some_rank();
         REQUIRE(same(table.query().prefix(text), rows_where([&](auto& row) { return starts_like(row.name, text); })));
-        REQUIRE(same(table.query(text).between(high, low), rows_where([&](auto& row) {
+        REQUIRE(same(table.query(text).at_least(low).at_most(high), rows_where([&](auto& row) {
                          return row.name == text && row.rank.value <= high && row.rank.value >= low;
-                     })));
-        REQUIRE(same(table.query().from({text, high}), rows_where([&](auto& row) {
-                         return row.name > text || (row.name == text && row.rank.value <= high);
                      })));
         REQUIRE(same(table.by<&Ranked::tag>().prefix(text),
                      by_tag(rows_where([&](auto& row) { return starts_like(row.tag.value, text); }))));
-        REQUIRE(same(table.by<&Ranked::tag>().range(text, other),
+        REQUIRE(same(table.by<&Ranked::tag>().at_most(text).greater_than(other),
                      by_tag(rows_where([&](auto& row) { return row.tag.value <= text && row.tag.value > other; }))));
     }
     CHECK(table.verify().value() == model.size());
@@ -115,7 +112,8 @@ TEST_CASE_ON(every_store, "a descending string can be the whole key of a map") {
     };
     CHECK(keys(map.query()) == "b,aa,a,,");
     CHECK(keys(map.query().prefix("a")) == "aa,a,");
-    CHECK(keys(map.query().between("az", "a").reverse()) == "a,aa,");
+    CHECK(keys(map.query().between("a", "az").reverse()) == "a,aa,");
+    CHECK(map.erase(map.query().between("az", "a")).error() == Errc::invalid_argument);
     CHECK(keys(map.query("a")) == "a,");
     CHECK(map.get("aa").value()->value == "Value");
 }
@@ -206,9 +204,9 @@ TEST_CASE_ON(every_store, "a codec that assigns to its buffer stays within its m
     store.put("c", "a plain key").value();
     auto map = Map<Plain, Plain>::open(store, "map").value();
     for (const char* const text : {"a", "b", "c"}) map.put(Plain{text}, Plain{text}).value();
-    CHECK(map.query().from(Plain{"b"}).count().value() == 2);
-    CHECK(map.query().below(Plain{"b"}).count().value() == 1);
-    map.erase(map.query().from(Plain{"b"})).value();
+    CHECK(map.query().at_least(Plain{"b"}).count().value() == 2);
+    CHECK(map.query().less_than(Plain{"b"}).count().value() == 1);
+    map.erase(map.query().at_least(Plain{"b"})).value();
     CHECK(map.get(Plain{"a"}).value() == Plain{"a"});
     CHECK(map.query().count().value() == 1);
     CHECK(store.contains("c").value());

@@ -108,7 +108,7 @@ TEST_CASE_ON(every_store, "a query prefers the index on exactly its fields") {
     tracks.put({hostile::Color::green, "b", album, {}}).value();
     CHECK(tracks.by<&Track::album>(album).count().value() == 2);
     CHECK(tracks.by<&Track::album>(album, 4).count().value() == 1);
-    CHECK(tracks.by(kvilt::Index<&Track::album>(), album).from(hostile::Color::green).first().value()->file == "b");
+    CHECK(tracks.by(kvilt::Index<&Track::album>(), album).at_least(hostile::Color::green).first().value()->file == "b");
     tracks.erase(tracks.by<&Track::album>(album)).value();
     CHECK(tracks.count().value() == 0);
 }

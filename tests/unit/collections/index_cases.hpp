@@ -109,7 +109,7 @@ void check_records_of_erases(S store, S elsewhere) {
         erase().value();
         return store.stats().sequence - before;
     };
-    CHECK(records_of([&] { return plain.erase(plain.query("bob").from(100), {.sync = true}); }) == 1);
+    CHECK(records_of([&] { return plain.erase(plain.query("bob").at_least(100), {.sync = true}); }) == 1);
     CHECK(plain.query("bob").count().value() == 100);
     transact(store, [&](auto& t) {
         const auto own = t.in(orders);
@@ -184,7 +184,8 @@ void check_table_in_transaction(S store) {
         CHECK(t.in(orders).get("ann", 3).value() == Order{"ann", 3, "open", 10});
         t.in(orders).put({"ann", 4, "open", 7});
         t.in(orders).erase("ann", 3);
-        CHECK(ids_in(t.in(orders).query("ann").from(2).reverse()) == (runs == 0 ? "ann5 ann4 " : "ann5 ann4 ann2 "));
+        CHECK(ids_in(t.in(orders).query("ann").at_least(2).reverse()) ==
+              (runs == 0 ? "ann5 ann4 " : "ann5 ann4 ann2 "));
         CHECK(t.in(orders).update("ann", 5, [](Order& order) { order.cents = 0; }).value());
         const auto write = [&] {
             orders.put({"bob", 2, "open", 1}).value(); // in another partition

@@ -21,7 +21,7 @@ namespace {
 struct InterruptedNode {
     using Node = detail::collections::BackendOf<Database>;
     using ReadPoint = Node::ReadPoint;
-    static constexpr Capabilities provides = Node::provides;
+    static constexpr Capabilities provides = Node::provides - Capability::transactions;
 
     template <class Use>
     Result<bool> read(Bytes wanted, ReadAt<ReadPoint> at, Use use) const {
@@ -53,7 +53,7 @@ TEST_CASE_ON(every_store, "an index returns matching rows in key order and track
         for (const char* user : {"bob", "ann"}) orders.put({user, id, id % 2 == 0 ? "open" : "paid"}).value();
     CHECK(ids_in(orders.by<&Order::status>("open")) == "ann2 ann4 bob2 bob4 ");
     CHECK(ids_in(orders.by<&Order::status>("open").reverse().limit(2)) == "bob4 bob2 ");
-    CHECK(ids_in(orders.by<&Order::status>("open").from("b")) == "bob2 bob4 ");
+    CHECK(ids_in(orders.by<&Order::status>("open").at_least("b")) == "bob2 bob4 ");
     CHECK(ids_in(orders.by<&Order::status>("ope")) == "");
     orders.update("ann", 2, [](Order& order) { order.status = "paid"; }).value();
     orders.erase("bob", 2).value();
@@ -87,7 +87,7 @@ TEST_CASE_ON(every_store, "a unique index rejects a duplicate and names the exis
     orders.put({"bob", 1, "paid", 5}).value();
     CHECK(orders.by<&Order::cents>(5).first().value()->user == "bob");
     CHECK(!orders.by<&Order::cents>(6).first().value());
-    CHECK(ids_in(orders.by<&Order::status>("paid").from(6)) == "ann1 ");
+    CHECK(ids_in(orders.by<&Order::status>("paid").at_least(6)) == "ann1 ");
     CHECK(ids_in(orders.by<&Order::status, &Order::cents>("paid", 5)) == "bob1 ");
     CHECK(orders.verify().value() == 2);
     orders.put({std::string(1'000, 'x'), -1, "open", 8}).value();
@@ -163,9 +163,9 @@ TEST_CASE_ON(every_store, "an index query without a value returns rows in index 
     CHECK(ids_in(orders.by(ByStatus())) == "bob3 ann4 bob7 ann8 bob5 ann6 bob1 ann2 ");
     CHECK(ids_in(orders.by(ByStatus()).prefix("open").reverse()) == "ann8 bob7 ann4 bob3 ");
     CHECK(ids_in(orders.by(ByStatus()).between("opened", "paid")) == "bob7 ann8 bob5 ann6 ");
-    CHECK(ids_in(orders.by(kvilt::Index<&Order::status>(), "paid").from(6)) == "ann6 ");
-    CHECK(ids_in(orders.by(UniqueIndex<&Order::cents>()).below(3)) == "bob1 ann2 ");
-    CHECK(ids_in(orders.query().from("b")) == "bob1 bob3 bob5 bob7 ");
+    CHECK(ids_in(orders.by(kvilt::Index<&Order::status>(), "paid").at_least(6)) == "ann6 ");
+    CHECK(ids_in(orders.by(UniqueIndex<&Order::cents>()).less_than(3)) == "bob1 ann2 ");
+    CHECK(ids_in(orders.query().at_least("b")) == "bob1 bob3 bob5 bob7 ");
     const auto page = orders.by(ByStatus()).limit(3).page().value();
     CHECK(ids_in(orders.by(ByStatus()).after(page.next).limit(2)) == "ann8 bob5 ");
     CHECK(orders.by(ByStatus()).count().value() == 8);
@@ -173,7 +173,7 @@ TEST_CASE_ON(every_store, "an index query without a value returns rows in index 
     CHECK(orders.query("ann").limit(3).count().value() == 3);
     CHECK(transact(store, [&](auto& t) {
               t.in(orders).put({"carl", 1, "paid", 0});
-              return ids_in(t.in(orders).by(ByStatus()).from("p").limit(3));
+              return ids_in(t.in(orders).by(ByStatus()).at_least("p").limit(3));
           }).value() == "carl1 bob5 ann6 ");
 }
 
@@ -202,7 +202,7 @@ TEST_CASE_ON(every_store, "a unique index allows many rows without a value") {
     };
     CHECK(ids(users.by<&User::email>(std::nullopt)) == "-3 4 ");
     CHECK(ids(users.by<&User::email>("a@x")) == "1 ");
-    CHECK(ids(users.by<&User::phone>(std::nullopt).from(2)) == "2 4 ");
+    CHECK(ids(users.by<&User::phone>(std::nullopt).at_least(2)) == "2 4 ");
     users.erase(4).value();
     CHECK(ids(users.by<&User::email>(std::nullopt).reverse()) == "-3 ");
     CHECK(users.verify().value() == 3);

@@ -137,8 +137,9 @@ TEST_CASE_ON(every_store, "scans select keys by range and by leading fields or p
     CHECK(keys_in(index.query(Index::by_url).prefix("https://").reverse()) == "https://b https://a ");
     CHECK(keys_in(index.query(Index::by_url)) == "http://a https https://a https://b ");
     CHECK(keys_in(index.query(Index::by_url, "https")) == "https ");
-    CHECK(keys_in(index.query().from({Index::by_url, "https://b"})) == "https://b https://user ");
-    CHECK(keys_in(index.query().range({Index::by_url, "https"}, {Index::by_url, "https://b"})) == "https https://a ");
+    CHECK(keys_in(index.query().at_least({Index::by_url, "https://b"})) == "https://b https://user ");
+    CHECK(keys_in(index.query().at_least({Index::by_url, "https"}).less_than({Index::by_url, "https://b"})) ==
+          "https https://a ");
 
     auto words = Map<std::string, int>::open(store, "words").value();
     for (const char* word : {"a", "ab", "abc", "b"}) words.put(word, 1).value();
@@ -151,8 +152,8 @@ TEST_CASE_ON(every_store, "scans select keys by range and by leading fields or p
     for (const char* other : {"", "a", "ab", "a\1"}) index.put({Index::by_user, other}, 1).value();
     CHECK(index.query(Index::by_user).prefix(zero).count().value() == 4);
     CHECK(index.query(Index::by_url).prefix(zero).count().value() == 0);
-    CHECK(keys_in(words.query().range("ab", "b")) == "ab abc ");
-    CHECK(keys_in(words.query().from("abc")) == "abc b ");
+    CHECK(keys_in(words.query().at_least("ab").less_than("b")) == "ab abc ");
+    CHECK(keys_in(words.query().at_least("abc")) == "abc b ");
 
     auto pairs = Map<std::pair<std::uint8_t, std::uint8_t>, int>::open(store, "pairs").value();
     pairs.put({1, 2}, 3).value();

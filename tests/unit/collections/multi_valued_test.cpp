@@ -68,7 +68,7 @@ std::string ids_of(Rows rows) {
 template <class Query>
 std::string pages_of(Query query, std::size_t limit) {
     std::string text;
-    for (std::string token;;) {
+    for (PageToken token;;) {
         const auto page = query.limit(limit).after(token).page().value();
         text += ids_of(page.rows) + '|';
         if ((token = page.next).empty()) return text;
@@ -91,11 +91,11 @@ TEST_CASE_ON(every_store, "a multi-valued index has one entry for each distinct 
     posts.put({3, {}, "x"}).value();
     CHECK(ids_of(posts.by<&Post::tags>("a")) == "1");
     CHECK(ids_of(posts.by<&Post::tags>("b")) == "12");
-    CHECK(ids_of(posts.by<&Post::tags>("b").from(2)) == "2");
+    CHECK(ids_of(posts.by<&Post::tags>("b").at_least(2)) == "2");
     CHECK(ids_of(posts.by<&Post::title>("x", 5)) == "12");
     auto by_score = posts.by<&Post::title, &Post::scores>("x");
     CHECK(by_score.count().error() == Errc::invalid_argument); // it would miss the posts without scores
-    CHECK(ids_of(by_score.from(-1'000)) == "12");
+    CHECK(ids_of(by_score.at_least(-1'000)) == "12");
     CHECK(posts.update(1, [](Post& post) { post.tags = {"c", "b"}; }).value());
     CHECK(ids_of(posts.by<&Post::tags>("a")) == "");
     CHECK(ids_of(posts.by<&Post::tags>("c")) == "1");
@@ -122,7 +122,7 @@ TEST_CASE_ON(every_store, "a row that matches a query twice is returned and coun
     CHECK(pages_of(all, 1) == "1|2|3|4|");
     CHECK(pages_of(all, 2) == "12|34|");
     CHECK(pages_of(posts.by<&Post::tags>().reverse(), 3) == "142|3|");
-    posts.erase(posts.by<&Post::tags>().from("d").limit(2)).value();
+    posts.erase(posts.by<&Post::tags>().at_least("d").limit(2)).value();
     CHECK(ids_of(posts.scan()) == "13");
     posts.erase(all).value();
     CHECK(posts.verify().value() == 0);
@@ -275,8 +275,8 @@ TEST_CASE_ON(every_store, "changing a default does not change the entries of old
     CHECK(Tagged::open(store, "tags").has_value());
     CHECK(Posts<kvilt::Index<title_length>>::open(store, "lengths").has_value());
     using Key = PrimaryKey<&OtherDefaults::id>;
-    CHECK(Table<OtherDefaults, Key, kvilt::Index<&OtherDefaults::tags>>::open(store, "tags")->verify().has_value());
-    CHECK(Table<OtherDefaults, Key, kvilt::Index<other_length>>::open(store, "lengths")->verify().has_value());
+    CHECK(Table<OtherDefaults, Key, kvilt::Index<&OtherDefaults::tags>>::open(store, "tags")->verify().ok());
+    CHECK(Table<OtherDefaults, Key, kvilt::Index<other_length>>::open(store, "lengths")->verify().ok());
 }
 
 TEST_CASE_ON(every_store, "an explicit transaction does not query an index that was built after its first read") {

@@ -172,9 +172,9 @@ TEST_CASE_ON(every_store, "a range has the same bounds in a store and in a map")
         CHECK(values_of(query) == expected);
     };
     check(words.query(), all(), "01234");
-    check(words.query().from("ab"), from("ab"), "234");
-    check(words.query().below("ab"), below("ab"), "01");
-    check(words.query().range("a", "abc"), range("a", "abc"), "12");
+    check(words.query().at_least("ab"), from("ab"), "234");
+    check(words.query().less_than("ab"), below("ab"), "01");
+    check(words.query().at_least("a").less_than("abc"), range("a", "abc"), "12");
     check(words.query().between("a", "ab"), between("a", "ab"), "12");
     check(words.query().prefix("ab"), prefix("ab"), "23");
     check(words.query("ab"), between("ab", "ab"), "2");
@@ -186,23 +186,23 @@ TEST_CASE_ON(every_store, "a query on a map can be paginated and erased") {
     for (int n = 1; n <= 5; ++n) words.put(std::string(static_cast<std::size_t>(n), 'a'), n).value();
     for (const bool reversed : {false, true}) {
         std::string pages;
-        std::string token;
+        PageToken token;
         do {
-            auto query = words.query().limit(2).after(token);
-            const auto page = (reversed ? query.reverse() : query).page().value();
+            auto query = words.query().after(token);
+            const auto page = (reversed ? query.reverse() : query).limit(2).page().value();
             pages += values_of(page.rows) + " ";
             token = page.next;
         } while (!token.empty());
         CHECK(pages == (reversed ? "54 32 1 " : "12 34 5 "));
     }
-    CHECK(words.query().from("aa").first().value() == std::pair<std::string, int>("aa", 2));
+    CHECK(words.query().at_least("aa").first().value() == std::pair<std::string, int>("aa", 2));
 
     CHECK(words.get_many({"aaa", "b"}).value() == std::vector<std::optional<int>>{3, std::nullopt});
 
     words.erase(words.query().reverse().limit(1)).value();
     words.erase(words.query("aa")).value();
     CHECK(values_of(words.query()) == "134");
-    transact(store, [&](auto& t) { return t.in(words).erase(t.in(words).query().below("aaaa")); }).value();
+    transact(store, [&](auto& t) { return t.in(words).erase(t.in(words).query().less_than("aaaa")); }).value();
     CHECK(values_of(words.query()) == "4");
     CHECK(Words::open(store, "other").value().erase(words.query()).error() == Errc::invalid_argument);
 }
@@ -224,13 +224,13 @@ TEST_CASE_ON(every_store, "integers in tuples and braces do not wrap around") {
     CHECK((!found.at(0) && found.at(1).value().guest == "2"));
     CHECK(seats.get_many(std::vector{std::pair(2, 0)}).value().at(0).value().guest == "4");
     CHECK(grid.put({1, 300}, 9).error() == Errc::invalid_argument);
-    CHECK(values_of(grid.query().from({1, 300})) == "4");
+    CHECK(values_of(grid.query().at_least({1, 300})) == "4");
     CHECK(values_of(grid.query().between({1, -1}, {1, 44})) == "12");
     CHECK(values_of(grid.query().between(-1, 1)) == "123");
-    CHECK(values_of(grid.query(1).below(300)) == "123");
-    CHECK(values_of(grid.query(257).below(300)) == "");
-    CHECK(guests_of(seats.query().from({1, 300})) == "4 ");
-    CHECK(guests_of(seats.query().range(std::pair(1, 1), std::tuple(2, -1))) == "2 3 ");
+    CHECK(values_of(grid.query(1).less_than(300)) == "123");
+    CHECK(values_of(grid.query(257).less_than(300)) == "");
+    CHECK(guests_of(seats.query().at_least({1, 300})) == "4 ");
+    CHECK(guests_of(seats.query().at_least(std::pair(1, 1)).less_than(std::tuple(2, -1))) == "2 3 ");
 }
 
 TEST_CASE_ON(every_store, "erasing a reversed query of more than one chunk erases exactly the last entries") {

@@ -67,7 +67,7 @@ TEST_CASE_ON(unreplicated, "the sequence passes ids that were chosen explicitly 
     CHECK(tickets.take(30).value());
     CHECK(tickets.insert({}).value() == 31);
     CHECK(!load_row(40));
-    tickets.erase(tickets.query().from(35)).value();
+    tickets.erase(tickets.query().at_least(35)).value();
     CHECK(tickets.insert({}).value() == 41);
     CHECK(!load_row(50));
     tickets.clear().value();

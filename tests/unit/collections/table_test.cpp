@@ -67,13 +67,14 @@ TEST_CASE_ON(every_store, "a query can be made step by step") {
     auto orders = Orders::open(store, "orders").value();
     for (const int id : {1, 2, 3, 4, 5}) orders.put({"ann", id}).value();
     auto query = orders.query("ann");
-    query.from(2);
-    query.reverse().limit(3);
+    query = query.at_least(2);
+    query = query.reverse().limit(3);
     CHECK(ids_in(query) == "5 4 3 ");
-    query.below(4);
+    query = query.less_than(4);
     CHECK(ids_in(query) == "3 2 ");
     CHECK(query.count().value() == 2);
-    CHECK(ids_in(std::move(query).reverse()) == "2 3 ");
+    CHECK(ids_in(query.limit(1)) == "3 ");
+    CHECK(ids_in(query) == "3 2 ");
 }
 
 TEST_CASE_ON(every_store, "an update reports whether it wrote and may create or erase rows") {
@@ -118,21 +119,21 @@ TEST_CASE_ON(every_store, "conditions narrow a query and out-of-range integers s
     CHECK(names_in(messages.query(7, "ab", 300)) == "ab300 ");
     CHECK(names_in(messages.query(7, "ab", 70'000)) == "");
     CHECK(names_in(messages.query(263)) == "");
-    CHECK(names_in(messages.query(263).from("a").reverse()) == "");
-    CHECK(names_in(messages.query(7, "ab").from(1).below(300)) == "ab1 ");
+    CHECK(names_in(messages.query(263).at_least("a").reverse()) == "");
+    CHECK(names_in(messages.query(7, "ab").at_least(1).less_than(300)) == "ab1 ");
     CHECK(names_in(messages.query(7, "ab").between(1, 300).reverse()) == "ab300 ab1 ");
     CHECK(names_in(messages.query(7, "ab").between(-5, 1)) == "ab0 ab1 ");
     CHECK(names_in(messages.query(7, "ab").between(300, 1 << 20)) == "ab300 ab65535 ");
-    CHECK(names_in(messages.query(7, "ab").below(-1)) == "");
+    CHECK(names_in(messages.query(7, "ab").less_than(-1)) == "");
     CHECK(names_in(messages.query(7, "ab").between(-5, -1).reverse()) == "");
-    CHECK(names_in(messages.query(7, "ab").from(65'536)) == "");
-    CHECK(names_in(messages.query(7, "ab").from(65'536).below(70'000).reverse()) == "");
-    CHECK(names_in(messages.query(7, "ab").from(300).from(1)) == "ab300 ab65535 ");
-    CHECK(names_in(messages.query(7, "ab").from(300).below(2)) == "");
+    CHECK(names_in(messages.query(7, "ab").at_least(65'536)) == "");
+    CHECK(names_in(messages.query(7, "ab").at_least(65'536).less_than(70'000).reverse()) == "");
+    CHECK(names_in(messages.query(7, "ab").at_least(300).at_least(1)) == "ab300 ab65535 ");
+    CHECK(names_in(messages.query(7, "ab").at_least(300).less_than(2)) == "");
     CHECK(names_in(messages.query(7).prefix("a").limit(5)) == "a0 a1 a300 a65535 ab0 ");
     CHECK(names_in(messages.query(7).prefix("ab").reverse().limit(1)) == "ab65535 ");
     CHECK(names_in(messages.query(7).between("ab", "ab")) == "ab0 ab1 ab300 ab65535 ");
-    CHECK(names_in(messages.query(7).below("ab").limit(0)) == "");
+    CHECK(names_in(messages.query(7).less_than("ab").limit(0)) == "");
     CHECK(messages.query(7, "b").reverse().first().value() == Message{7, "b", 65'535});
     CHECK(!messages.query(9).first().value());
 }
@@ -146,12 +147,12 @@ TEST_CASE_ON(every_store, "a page token leads to the next page and to no other r
         others.put({"ann", id}).value();
     }
     for (const bool reverse : {false, true}) {
-        const auto ask = [&](const std::string& token) {
-            auto query = orders.query("ann").from(1).after(token).limit(3);
-            return reverse ? std::move(query).reverse() : std::move(query);
+        const auto ask = [&](const PageToken& token) {
+            auto query = orders.query("ann").at_least(1).after(token);
+            return (reverse ? query.reverse() : query).limit(3);
         };
         std::vector<std::int64_t> ids;
-        std::string token;
+        PageToken token;
         do {
             const auto page = ask(token).page().value();
             CHECK(page.rows.size() == 3);
@@ -159,27 +160,27 @@ TEST_CASE_ON(every_store, "a page token leads to the next page and to no other r
             token = page.next;
             if (!token.empty()) CHECK(ids_in(ask(token)).size() == 6);
             const char* const url_safe = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-            CHECK(token.find_first_not_of(url_safe) == std::string::npos);
+            CHECK(token.text().find_first_not_of(url_safe) == std::string::npos);
         } while (!token.empty());
         if (reverse) std::reverse(ids.begin(), ids.end());
         CHECK(ids == std::vector<std::int64_t>{1, 2, 3, 4, 5, 6, 7, 8, 9});
     }
-    const std::string token = orders.query("ann").limit(3).page().value().next;
+    const PageToken token = orders.query("ann").limit(3).page().value().next;
     CHECK(ids_in(orders.query("ann").after(token)) == "3 4 5 6 7 8 9 ");
     const auto refused = [](const auto& query) { return query.page().error() == Errc::invalid_argument; };
     CHECK(refused(others.query("ann").after(token)));
     CHECK(refused(orders.query("bob").after(token)));
     CHECK(refused(orders.query("ann").reverse().after(token)));
-    CHECK(refused(orders.query("ann").from(2).after(token)));
-    CHECK(refused(orders.query("ann").after("nonsense")));
-    CHECK(refused(orders.query("ann").after("an open \"question\"")));
+    CHECK(refused(orders.query("ann").at_least(2).after(token)));
+    CHECK(refused(orders.query("ann").after(PageToken("nonsense"))));
+    CHECK(refused(orders.query("ann").after(PageToken("an open \"question\""))));
     CHECK(refused(orders.query("ann").limit(0)));
-    for (std::size_t at = 0; at + 1 < token.size(); ++at) {
-        std::string damaged = token;
+    for (std::size_t at = 0; at + 1 < token.text().size(); ++at) {
+        std::string damaged = token.text();
         damaged[at] = damaged[at] == 'A' ? 'B' : 'A';
-        CHECK(refused(orders.query("ann").after(damaged)));
+        CHECK(refused(orders.query("ann").after(PageToken(damaged))));
     }
-    CHECK_THROWS_AS((void)orders.query("ann").after("nonsense").begin(), Exception);
+    CHECK_THROWS_AS((void)orders.query("ann").after(PageToken("nonsense")).begin(), Exception);
 }
 
 TEST_CASE_ON(every_store, "opening a table with a different key fails and names both keys") {

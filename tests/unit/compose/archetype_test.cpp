@@ -177,7 +177,7 @@ void use_keys_and_maps(S& store) {
     auto map = Map<int, std::string, S>::open(store, "map").value();
     REQUIRE(map.put(1, "one"));
     CHECK(map.get(1).value() == "one");
-    CHECK((store.sync() && store.compact() && store.verify().has_value()));
+    CHECK((store.sync() && store.compact() && store.verify().ok()));
     CHECK(describe<S>({}).contains("partition.nodes"));
 }
 

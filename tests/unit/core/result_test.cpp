@@ -3,6 +3,7 @@
 #include <doctest/doctest.h>
 
 #include <exception>
+#include <memory>
 #include <sstream>
 #include <string>
 
@@ -31,7 +32,6 @@ TEST_CASE("value() and constructors throw the same exception type and it carries
         CHECK(exception.error() == Errc::not_found);
         CHECK(exception.error().subject == "shop holds no store");
     }
-    CHECK_THROWS_AS(throw Exception(refused().error()), std::bad_expected_access<void>);
 }
 
 TEST_CASE("reason() is the message without operation and code") {
@@ -42,30 +42,81 @@ TEST_CASE("reason() is the message without operation and code") {
     CHECK(Error{Errc::closed, 0, "put"}.reason().empty());
 }
 
-TEST_CASE("an Answer converts to and from a Result and distinguishes false from an error") {
-    const auto contains = [](Result<bool> stored) -> Answer<bool> { return stored; };
+TEST_CASE("a Result distinguishes false from an error") {
+    const auto contains = [](Result<bool> stored) -> Result<bool> { return stored; };
     const Result<bool> no = contains(false);
     CHECK(no.value() == false);
     const Result<bool> failed = contains(failure(Errc::io, "read"));
     CHECK(failed.error() == Errc::io);
     CHECK_THROWS_AS(static_cast<void>(contains(failed).value()), Exception);
 
-    const auto negate = [&](Result<bool> stored) -> Answer<bool> {
+    const auto negate = [&](Result<bool> stored) -> Result<bool> {
         KVILT_TRY(contains(stored));
         KVILT_TRY_ASSIGN(present, contains(stored));
         return !present;
     };
     CHECK(negate(false).value());
     CHECK(negate(failed).error() == Errc::io);
-    const Answer<std::optional<int>> found = std::optional(7);
+    const Result<std::optional<int>> found = std::optional(7);
     CHECK(found.value_or(std::nullopt) == 7);
-    CHECK(Answer<std::optional<int>>(failure(Errc::io, "read")).value_or(std::nullopt) == std::nullopt);
+    CHECK(Result<std::optional<int>>(failure(Errc::io, "read")).value_or(std::nullopt) == std::nullopt);
     CHECK(contains(failed).value_or(true));
-    static_assert(sizeof(Answer<bool>) == sizeof(Result<bool>));
 }
 
-TEST_CASE("an Answer with a container can be tested for success, and hands its value to a loop") {
-    using Letters = Answer<std::string>;
+TEST_CASE("a Result converts to and from std::expected without mistaking success for a value") {
+    const auto round_trip = []<class T>(Result<T> result) -> Result<T> {
+        std::expected<T, Error> standard = std::move(result);
+        return standard;
+    };
+    CHECK(round_trip(Result<bool>(false)).value() == false);
+    CHECK(round_trip(Result<bool>(refused().error())).error() == Errc::not_found);
+    CHECK(round_trip(Result<std::optional<bool>>()).value() == std::nullopt);
+    CHECK(round_trip(Result<void>()).ok());
+    CHECK(round_trip(Result<void>(refused().error())).error() == Errc::not_found);
+    CHECK(*round_trip(Result<std::unique_ptr<int>>(std::make_unique<int>(7))).value() == 7);
+    static_assert(!std::is_convertible_v<Result<int>, Result<void>> &&
+                  !std::is_convertible_v<Result<void>, Result<bool>>);
+
+    const auto twice = [](std::expected<int, Error> number) -> std::expected<int, Error> {
+        KVILT_TRY_ASSIGN(once, number);
+        return 2 * once;
+    };
+    const Result<int> two = 2;
+    CHECK(twice(two).value() == 4);
+    CHECK(twice(refused()).error() == Errc::not_found);
+}
+
+TEST_CASE("required() returns a value that exists, and tells a missing one from an error") {
+    using Found = Result<std::optional<std::string>>;
+    const Found found = "ann";
+    CHECK(found.required() == "ann");
+    CHECK(Found(found).required() == "ann");
+    CHECK_THROWS_WITH(Found().required(), "required(): not found: the lookup found nothing");
+    CHECK_THROWS_WITH(Found(failure(Errc::io, "read")).required(), "read: input/output error");
+    static_assert(std::same_as<decltype(Found().required()), std::string>);
+}
+
+TEST_CASE("every access to the wrong side of a Result throws") {
+    Result<std::string> text = refused().error();
+    CHECK_THROWS_AS(*text, Exception);
+    CHECK_THROWS_AS(text->clear(), Exception);
+    text = "fine";
+    CHECK_THROWS_AS(text.error(), Exception);
+}
+
+TEST_CASE("a Result stays valid if assigning to it throws") {
+    struct Fragile {
+        Fragile() = default;
+        Fragile(const Fragile&) { throw std::bad_alloc(); }
+        std::string text = std::string(100, 'x');
+    };
+    Result<Fragile> result(std::in_place);
+    CHECK_THROWS_AS(result = Result<Fragile>(std::in_place), std::bad_alloc);
+    CHECK(!result.ok());
+}
+
+TEST_CASE("a Result with a container can be tested for success, and hands its value to a loop") {
+    using Letters = Result<std::string>;
     CHECK(static_cast<bool>(Letters(std::string())));
     CHECK_FALSE(static_cast<bool>(Letters(failure(Errc::io, "read"))));
     CHECK(Letters(failure(Errc::io, "read")).value_or("none") == "none");
@@ -73,40 +124,37 @@ TEST_CASE("an Answer with a container can be tested for success, and hands its v
     static_assert(std::same_as<decltype(*Letters()), std::string>);
 }
 
-TEST_CASE("an Answer compares with values and results, from either side") {
+TEST_CASE("a Result compares with values and results, from either side") {
     const auto equal = [](const auto& a, const auto& b) { return a == b && b == a && !(a != b) && !(b != a); };
     const auto differ = [](const auto& a, const auto& b) { return a != b && b != a && !(a == b) && !(b == a); };
-    using Count = Answer<std::uint64_t>;
+    using Count = Result<std::uint64_t>;
     const Count one(1);
     const Count failed = failure(Errc::io, "read");
     CHECK(one == 1U);
     CHECK(equal(one, 1));
     CHECK(equal(one, std::uint64_t{1}));
     CHECK(equal(one, one));
-    CHECK(equal(one, Result<std::uint64_t>(1)));
     CHECK(differ(one, 2));
-    CHECK(differ(one, failed));
-    CHECK(differ(failed, 0));
-    CHECK(differ(failed, failed));
+    CHECK_THROWS_AS(differ(one, failed), Exception);
+    CHECK_THROWS_AS(differ(failed, 0), Exception);
 
     using Text = std::optional<std::string>;
-    const Answer<Text> found = Text("x");
+    const Result<Text> found = Text("x");
     CHECK(equal(found, "x"));
     CHECK(equal(found, std::string("x")));
     CHECK(equal(found, Text("x")));
     CHECK(equal(found, found));
     CHECK(differ(found, std::nullopt));
-    CHECK(equal(Answer<Text>(), std::nullopt));
-    CHECK(equal(Answer<Text>(), Text()));
-    CHECK(differ(Answer<Text>(failure(Errc::io, "read")), std::nullopt));
+    CHECK(equal(Result<Text>(), std::nullopt));
+    CHECK(equal(Result<Text>(), Text()));
+    CHECK_THROWS_AS(differ(Result<Text>(failure(Errc::io, "read")), std::nullopt), Exception);
 }
 
-TEST_CASE("an error prints its message and can be moved out of an exception") {
+TEST_CASE("an error prints its message") {
     Exception exception(refused().error());
     std::ostringstream stream;
     stream << exception.error();
     CHECK(stream.str() == "open store: not found: shop holds no store");
-    CHECK(std::move(exception).error().message() == stream.str());
 }
 
 TEST_CASE("an Errc converts to a std::error_code of its own category") {

@@ -284,9 +284,9 @@ TEST_SUITE("database") {
         CHECK(!transact(db, [&](auto&) {
             CHECK(direct.put(2, 2).error() == Errc::invalid_argument);
             CHECK(erased.put(2, 2).error() == Errc::invalid_argument);
-            CHECK(!direct.get(1).has_value());
-            CHECK(!erased.get(1).has_value());
-            CHECK(!db.get("a").has_value());
+            CHECK(!direct.get(1).ok());
+            CHECK(!erased.get(1).ok());
+            CHECK(!db.get("a").ok());
         }));
         transact(db, [&](auto& t) {
             CHECK(db.close().error() == Errc::invalid_argument);

@@ -137,7 +137,7 @@ TEST_CASE_FIXTURE(Shop, "first attempts: an error is compared, printed and retur
 
     CHECK([&]() -> kvilt::Result<void> { return put.error(); }().error() == Errc::closed);
     CHECK([&]() -> kvilt::Result<bool> { return put.error(); }().error().message() == put.error().message());
-    CHECK([&]() -> kvilt::Answer<std::optional<int>> { return put.error(); }().error() == Errc::closed);
+    CHECK([&]() -> kvilt::Result<std::optional<int>> { return put.error(); }().error() == Errc::closed);
     // If the value can be an Error, the standard's meaning stays.
     CHECK([&]() -> kvilt::Result<std::variant<int, kvilt::Error>> { return put.error(); }().has_value());
 }

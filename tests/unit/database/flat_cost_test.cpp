@@ -117,7 +117,7 @@ void measure_reads(Service& service, Costs& costs, const std::string& scope, con
     measure("map count", [&] { CHECK(map.count().value() == 40); });
     measure("map last", [&] { CHECK(map.query().reverse().first().value()->first == 39); });
     measure("map in reverse", [&] { CHECK(map.query().reverse().count().value() == 40); });
-    measure("map empty range", [&] { CHECK(map.query().from(100).count().value() == 0); });
+    measure("map empty range", [&] { CHECK(map.query().at_least(100).count().value() == 0); });
     measure("table get", [&] { CHECK(posts.get(7).value().has_value()); });
     measure("table count", [&] { CHECK(posts.count().value() == 40); });
     measure("unique lookup", [&] { CHECK(posts.template by<&Post::slug>("post7").first().value()->id == 8); });
@@ -139,7 +139,7 @@ void measure_writes(Service& service, Costs& costs) {
     measure("map put", [&] { service.map.put(100, 1).value(); });
     measure("map update", [&] { CHECK(service.map.update(100, [](int& n) { ++n; }).value()); });
     measure("map erase", [&] { service.map.erase(100).value(); });
-    measure("map range erase", [&] { service.map.erase(service.map.query().from(30)).value(); });
+    measure("map range erase", [&] { service.map.erase(service.map.query().at_least(30)).value(); });
     measure("map clear", [&] { service.map.clear().value(); });
     measure("insert", [&] { CHECK(posts.insert({.slug = "new", .words = {"a", "b"}}).value() == 41); });
     measure("table update", [&] { CHECK(posts.update(1, [](Post& post) { post.topic = 2; }).value()); });

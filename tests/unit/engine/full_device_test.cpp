@@ -205,7 +205,7 @@ TEST_CASE_TEMPLATE("an LSM store that has filled its disk erases, compacts and w
         CHECK(full.model.size() > filled * 9 / 10);
         REQUIRE(full.holds(full.store, full.model));
     }
-    CHECK(full.store.verify().has_value());
+    CHECK(full.store.verify().ok());
 }
 
 TEST_CASE("erases on a full disk never use up the room that compact() needs") {

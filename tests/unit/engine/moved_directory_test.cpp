@@ -9,9 +9,7 @@
 
 using namespace kvilt;
 
-REGISTER_EXCEPTION_TRANSLATOR(const std::bad_expected_access<Error>& refused) {
-    return doctest::String(refused.error().message().c_str());
-}
+REGISTER_EXCEPTION_TRANSLATOR(const Exception& refused) { return doctest::String(refused.error().message().c_str()); }
 
 namespace {
 

@@ -29,7 +29,7 @@ TEST_CASE("segments freed during verify() are not reused until it has read them"
     world.on_call({});
     CHECK(within);
     CHECK(store.stats().cleaned_segments > cleaned);
-    CHECK_MESSAGE(verified.has_value(), (verified.has_value() ? std::string() : verified.error().message()));
+    CHECK_MESSAGE(verified.ok(), (verified.ok() ? std::string() : verified.error().message()));
 
     overwrite(1000); // the segments that had to wait are freed now
     CHECK(store.stats().log_disk_bytes < 2_MiB);

@@ -269,7 +269,7 @@ TEST_CASE("a closed file rejects all calls and closes only once") {
     CHECK(file->close());
     CHECK_FALSE(file->write_at(0, "x"));
     CHECK_FALSE(file->sync());
-    CHECK_FALSE(file->size());
+    CHECK_FALSE(file->size().ok());
 }
 
 TEST_CASE("the system clock advances and the random source varies") {

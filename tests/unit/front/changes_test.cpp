@@ -117,7 +117,7 @@ TEST_CASE("history stays within its size limit and a subscriber that lags too fa
         begin = feed.position();
         overwrite(store);
         const auto commit = feed.next();
-        REQUIRE(!commit.has_value());
+        REQUIRE(!commit.ok());
         CHECK(commit.error() == Errc::history_unavailable);
         CHECK(commit.error().message().find("copy_and_subscribe") != std::string::npos);
     }
@@ -314,7 +314,7 @@ TEST_CASE("a table's feed delivers its changed rows") {
     auto plain = Table<Order, PrimaryKey<&Order::user, &Order::id>>::open(store, "plain").value();
     for (int id = 7; id < 107; ++id) plain.put({"ann", id, 120}).value();
     rest(feed);
-    plain.erase(plain.query("ann").from(7)).value();
+    plain.erase(plain.query("ann").at_least(7)).value();
     struct {
         std::string& found;
         void operator()(const std::tuple<std::string, int>&, const std::optional<Order>&) const {}

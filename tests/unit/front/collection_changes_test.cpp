@@ -133,7 +133,7 @@ TEST_CASE_ON(unreplicated, "the error of a visitor ends the visit of a commit") 
 
     counts.put("c", 1).value();
     const auto answer = [](const std::string&, std::optional<int>) {
-        return Answer<bool>(failure(Errc::io, "mirror"));
+        return Result<bool>(failure(Errc::io, "mirror"));
     };
     CHECK(error_of(follow(feed, counts, answer)) == Errc::io);
 }

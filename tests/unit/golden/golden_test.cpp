@@ -38,7 +38,7 @@ TEST_CASE("the golden LSM tree is readable: both filters with versions and tombs
         CHECK(pairs_of(store) == expected("tree"));
         CHECK(store.stats().sstables == 2);
         CHECK(store.get("key101").value() == std::nullopt);
-        CHECK(store.verify().has_value());
+        CHECK(store.verify().ok());
         store.compact().value();
         CHECK(pairs_of(store) == expected("tree"));
     }
@@ -125,7 +125,7 @@ TEST_CASE("the golden store with prefix-compressed keys is readable") {
     for (const auto [key, value] : store.scan(all()).reverse())
         REQUIRE((next != wanted.rend() && key == next++->first));
     CHECK((next == wanted.rend()));
-    CHECK(store.verify().has_value());
+    CHECK(store.verify().ok());
     store.compact().value();
     CHECK(pairs_of(store) == wanted);
 }

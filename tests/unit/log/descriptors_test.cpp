@@ -45,7 +45,7 @@ TEST_CASE("a small log with default options keeps only its active file open, and
         CHECK(descriptors_within(directory.path()) == (has_mapped_writes ? 1 : segments));
     }
     CHECK(harness.sync());
-    CHECK(harness.log().verify());
+    CHECK(harness.log().verify().ok());
     CHECK(harness.check_segments() == "");
 }
 

@@ -27,8 +27,7 @@ bool readme_defines(const std::string& name, std::string type) {
 TEST_CASE("the tests use the very types that the README shows") {
 #define CHECK_ALIAS(name, Tested, ...) CHECK((std::same_as<Tested, __VA_ARGS__> && readme_defines(name, #__VA_ARGS__)))
     CHECK_ALIAS("Cache", presets::Memcached, Store<memtable::Cache<>>);
-    for (const char* name : {"Durable", "Bank"})
-        CHECK_ALIAS(name, test_stores::SharedTree, Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>);
+    CHECK_ALIAS("Durable", test_stores::SharedTree, Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>);
     CHECK_ALIAS("Ring", documented::ReadmeRing,
                 Store<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, partition::Ring<>,
                       replication::Quorum<3, 2, 2>, conflict::VectorClock<>>);

@@ -68,7 +68,7 @@ TEST_CASE("a store created by presets::Cassandra in version 0.5.0 opens and its 
     CHECK(store.get("k").value() == "v");
     auto readings = Readings::open(store, "readings").value();
     readings.put({"b", 3, 0.5}, {.level = ConsistencyLevel::quorum}).value();
-    CHECK(text_of(readings.query("b").from(2)) == "b2 b3 ");
+    CHECK(text_of(readings.query("b").at_least(2)) == "b2 b3 ");
     CHECK(text_of(readings.at(level::quorum).query("b").reverse()) == "b3 b2 b1 ");
     CHECK(text_of(readings.scan()) == "a1 a2 b1 b2 b3 c1 c2 ");
 }

@@ -117,9 +117,9 @@ private:
                 item.presence = Item::Presence::maybe;
         } else {
             const auto removed = Sets(client).remove("cart", std::to_string(number));
-            if (removed.has_value() && !*removed) return; // not found: a sloppy quorum may miss any write
-            if (!removed.has_value() && !check_unknown(removed.error())) return;
-            if (removed.has_value() && item.everywhere)
+            if (removed.ok() && !*removed) return; // not found: a sloppy quorum may miss any write
+            if (!removed.ok() && !check_unknown(removed.error())) return;
+            if (removed.ok() && item.everywhere)
                 item.presence = Item::Presence::no;
             else if (item.presence == Item::Presence::yes)
                 item.presence = Item::Presence::maybe;

@@ -58,7 +58,7 @@ void use(MemoryWorld& world, const std::string& directory, const typename S::Opt
     CHECK(store.get("new").value() == "value");
     CHECK(Names::open(store, "names").value().get(3).value() == "cy");
     CHECK(store.cluster().differences().value() == 0);
-    CHECK(store.verify().has_value());
+    CHECK(store.verify().ok());
 }
 
 TEST_CASE("rings written by 0.14.0 keep their data") {

@@ -15,7 +15,7 @@ template <class Store>
 std::string wrong(Store& store, const Model& model, int keys) {
     for (int n = 0; n < keys; ++n) {
         const auto read = store.get(key(n));
-        if (!read.has_value()) return key(n) + ": " + read.error().message();
+        if (!read.ok()) return key(n) + ": " + read.error().message();
         const auto expected = model.find(key(n));
         if (*read != (expected == model.end() ? std::optional<std::string>() : expected->second))
             return key(n) + " has " + read->value_or("no value");

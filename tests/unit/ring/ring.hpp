@@ -11,7 +11,7 @@
 #include <span>
 #include <string>
 
-REGISTER_EXCEPTION_TRANSLATOR(const std::bad_expected_access<kvilt::Error>& refused) {
+REGISTER_EXCEPTION_TRANSLATOR(const kvilt::Exception& refused) {
     return doctest::String(refused.error().message().c_str());
 }
 

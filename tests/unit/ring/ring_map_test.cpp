@@ -129,13 +129,13 @@ TEST_CASE("siblings fail only the scans that reach them and a query's fetch() re
     carts.erase(39).value();
     CHECK(carts.query().page().error() == Errc::siblings);
     CHECK(carts.query().count().value() == 39);
-    CHECK(carts.query().below(20).count().value() == 20);
+    CHECK(carts.query().less_than(20).count().value() == 20);
     CHECK(other.query().count().value() == 40);
     CHECK(other.query().reverse().count().value() == 40);
     CHECK(store.scan(all(), [](Bytes, Bytes) {}));
 
     int next = 38;
-    std::string token;
+    PageToken token;
     do {
         const auto page = carts.query().reverse().limit(7).after(token).fetch().value();
         for (const auto& [number, cart] : page.rows) {

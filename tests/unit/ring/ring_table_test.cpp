@@ -93,14 +93,14 @@ TEST_CASE_TEMPLATE("a table on a ring matches std::map and is hidden from the st
                 if (order.user == key(user) && order.day >= 20 && order.day < 70) expected.push_back(order);
             if (reverse) std::reverse(expected.begin(), expected.end());
             const auto query = [&] {
-                auto range = orders.query(key(user)).from(20).below(70);
+                auto range = orders.query(key(user)).at_least(20).less_than(70);
                 return reverse ? std::move(range).reverse() : std::move(range);
             };
             std::vector<Order> found;
             for (const Order& order : query()) found.push_back(order);
             CHECK(found == expected);
             found.clear();
-            std::string token;
+            PageToken token;
             do {
                 const auto page = query().after(token).limit(7).page().value();
                 found.insert(found.end(), page.rows.begin(), page.rows.end());

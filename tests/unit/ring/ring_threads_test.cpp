@@ -39,7 +39,7 @@ TEST_CASE("concurrent clients read their own writes and lose none while the oper
                 wrong += !ring.put(key(client, i), std::to_string(i), level::all).has_value() &&
                          !ring.put(key(client, i), std::to_string(i)).has_value();
                 const auto read = ring.get(key(client, i - i % 7));
-                wrong += !read.has_value() || (*read && std::stoi(**read) > i);
+                wrong += !read.ok() || (*read && std::stoi(**read) > i);
             }
             --running;
         });

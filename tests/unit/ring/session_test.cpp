@@ -73,8 +73,8 @@ private:
         if (what < 5) {
             const auto ticket = recorder_.begin(key, operation, now_us_ += 2);
             const auto read = client.get(key, level::one);
-            if (read.has_value() && *read) ticket->value = std::stoull(**read);
-            finish(ticket, read.has_value() ? Outcome::ok : Outcome::failed);
+            if (read.ok() && *read) ticket->value = std::stoull(**read);
+            finish(ticket, read.ok() ? Outcome::ok : Outcome::failed);
             return;
         }
         const ConsistencyLevel level = random_.one_in(2) ? ConsistencyLevel::one : ConsistencyLevel::standard;

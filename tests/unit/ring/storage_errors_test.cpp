@@ -126,7 +126,7 @@ TEST_CASE("fallback nodes do not report a key as absent that no replica can read
     store.put("k", "v").value();
     store.flush().value();
     world.inject({.kind = CallKind::read, .for_ever = true, .path = "/table-"});
-    CHECK_FALSE(store.get("k").has_value());
+    CHECK_FALSE(store.get("k").ok());
 }
 
 TEST_CASE("a failover does not scan the data to catch up a follower that is slightly behind") {

@@ -87,7 +87,7 @@ Keys wrong_keys(const S& store, const Content& content) {
     for (int n = 0; n < keys; ++n) {
         const auto found = store.get(key(n));
         const auto wanted = content.find(key(n));
-        if (found.has_value() && *found != (wanted == content.end() ? std::nullopt : std::optional(wanted->second)))
+        if (found.ok() && *found != (wanted == content.end() ? std::nullopt : std::optional(wanted->second)))
             wrong.insert(key(n));
     }
     return wrong;
@@ -120,7 +120,7 @@ void remove_files(MemoryWorld& world, const std::string& kind) {
 }
 
 void check_error(const auto& result, Errc code, const std::string& part = "kvilt::salvage()") {
-    REQUIRE_FALSE(result.has_value());
+    REQUIRE_FALSE(result.ok());
     CHECK_MESSAGE(result.error() == code, result.error().message());
     CHECK_MESSAGE(result.error().message().contains(part), result.error().message());
 }
@@ -168,7 +168,7 @@ Keys flip_a_bit(MemoryWorld& world, std::uint64_t random, std::string& place) {
 template <class S>
 void check_copy(MemoryWorld& world, const std::string& directory, const Content& content) {
     const S copy = open<S>(world, directory).value();
-    REQUIRE(copy.verify().has_value());
+    REQUIRE(copy.verify().ok());
     REQUIRE(wrong_keys(copy, content).empty());
 }
 
@@ -238,7 +238,7 @@ TEST_CASE_TEMPLATE("a flipped bit never gets a valid checksum and salvage recove
         const SalvageReport report = salvage_store<S>(world).value();
         REQUIRE(files_in(world) == before);
         const S saved = open<S>(world, "saved").value();
-        REQUIRE(saved.verify().has_value());
+        REQUIRE(saved.verify().ok());
         for (const std::string& wrong : wrong_keys(saved, content)) {
             INFO(wrong, " in ", report.to_string());
             REQUIRE(at_risk.contains(wrong));
@@ -414,7 +414,7 @@ TEST_CASE_TEMPLATE("salvage works without a manifest", S, Tree, Bitcask, Shards)
         CHECK((lost && range(key(40), key(44)).contains(wrong)));
     saved.put("a", "b").value();
     saved.compact().value();
-    CHECK(saved.verify().has_value());
+    CHECK(saved.verify().ok());
 }
 
 TEST_CASE("salvage reports the keys of a missing or damaged SSTable") {

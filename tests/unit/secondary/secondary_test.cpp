@@ -173,7 +173,7 @@ TEST_CASE_FIXTURE(WriterAndSecondary, "a secondary applies erases and new segmen
     CHECK(reader.refresh().value());
     CHECK(std::ranges::distance(reader.scan(all())) == 1);
     CHECK(reader.get("d").value()->ends_with("299"));
-    CHECK(reader.verify().has_value());
+    CHECK(reader.verify().ok());
     for (const char* key : {"a", "b", "c", "d"}) CHECK(before.get(key).value() == "old");
     writer.put("a", "new").value();
     CHECK(reader.refresh().value());
@@ -257,17 +257,17 @@ TEST_CASE_FIXTURE(WriterAndSecondary, "a table that the writer has replaced does
     rename_table(writer, "next", "parcels").value();
     reader.refresh().value();
     const auto check_fails = [](const auto& table, Errc code) {
-        const auto fails = [&](const auto& result) { return !result.has_value() && result.error() == code; };
+        const auto fails = [&](const auto& result) { return !result.ok() && result.error() == code; };
         CHECK(fails(table.get(1)));
         CHECK(fails(table.contains(1)));
         CHECK(fails(table.ttl(1)));
         CHECK(fails(table.get_many(std::vector{1, 2})));
         CHECK(fails(table.count()));
-        CHECK_FALSE(table.template by<&Parcel::zone>(7).count().has_value());
+        CHECK_FALSE(table.template by<&Parcel::zone>(7).count().ok());
     };
     check_fails(parcels, Errc::not_found);
     check_fails(reader.snapshot().in(parcels), Errc::not_found);
-    CHECK(transact(reader, [&](auto& t) { return !t.in(parcels).get(1).has_value(); }).value());
+    CHECK(transact(reader, [&](auto& t) { return !t.in(parcels).get(1).ok(); }).value());
 
     CHECK(before.in(parcels).count().value() == 1);
     CHECK_FALSE(before.in(parcels).get(2).value());
@@ -421,7 +421,7 @@ TEST_CASE_FIXTURE(WriterAndSecondary, "a secondary survives every failed read an
         world.inject({.call = call});
         const auto refreshed = reader.refresh();
         world.clear_faults();
-        if (refreshed.has_value()) break;
+        if (refreshed.ok()) break;
         CHECK(reader.get<std::uint64_t>("key").value().value_or(0) == call - 1);
         CHECK(reader.refresh().value());
     }

@@ -297,14 +297,14 @@ TEST_CASE("every flipped bit of a closed store is detected or harmless") {
                 file->write_at(at, {&flipped, 1}).value();
             }
             auto store = Ledger::open("store", {}, environment);
-            if (!store || !store->verify().has_value()) {
+            if (!store || !store->verify().ok()) {
                 ++found;
                 continue;
             }
             ++harmless;
             for (int i = 0; i < 25; ++i) {
                 const auto value = store->get("key" + std::to_string(i));
-                REQUIRE_MESSAGE((!value.has_value() || *value == std::to_string(i)), name, " at ", at);
+                REQUIRE_MESSAGE((!value.ok() || *value == std::to_string(i)), name, " at ", at);
             }
         }
     }
@@ -361,7 +361,7 @@ TEST_CASE("an SSTable that is truncated while it is open is reported as corrupt"
     for (const auto& [name, bytes] : fixture.files())
         if (name.starts_with("table-")) fixture.world.truncate("store/" + name, 8).value();
     const auto found = store.get("key");
-    REQUIRE(!found.has_value());
+    REQUIRE(!found.ok());
     CHECK(found.error() == Errc::corruption);
     CHECK(message_contains(found.error(), "truncated while it was open"));
 }

@@ -54,7 +54,7 @@ TEST_CASE("destroy removes every kind of file and then the directory") {
         store.put("b", "2").value();
         store.checkpoint(root / "copy").value();
         CHECK(error_of(destroy(root / "store")) == Errc::locked);
-        CHECK(store.verify().has_value());
+        CHECK(store.verify().ok());
     }
     destroy(root / "store").value();
     CHECK(files.list(root.path()).value() == Names{"copy"});

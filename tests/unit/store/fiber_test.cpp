@@ -93,7 +93,7 @@ TEST_CASE("transactions on fibers may end in any order and on any thread") {
 TEST_CASE("a transaction refuses only the direct calls of its own fiber") {
     const TemporaryDirectory directory;
     auto db = Database::open(directory / "db").value();
-    const auto use_directly = [&] { return db.get("other").has_value() + db.put("other", "value").has_value(); };
+    const auto use_directly = [&] { return db.get("other").ok() + db.put("other", "value").has_value(); };
     std::list<Fiber> fibers;
     bool ended[8] = {};
     for (int n = 0; n < 8; ++n)

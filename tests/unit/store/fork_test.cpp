@@ -144,7 +144,7 @@ TEST_CASE_TEMPLATE("a child cannot read its parent's store through any handle", 
     const auto in_transaction = transaction.in(map);
     auto cursor_in_transaction = transaction.cursor();
     const auto closed = [](const auto&... results) {
-        return ((!results.has_value() && results.error() == Errc::closed) && ...);
+        return ((!results.ok() && results.error() == Errc::closed) && ...);
     };
     const auto skip = [](Bytes, Bytes) {};
     CHECK(exited_cleanly(fork_child([&] {

@@ -123,7 +123,7 @@ TEST_CASE("close() releases the files held by open handles and unlocks the direc
     CHECK(thrown_by([&] { ++pair; }) == Errc::closed);
     CHECK(again.get("a").value() == "new");
     CHECK(!again.get("1").value());
-    CHECK(again.verify().has_value());
+    CHECK(again.verify().ok());
 }
 
 TEST_CASE("a store may be closed from a scan visitor or an update function") {
@@ -164,10 +164,11 @@ TEST_CASE("close() is rejected inside a callback whose caller still needs the st
 TEST_CASE("maps and scans of a finished transaction fail with Errc::closed") {
     Store<> store;
     auto map = Map<int, int>::open(store, "map").value();
-    auto inside = transact(store, [&](auto& t) { return t.in(map); }).value();
-    auto pairs = transact(store, [&](auto& t) { return t.in(map).scan(); }).value();
-    CHECK(error_of(inside.put(1, 1)) == Errc::closed);
-    CHECK(error_of(pairs.for_each(ignore)) == Errc::closed);
+    std::optional<decltype(begin_transaction(store)->in(map))> escaped;
+    std::optional<decltype(escaped->scan())> pairs;
+    transact(store, [&](auto& t) { pairs.emplace(escaped.emplace(t.in(map)).scan()); }).value();
+    CHECK(error_of(escaped->put(1, 1)) == Errc::closed);
+    CHECK(error_of(pairs->for_each(ignore)) == Errc::closed);
 }
 
 TEST_CASE("a range-for loop may iterate over a container in a temporary result") {

@@ -51,7 +51,7 @@ TEST_CASE("a plugin refuses the store and the maps of another build") {
     ++build;
     CHECK(fails_with(plugin->put(numbers), Errc::incompatible));
     CHECK(fails_with(plugin->close(db), Errc::incompatible));
-    CHECK(!db.get("key").has_value());
+    CHECK(!db.get("key").ok());
     --build;
     CHECK(plugin->put(numbers));
 }

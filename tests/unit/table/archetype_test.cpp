@@ -180,7 +180,7 @@ void use_every_call(MemoryWorld& world, S& store) {
 
     Backups backups("/backups", environment);
     REQUIRE(backups.add(store).has_value());
-    CHECK(backups.verify().has_value());
+    CHECK(backups.verify().ok());
     REQUIRE(backups.restore("/restored").has_value());
     REQUIRE(store.checkpoint("/checkpoint").has_value());
     for (const char* copy : {"/restored", "/checkpoint"}) {
@@ -270,7 +270,7 @@ TEST_CASE("a scan does not continue past an exception from a table policy") {
     after_move = [] { Result<void>(failure(Errc::corruption, "read")).value(); };
     CHECK(store.get(key_of(1)).error() == Errc::corruption);
     after_move = {};
-    CHECK_FALSE(cursor.next().has_value());
+    CHECK_FALSE(cursor.next().ok());
     CHECK(store.get(key_of(1)).value() == value_of(1));
 }
 
@@ -299,7 +299,7 @@ TEST_CASE("a ring with a custom table policy repairs damaged nodes") {
     REQUIRE(ring.cluster().rebuild(NodeId{0}).has_value());
     world.flip(tables_in(world, "/ring/node-2").at(0), 5000, 1).value(); // this node is running
     CHECK(ring.cluster().scrub().value() == 1);
-    CHECK(ring.verify().has_value());
+    CHECK(ring.verify().ok());
     CHECK(ring.cluster().differences().value() == 0);
     ring.cluster().stop(NodeId{1}).value();
     for (int n = 0; n < 100; ++n) CHECK(ring.get(key_of(n)).value() == value_of(n));

@@ -152,7 +152,7 @@ TEST_CASE_TEMPLATE("many threads can read one file", R, reads::Mapped, reads::Ca
             const OwnedRecord& record = records[at];
             typename Reader::Found found;
             const auto answer = reader->find(record.key, hash_key(record.key), record.sequence, found);
-            if (!answer || !*answer || !same(found.record, record)) ++wrong;
+            if (!answer.ok() || !*answer || !same(found.record, record)) ++wrong;
             cursor.seek(record.key);
             if (!cursor.valid() || cursor.record().key != record.key) ++wrong;
             cursor.next();
@@ -163,5 +163,5 @@ TEST_CASE_TEMPLATE("many threads can read one file", R, reads::Mapped, reads::Ca
     for (std::uint64_t seed = 1; seed <= 4; ++seed) threads.emplace_back(read, seed);
     for (std::thread& thread : threads) thread.join();
     CHECK(wrong == 0);
-    CHECK(reader->verify());
+    CHECK(reader->verify().ok());
 }

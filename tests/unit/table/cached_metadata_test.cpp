@@ -136,7 +136,7 @@ TEST_CASE("a paged filter becomes resident while other threads read it") {
             for (std::size_t n = 0; n < 200; ++n) {
                 if (makes_room && n == 50) others = {};
                 const bool passed = table.reader->prefetch_entry(hash_key(table.key(n)));
-                if (table.find(n) != (n % 2 == 0) || (n % 2 == 0 && !passed)) ++wrong;
+                if (table.find(n).value() != (n % 2 == 0) || (n % 2 == 0 && !passed)) ++wrong;
             }
         };
         std::thread first(read, false);

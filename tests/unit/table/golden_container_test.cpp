@@ -47,7 +47,7 @@ TEST_CASE("the golden store of a custom table policy is readable even after a co
     auto store = Dictionary::open("sorted_file", {}, world->environment()).value();
     CHECK(store.stats().sstable_bytes > 2 * 4096);
     CHECK(store.stats().sstable_tombstones == 5);
-    CHECK(store.verify().has_value());
+    CHECK(store.verify().ok());
     CHECK(store.get("key104").value() == std::nullopt);
     CHECK(golden::text_of(golden::pairs_of(store)) == expected);
     store.compact().value();

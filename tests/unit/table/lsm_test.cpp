@@ -266,7 +266,7 @@ TEST_CASE("a compaction that stops after any subcompaction loses no key and revi
         const auto recovered =
             table::Lsm<>::Tables<threads::One>::open({world->environment(), "/live", 42, false}, small, files);
         REQUIRE(recovered.has_value());
-        CHECK((*recovered)->verify(*(*recovered)->current()).has_value());
+        CHECK((*recovered)->verify(*(*recovered)->current()).ok());
         job.reset();
         for (std::uint64_t key = 0; key < 1000; ++key) REQUIRE(fixture.has(key) == (key % 4 != 0));
         REQUIRE(fixture.compact(true));
@@ -401,8 +401,8 @@ TEST_CASE("a compaction does not replace its inputs if the new file is damaged o
     CHECK(flushed.error() == Errc::corruption);
     auto job = fixture.tables->plan(*fixture.tables->current(), {}, true);
     Result<bool> done = false;
-    while (done && !*done) done = job->step(8_KiB);
-    REQUIRE_FALSE(done);
+    while (done.ok() && !*done) done = job->step(8_KiB);
+    REQUIRE_FALSE(done.ok());
     CHECK(done.error() == Errc::corruption);
     job.reset();
     fixture.world.on_call({});
@@ -437,7 +437,7 @@ TEST_CASE("only new files are verified in advance and corruption is reported onc
     const auto number = fixture.tables->files(*fixture.tables->current()).front().number;
     REQUIRE(fixture.world.flip(fixture.context.directory + "/" + detail::sstable::table_name(number), 100, 1));
     const auto told = fixture.tables->check_ahead(1_MiB);
-    REQUIRE_FALSE(told);
+    REQUIRE_FALSE(told.ok());
     CHECK(told.error() == Errc::corruption);
     CHECK_FALSE(fixture.tables->check_ahead(1_MiB).value());
 }
@@ -528,11 +528,11 @@ TEST_CASE("after any failed call a flush or compaction leaves no files and the n
         auto job = fixture.tables->plan(*fixture.tables->current(), {}, false);
         REQUIRE(job != nullptr);
         Result<bool> done = false;
-        while (done && !*done) done = job->step(4_KiB);
-        const bool hit = !flushed || !done;
+        while (done.ok() && !*done) done = job->step(4_KiB);
+        const bool hit = !flushed || !done.ok();
         fixture.world.clear_faults();
-        if (done) return hit;
-        REQUIRE(!job->step(4_KiB).has_value());
+        if (done.ok()) return hit;
+        REQUIRE(!job->step(4_KiB).ok());
         job.reset();
         REQUIRE(fixture.files_on_disk() == files + (flushed ? 1 : 0));
         REQUIRE(fixture.compact());
@@ -562,7 +562,7 @@ TEST_CASE("files named by an edit are durable as soon as the edit is returned") 
             std::erase_if(files, [number](const TableFile& file) { return file.number == number; });
         files.insert(files.end(), edit.added.begin(), edit.added.end());
         const auto opened = Tables::open(context, small, files);
-        return opened.has_value() && (*opened)->verify(*(*opened)->current()).has_value();
+        return opened.has_value() && (*opened)->verify(*(*opened)->current()).ok();
     };
     for (std::uint64_t times = 0; times < 6; ++times) {
         const std::string key = laws::detail::decimal_key(times % 2);
@@ -587,7 +587,7 @@ TEST_CASE("checkpoints fall back to synced copies on a file system without hard 
     const TableContext context{world->environment(), "/link", 42, false};
     const auto opened = table::Lsm<>::Tables<threads::One>::open(context, small, files);
     REQUIRE(opened.has_value());
-    CHECK((*opened)->verify(*(*opened)->current()).has_value());
+    CHECK((*opened)->verify(*(*opened)->current()).ok());
 }
 
 TEST_CASE("readers find every key during concurrent flushes and compactions") {
@@ -621,7 +621,7 @@ TEST_CASE("readers find every key during concurrent flushes and compactions") {
             const Epochs<threads::Many>::Pin pin(epochs);
             Tables::Found found;
             const auto hit = tables->find(*published.load(), key, sequence_max, found);
-            if (!hit || !*hit || found.record.cell.value != key) ++wrong;
+            if (!hit.ok() || !*hit || found.record.cell.value != key) ++wrong;
         }
     };
     std::thread readers[] = {std::thread(read), std::thread(read)};

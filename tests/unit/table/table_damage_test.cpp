@@ -42,11 +42,11 @@ Outcome outcome(Fixture& fixture, const TableFile& file, const Records& records)
     const auto opened = Reader::open(fixture.context, file, cache_of<Reader>());
     if (!opened) return Outcome::refused;
     const Reader& reader = **opened;
-    bool reported = !reader.verify();
+    bool reported = !reader.verify().ok();
     for (const OwnedRecord& record : records) {
         typename Reader::Found found;
         const auto answer = reader.find(record.key, hash_key(record.key), record.sequence, found);
-        if (!answer)
+        if (!answer.ok())
             reported = true;
         else if (!*answer || !same(found.record, record))
             return Outcome::wrong;
@@ -81,7 +81,7 @@ void read_everything(Fixture& fixture, const TableFile& file, const Records& rec
     for (const OwnedRecord& record : records) {
         typename Reader::Found found;
         const auto answer = reader.find(record.key, hash_key(record.key), record.sequence, found);
-        if (answer && *answer) touch(found.record);
+        if (answer.ok() && *answer) touch(found.record);
         cursor.seek(record.key);
         if (cursor.valid()) touch(cursor.record());
         cursor.seek_before(record.key);
@@ -161,7 +161,7 @@ TEST_CASE_TEMPLATE(
             return reader->find(record.key, hash_key(record.key), record.sequence, found);
         };
         const auto found = find(records[3]);
-        REQUIRE_FALSE(found);
+        REQUIRE_FALSE(found.ok());
         CHECK(found.error() == Errc::corruption);
         const auto ends = [&](auto position) {
             position();
@@ -199,7 +199,7 @@ TEST_CASE("only one of many threads verifies an SSTable on first use") {
                     reader->prefetch(hash);
                     if (!reader->prefetch_entry(hash)) continue;
                     const auto hit = reader->find(records[at].key, hash, records[at].sequence, one);
-                    if (hit && *hit && same(one.record, records[at])) ++found;
+                    if (hit.ok() && *hit && same(one.record, records[at])) ++found;
                 }
             });
         for (std::thread& thread : threads) thread.join();
@@ -225,7 +225,7 @@ TEST_CASE_TEMPLATE("corruption is detected whether or not blocks were verified i
         bool told = false;
         for (std::size_t block = 0;;) {
             const auto more = ahead->check_ahead(block, 1 + random() % 9000);
-            told = !more;
+            told = !more.ok();
             if (told || !*more) break;
         }
         CHECK(told);
@@ -235,8 +235,8 @@ TEST_CASE_TEMPLATE("corruption is detected whether or not blocks were verified i
             const std::uint64_t hash = hash_key(record.key);
             const auto expected = plain->find(record.key, hash, record.sequence, in_plain);
             const auto found = ahead->find(record.key, hash, record.sequence, in_ahead);
-            REQUIRE(found.has_value() == expected.has_value());
-            if (!found) continue;
+            REQUIRE(found.ok() == expected.ok());
+            if (!found.ok()) continue;
             CHECK(*found == *expected);
             CHECK(same(in_ahead.record, record));
         }
@@ -254,7 +254,7 @@ TEST_CASE("blocks that are not in memory are not verified in advance") {
     CHECK_FALSE(reader->check_ahead(block, 1_MiB).value());
     fixture.files.advised.in_memory = true;
     block = 0;
-    CHECK_FALSE(reader->check_ahead(block, 1_MiB));
+    CHECK_FALSE(reader->check_ahead(block, 1_MiB).ok());
 }
 
 TEST_CASE_TEMPLATE("verify detects corruption that happens after the file was opened", C, COMPOSITIONS) {
@@ -262,12 +262,12 @@ TEST_CASE_TEMPLATE("verify detects corruption that happens after the file was op
     const TableFile file =
         fixture.build<typename C::Filter, typename C::Compression>(few_records(), 12, {.block_bytes = 512});
     const auto reader = open_table<typename C::Reader>(fixture, file);
-    REQUIRE(reader->verify());
+    REQUIRE(reader->verify().ok());
     std::string& bytes = fixture.bytes();
     for (char& byte : bytes) {
         byte = static_cast<char>(byte ^ 4);
         const auto verified = reader->verify();
-        REQUIRE_FALSE(verified);
+        REQUIRE_FALSE(verified.ok());
         byte = static_cast<char>(byte ^ 4);
     }
 }

@@ -115,7 +115,7 @@ void check_finds(const Reader& reader, const Records& records, std::uint64_t see
         const bool present = expected < records.size() && records[expected].key == key;
         typename Reader::Found found;
         const auto answer = reader.find(key, hash_key(key), at, found);
-        REQUIRE_MESSAGE(answer, answer.error().message());
+        REQUIRE_MESSAGE(answer.ok(), answer.error().message());
         REQUIRE(*answer == present);
         if (present) REQUIRE(same(found.record, records[expected]));
     };
@@ -139,7 +139,7 @@ void check_all(const Records& records, std::uint64_t seed, const detail::sstable
     check_seeks(*reader, records, seed);
     check_finds(*reader, records, seed);
     const auto verified = reader->verify();
-    REQUIRE_MESSAGE(verified, verified.error().message());
+    REQUIRE_MESSAGE(verified.ok(), verified.error().message());
     CHECK(*verified == file.bytes);
 }
 

@@ -68,7 +68,7 @@ public:
         case 0:
             return store_.erase_range(range(key, key + "5")).value();
         case 1:
-            return names_.erase(names_.query().range(number, number + 200)).value(); // a range tombstone
+            return names_.erase(names_.query().at_least(number).less_than(number + 200)).value(); // a range tombstone
         case 2:
             return orders_.erase(orders_.query("user" + key.substr(0, 1))).value();
         default:

@@ -111,7 +111,7 @@ TEST_CASE("an imported store has the collections, older schemas, TTLs and unknow
     world.clock().advance(40min);
     users.put({3, "ann"}).value(); // the index entry has expired with its row
     CHECK(users.verify().value() == 2);
-    CHECK(store.verify().has_value());
+    CHECK(store.verify().ok());
 }
 
 TEST_CASE("an imported store opens with the composition of the original and accepts writes") {
@@ -140,7 +140,7 @@ TEST_CASE("an export that is truncated or changed anywhere is rejected and leave
     const std::string text = small_export();
     const auto is_rejected = [](const std::string& damaged) {
         MemoryWorld world;
-        return !import_into(world, damaged) && !world.files().exists("new").value();
+        return !import_into(world, damaged).ok() && !world.files().exists("new").value();
     };
     CHECK(!is_rejected(text));
     CHECK(is_rejected(text + text));
@@ -163,7 +163,7 @@ TEST_CASE("an import that crashes or fails at any call leaves the whole store or
     const auto has_store = [&](MemoryWorld& world) {
         auto store = Shards::open("new", {.partition = {.shards = 3}, .create = false}, world.environment());
         if (store) CHECK(export_of(*store, world, "new") == text);
-        return store.has_value();
+        return store.ok();
     };
     MemoryWorld world;
     std::vector<std::unique_ptr<MemoryWorld>> crashed;
@@ -180,7 +180,7 @@ TEST_CASE("an import that crashes or fails at any call leaves the whole store or
     for (std::uint64_t call = 1; call <= calls; call += crash_every()) {
         MemoryWorld failing;
         failing.inject({.call = call});
-        const bool imported = import_into(failing, text).has_value();
+        const bool imported = import_into(failing, text).ok();
         failing.clear_faults();
         CHECK(has_store(failing) == imported);
     }

@@ -46,7 +46,7 @@ TEST_CASE_ON(every_store, "a transaction reads and writes several maps and keys 
     bank.put("count", 1L).value();
     const Result<long> left = transact(bank, [&](auto& t) -> Result<long> {
         auto ann = t.in(accounts).get("ann");
-        if (!ann.has_value()) return std::unexpected(ann.error());
+        if (!ann.ok()) return std::unexpected(ann.error());
         CHECK(!*ann);
         t.in(accounts).put("ann", {5});
         CHECK(t.in(accounts).get("ann").value() == Account{5});
@@ -85,7 +85,7 @@ TEST_CASE_ON(every_store, "a transaction retries if and only if its read set cha
     const auto get = [&](auto& t) { (void)t.in(map).get("read").value(); };
     const auto get_absent = [&](auto& t) { (void)t.get("absent").value(); };
     const auto scan = [&](auto& t) {
-        for (const auto& [key, value] : t.in(map).query().range("a", "m")) CHECK(value > 0);
+        for (const auto& [key, value] : t.in(map).query().at_least("a").less_than("m")) CHECK(value > 0);
     };
     const auto scan_first = [&](auto& t) { (void)t.in(map).scan().begin(); };
     const auto scan_last = [&](auto& t) { (void)t.in(map).scan().reverse().begin(); };
@@ -377,7 +377,7 @@ TEST_CASE_ON(every_store, "a transaction function can abort with its own error a
             return false;
         });
     };
-    REQUIRE(!pay(false).has_value()); // one check tells whether it has committed
+    REQUIRE(!pay(false).ok()); // one check tells whether it has committed
     CHECK(std::get<Refusal>(pay(false).error()) == Refusal::no_funds);
 
     using Both = std::expected<int, std::variant<Refusal, Error>>;
@@ -417,6 +417,25 @@ TEST_CASE_ON(every_store, "a transaction function can abort with its own error a
                              std::expected<int, std::error_code>, Result<std::optional<Account>>, std::unique_ptr<int>>;
     CHECK(hide(std::type_identity<Ambiguous>()) == std::tuple_size_v<Ambiguous>);
     CHECK(hide(std::type_identity<Clear>()) == 0);
+}
+
+TEST_CASE("results that refer to a finished transaction are told from results that own their data") {
+    const auto dangling = []<class... T>(std::type_identity<std::tuple<T...>>) {
+        return (std::size_t{detail::may_dangle<T>} + ...);
+    };
+    Transaction<>* const t = nullptr;
+    const Map<int, int>* const map = nullptr;
+    using Refused =
+        std::tuple<Bytes, const char*, std::span<const int>, std::optional<Bytes>, std::vector<std::pair<Bytes, int>>,
+                   Result<Bytes>, std::expected<Account*, int>, std::tuple<const Account&>, std::array<Bytes, 2>,
+                   std::reference_wrapper<Account>, std::vector<int>::iterator, decltype(t->scan()),
+                   decltype(t->cursor()), decltype(t->snapshot()), decltype(t->in(*map)), decltype(t->in(*map).scan()),
+                   decltype(t->in(*map).query())>;
+    using Accepted = std::tuple<void, int, std::string, Account, std::map<std::string, Account>, Page<Account>,
+                                Result<std::optional<Account>>, std::expected<void, const char*>, std::array<int, 2>,
+                                std::shared_ptr<Account>, std::unique_ptr<int, void (*)(int*)>, std::chrono::seconds>;
+    CHECK(dangling(std::type_identity<Refused>()) == std::tuple_size_v<Refused>);
+    CHECK(dangling(std::type_identity<Accepted>()) == 0);
 }
 
 // ---- progress. Only a local store can hold back other writers to guarantee it.

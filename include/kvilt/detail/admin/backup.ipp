@@ -6,7 +6,7 @@
 
 namespace kvilt::inline KVILT_ABI {
 
-KVILT_DECL void Backups::on_progress(std::function<void(std::uint64_t done, std::uint64_t all)> show) {
+KVILT_DECL void Backups::on_progress(detail::StoredCallback<std::uint64_t, std::uint64_t> show) {
     progress_.show = std::move(show);
 }
 
@@ -80,7 +80,7 @@ KVILT_DECL Result<void> Backups::write_all(detail::engine::BackupWriter& writer,
     return files.sync_directory(writer.directory());
 }
 
-KVILT_DECL Answer<std::vector<Backup>> Backups::list() const {
+KVILT_DECL Result<std::vector<Backup>> Backups::list() const {
     KVILT_TRY_ASSIGN(places, find());
     std::vector<Backup> backups;
     for (const Place& one : places) backups.push_back(describe(one));
@@ -113,7 +113,7 @@ KVILT_DECL Result<Backup> Backups::restore(const Path& to, std::uint64_t number)
     return restored;
 }
 
-KVILT_DECL Answer<std::uint64_t> Backups::verify() {
+KVILT_DECL Result<std::uint64_t> Backups::verify() {
     KVILT_TRY_ASSIGN(
         lock, environment_.files->lock(directory_, LockMode::shared)); // a shared lock works on a read-only disk too
     KVILT_TRY_ASSIGN(places, find());

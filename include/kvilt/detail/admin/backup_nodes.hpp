@@ -115,8 +115,8 @@ NodeId find_unreadable_node(Cluster& cluster) {
         bool is_readable = !cluster.known(node);
         slot.with([&](auto& member) {
             const auto verified = member.engine().verify();
-            if (!verified.has_value()) slot.note_error(verified.error());
-            is_readable = verified.has_value() || verified.error() == Errc::corruption;
+            if (!verified.ok()) slot.note_error(verified.error());
+            is_readable = verified.ok() || verified.error() == Errc::corruption;
         });
         if (!is_readable) unreadable.push_back(node);
     }
@@ -200,7 +200,7 @@ missing_nodes(FileSystem& files, const std::vector<const engine::BackupWriter::P
             if (!MembersFile::matches_file_name(file.path)) continue;
             // Copied, because g++ 12 wrongly warns that a moved table may be uninitialized.
             const auto found = MembersFile(files, backup->directory).read();
-            if (!found) return std::unexpected(found.error());
+            if (!found.ok()) return std::unexpected(found.error());
             table = *found;
         }
         for (const engine::BackupFile& file : backup->list.files)

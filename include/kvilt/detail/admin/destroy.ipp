@@ -54,7 +54,8 @@ public:
         KVILT_TRY(inspect()); // first without the lock, which would create a file in someone else's directory
         if (!is_store_ && !names_.empty() && names_ != Names{"LOCK"}) return {};
         if (auto locked = lock(directory_); !locked)
-            return files_.exists(directory_) == false ? Result<void>() : locked; // another call may have been faster
+            return !files_.exists(directory_).value_or(true) ? Result<void>()
+                                                             : locked; // another call may have been faster
         KVILT_TRY(inspect());
         if (is_store_) {
             if (has_nodes_) KVILT_TRY(find_nodes());
@@ -124,8 +125,8 @@ private:
             is_store_ = true;
             const bool is_one_node =
                 !has(is_node) &&
-                (has_own_records() ||
-                 detail::origin_of(files_, detail::join_path(directory_, "OWNER")) == detail::Origin::store);
+                (has_own_records() || detail::yields(detail::origin_of(files_, detail::join_path(directory_, "OWNER")),
+                                                     detail::Origin::store));
             has_nodes_ = is_distributed(manifest->state().formats) && !is_one_node;
             return {};
         }
@@ -135,7 +136,8 @@ private:
         is_store_ = engine::parse_current(current) || Manifest::is_marked(current);
         for (const std::string& name : names_)
             if (!is_store_ && is_numbered(name, "manifest-", 6) &&
-                detail::origin_of(files_, detail::join_path(directory_, name)) != detail::Origin::other) {
+                !detail::yields(detail::origin_of(files_, detail::join_path(directory_, name)),
+                                detail::Origin::other)) {
                 KVILT_TRY_ASSIGN(header, head_of(name));
                 is_store_ = FileHeader::read(header, "man").has_value();
             }
@@ -165,7 +167,7 @@ private:
     void unlock(const std::string& directory) {
         const auto id = files_.identify(directory);
         for (std::size_t n = 0; n < locked_.size(); ++n)
-            if (id == locked_[n]) locks_[n].reset();
+            if (detail::yields(id, locked_[n])) locks_[n].reset();
     }
 
     // Finds, checks and locks the directories of the shards or nodes.

@@ -44,9 +44,23 @@ inline constexpr bool is_optional = false;
 template <class T>
 inline constexpr bool is_optional<std::optional<T>> = true;
 
+// The type of the value in a nullable key part, or T itself. See KeyPart<std::optional<T>> for the encoding.
+template <class T>
+struct Nullable : std::false_type {
+    using Value = T;
+};
+template <class T>
+    requires(!UserKey<std::optional<T>>)
+struct Nullable<std::optional<T>> : std::true_type {
+    using Value = T;
+};
+
 // Whether a tuple can be the value of a single field of type T.
 template <class T>
-inline constexpr bool takes_tuple = CompositeKey<T> || is_optional<T> || UserKey<T>;
+inline constexpr bool takes_tuple = CompositeKey<T> || UserKey<T>;
+template <class T>
+    requires Nullable<T>::value
+inline constexpr bool takes_tuple<T> = takes_tuple<typename T::value_type>;
 template <WrapsKey T>
 inline constexpr bool takes_tuple<T> = takes_tuple<typename KeyWrapper<T>::Inner>;
 
@@ -72,6 +86,18 @@ void append_key_prefix(std::string& to, std::string_view text) {
         to.append(text);
     else
         codec::append_with_codec<T>(to, [&](std::string& bytes) { KeyCodec<T>::append_prefix(bytes, text); });
+}
+
+template <class T>
+concept PartHasPrefixes = HasPrefixes<typename Nullable<T>::Value>;
+
+// Like append_key_prefix(), for one part of a key. An empty optional starts with no text, not even with "".
+template <PartHasPrefixes T>
+void append_part_prefix(std::string& to, std::string_view text) {
+    if (Nullable<T>::value) to.push_back('\1');
+    std::string beginning;
+    codec::append_key_prefix<typename Nullable<T>::Value>(beginning, text);
+    append_unterminated(to, beginning);
 }
 
 // Whether an argument is within the range of the key type. If one field of a composite key is out of range, the
@@ -201,10 +227,10 @@ Fit fit_part(std::string& to, const Argument& argument) {
                           argument);
     } else if constexpr (CompositeKey<T> && is_tuple<T> && std::is_arithmetic_v<Argument>) {
         return codec::fit_part<T>(to, std::tuple(argument));
-    } else if constexpr (is_optional<T> && !UserKey<T> && is_optional<Argument>) {
+    } else if constexpr (Nullable<T>::value && is_optional<Argument>) {
         return argument ? codec::fit_part<T>(to, *argument) : codec::fit_part<T>(to, T());
-    } else if constexpr (is_optional<T> && !UserKey<T> &&
-                         (std::is_arithmetic_v<Argument> || Time<Argument> || is_tuple<Argument>)) {
+    } else if constexpr (Nullable<T>::value && (std::is_arithmetic_v<Argument> || Time<Argument> ||
+                                                is_tuple<Argument> || BytesLike<Argument> || WrapsKey<Argument>)) {
         to.push_back('\1'); // see KeyPart<std::optional<T>>
         return codec::fit_part<typename T::value_type>(to, argument);
     } else {

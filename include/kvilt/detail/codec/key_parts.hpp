@@ -41,7 +41,7 @@ concept HasKeyCodec = requires(std::string& to, const T& key) { KeyCodec<T>::app
 template <class T>
 concept UserKey = HasKeyCodec<T> && !BuiltInKeyCodec<T>;
 
-// Describes a type whose KeyCodec transforms the key part of another type, `Inner`, as Descending does. It has
+// Describes a type whose KeyCodec reverses the order of another type, `Inner`, as Descending does. It has
 // append_schema(to), and fit(to, argument), which is like fit_key() in key_argument.hpp.
 template <class T>
 struct KeyWrapper;
@@ -105,8 +105,8 @@ bool read_key_part(coding::Reader& from, T& key) {
         std::string bytes;
         if (!read_escaped(from, bytes)) return false;
         auto decoded = KeyCodec<T>::decode(bytes);
-        if (decoded) key = std::move(*decoded);
-        return decoded.has_value();
+        if (decoded.ok()) key = std::move(*decoded);
+        return decoded.ok();
     } else {
         return KeyPart<T>::read(from, key);
     }

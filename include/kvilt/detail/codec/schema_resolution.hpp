@@ -44,7 +44,7 @@ public:
         detail::LeanVector<Match> matches;
         SchemaResolver resolver;
         resolver.matches_ = &matches;
-        if (!resolver.part(older.root(), newer.root())) matches.clear();
+        if (!resolver.part(older.root(), newer.root()).ok()) matches.clear();
         return matches;
     }
 
@@ -63,7 +63,7 @@ private:
         --levels_;
         if (matches_ != nullptr && from.text.starts_with("enum ") && to.text.starts_with("enum "))
             matches_->push_back({from.type, to.type});
-        if (!step || !to.type->renumbering) return step;
+        if (!step.ok() || !to.type->renumbering) return step;
         return add(
             {.kind = Step::Kind::renumber, .count = to.bytes_min(), .text = *to.type->renumbering, .parts = {*step}});
     }

@@ -79,11 +79,11 @@ struct UserValuePart {
         const Bytes bytes = from.length_prefixed();
         if (!from.ok()) return false;
         auto decoded = ValueCodec<T>::decode(bytes);
-        if (decoded)
+        if (decoded.ok())
             value = std::move(*decoded);
         else
             from.status = std::unexpected(std::move(decoded).error());
-        return decoded.has_value();
+        return decoded.ok();
     }
 };
 

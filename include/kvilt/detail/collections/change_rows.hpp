@@ -31,13 +31,13 @@ public:
 
     // Takes the outcome of a commit of `rows` rows. Returns false if it is an error that fewer rows would not avoid.
     bool adapt(std::size_t rows, const Result<bool>& committed) noexcept {
-        if (committed == true) {
+        if (committed.value_or(false)) {
             ceiling_ = std::min(ceiling_ + ceiling_ / 32 + 1, rows_max_);
             rows_ = std::min(2 * rows, ceiling_);
             return true;
         }
         rows_ = std::max<std::size_t>((rows + 1) / 2, 1);
-        if (committed) return true;
+        if (committed.ok()) return true;
         if (committed.error() == Errc::invalid_argument) ceiling_ = rows_;
         return rows > 1 && (committed.error() == Errc::invalid_argument || committed.error() == Errc::full);
     }
@@ -124,9 +124,9 @@ Result<std::uint64_t> change_rows(Backend& backend, [[maybe_unused]] const Defin
             if (is_single) KVILT_TRY(change_one(some.front()));
             const Result<bool> committed = is_single ? true : collections::commit_rows(backend, batch, some, add);
             // commit_rows() may have shortened `some` to one row, which change_one() has yet to try.
-            const std::size_t tried = committed == true ? some.size() : std::max<std::size_t>(some.size(), 2);
+            const std::size_t tried = committed.value_or(false) ? some.size() : std::max<std::size_t>(some.size(), 2);
             if (!size.adapt(tried, committed) && current.schema_check.holds()) KVILT_TRY(committed);
-            if (committed != true) continue;
+            if (!committed.value_or(false)) continue;
             records += batch.count();
             keys = keys.subspan(some.size());
         }

@@ -140,6 +140,8 @@ Result<bool> change_value(Backend& backend, const Collection& collection, const 
 // kvilt::compiled provides these instantiations for Database. None of them depends on the row type.
 extern template Result<std::optional<std::string>> read_replaced(const detail::DatabaseBackend&, const Collection&,
                                                                  const Definition&, Bytes);
+extern template Result<void> check_exists(const detail::DatabaseBackend&, const Collection&,
+                                          ReadAtOf<detail::DatabaseBackend>);
 extern template Result<bool> swap_value(detail::DatabaseBackend&, const Definition&, Bytes, std::optional<Bytes>,
                                         std::optional<Bytes>, const ExpiringWriteOptions&);
 extern template Result<void> put_over<Database>(detail::DatabaseBackend&, const Collection&, const Definition&, Bytes,

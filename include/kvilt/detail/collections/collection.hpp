@@ -231,7 +231,7 @@ public:
                 current = fresh;
             }
             auto written = attempt(*current);
-            if (written || !must_retry(*current, written.error().code)) [[likely]]
+            if (written.ok() || !must_retry(*current, written.error().code)) [[likely]]
                 return written;
         }
     }
@@ -352,7 +352,7 @@ template <class Backend, class Row>
 template <class Value>
 class RowDecoder {
 public:
-    using Row = Answer<std::optional<Value>>;
+    using Row = Result<std::optional<Value>>;
 
     // `row` must hold an empty optional.
     RowDecoder(const Collection& collection, Row& row) noexcept : collection_(collection), row_(row) {}
@@ -384,7 +384,7 @@ private:
     [[KVILT_NOINLINE]] void decode_deferred(Bytes key) { accept(decode_row<Value>(collection_, key, deferred_)); }
 
     void accept(Result<Value>&& decoded) {
-        if (decoded)
+        if (decoded.ok())
             row_->emplace(std::move(*decoded));
         else
             status_ = std::unexpected(std::move(decoded).error());
@@ -399,11 +399,11 @@ private:
 
 // Returns the value of a row, or an empty optional. This is the counterpart of read_value() for collections.
 template <class Value, class Backend>
-Answer<std::optional<Value>> read_row(const Backend& backend, Bytes key, const Collection& collection,
+Result<std::optional<Value>> read_row(const Backend& backend, Bytes key, const Collection& collection,
                                       ReadAtOf<Backend> at = {}) {
-    Answer<std::optional<Value>> row; // the only object returned, so that the value is never moved
+    Result<std::optional<Value>> row; // the only object returned, so that the value is never moved
     RowDecoder<Value> decoder(collection, row);
-    if (auto present = detail::view_value(backend, key, at, decoder); !present) {
+    if (auto present = detail::view_value(backend, key, at, decoder); !present.ok()) {
         detail::set_error(row, present.error());
     } else if (*present) {
         decoder.finish(key);

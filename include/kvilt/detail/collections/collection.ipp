@@ -132,7 +132,7 @@ KVILT_DECL Collection::Collection(Catalogue catalogue, std::shared_ptr<const Dec
         indexes_.push_back(*found);
     }
     for (const CatalogueIndex& index : indexes_) index_prefixes_.push_back(entries_of_index(stored.entry, index));
-    unrecorded_ = declare(stored.entry, *program_) != stored.entry;
+    unrecorded_ = !detail::yields(declare(stored.entry, *program_), stored.entry);
     may_have_predecessor_ = stored.entry.number != derive_number({.name = stored.entry.name}, "rows");
     opened_generation_ = stored.entry.generation;
     if (!program_->is_draft)
@@ -245,7 +245,7 @@ KVILT_DECL bool Collection::must_retry(const Definition& current, Errc error) co
                                 (error == Errc::exists && current.entry.builds_unique_index());
     if (!may_be_upgrade) return false;
     const Result<const Definition*> fresh = reload();
-    return fresh && (*fresh != &current || cancel_lapsed_upgrade(current) == true);
+    return fresh && (*fresh != &current || cancel_lapsed_upgrade(current).value_or(false));
 }
 
 // The next open() that can erase keys reclaims the upgrade's garbage.

@@ -102,7 +102,7 @@ private:
         while (status_ && detail::step(cursor_, direction)) {
             if (seen_->is_complete()) return true;
             Result<Row> row = decode_value<Row>(cursor_.value());
-            if (!row)
+            if (!row.ok())
                 status_ = std::unexpected(std::move(row).error());
             else if (!has_matched_before(*row, direction))
                 return true;

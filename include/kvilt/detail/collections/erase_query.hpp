@@ -81,6 +81,9 @@ private:
         if (static_cast<const void*>(query.source_.backend.get()) != &backend_ ||
             query.source_.collection->rows() != collection_.rows() || !is_declared(query.first_))
             return failure(Errc::invalid_argument, "erase", "the query belongs to another map or table");
+        if (query.starts_over_)
+            return failure(Errc::invalid_argument, "erase",
+                           "the page token is empty, so the query starts over: test the token, and omit after()");
         if (selected.empty()) return {};
         // The caller syncs once, after all commits. A store that cannot sync must say so before the first one.
         if constexpr (!Provides<Backend, Capability::syncs>)

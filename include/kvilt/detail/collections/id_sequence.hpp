@@ -115,7 +115,7 @@ public:
         if (!row_key.empty()) current_.reserved_ids().skip(CatalogueCopy::id_number(id_in(row_key)));
         for (;;) {
             auto read = read_largest(); // g++ 12 warns if the value is moved out
-            if (!read) return std::unexpected(read.error());
+            if (!read.ok()) return std::unexpected(read.error());
             std::optional<std::string>& largest = *read;
             if (!row_key.empty() && (!largest || id_in(row_key) > *largest)) largest = id_in(row_key);
             if (!largest || largest == mark_) return {};

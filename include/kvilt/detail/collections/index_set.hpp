@@ -114,7 +114,7 @@ public:
             }
             const Entries before = entries_of(row, key);
             // Destroy the Result here. If it outlives the calls below, g++ 12 loses track of its state and warns.
-            if (Result<bool> writes = change(row); !writes.has_value() || !*writes) return writes;
+            if (Result<bool> writes = change(row); !writes.ok() || !*writes) return writes;
             const Entries after = entries_of(row, key);
 
             KVILT_TRY(current.schema_check.check());

@@ -7,6 +7,7 @@
 #include <kvilt/core/codec.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/collections/collection.hpp>
+#include <kvilt/detail/core/callbacks/return_types.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 
 #include <optional>
@@ -46,16 +47,19 @@ KVILT_DECL bool is_dropped(const Collection& collection);
 // The error for a visitor that has no overload for `event`.
 [[KVILT_COLD]] KVILT_DECL std::unexpected<Error> unhandled_event(const CatalogueEvent& event);
 
-// Whether T is a Result or an Answer of any type.
+// Whether T is a Result of any type.
 template <class T>
 concept IsResult = std::is_same_v<typename std::remove_cvref_t<T>::error_type, Error>;
 
 template <class Visitor, class... Arguments>
 Result<void> call_visitor(Visitor& visit, Arguments&&... arguments) {
-    if constexpr (IsResult<std::invoke_result_t<Visitor&, Arguments...>>)
+    using Returned = std::invoke_result_t<Visitor&, Arguments...>;
+    if constexpr (IsResult<Returned>) {
         KVILT_TRY(visit(std::forward<Arguments>(arguments)...));
-    else
+    } else {
+        detail::refuse_lost_result<Returned>();
         visit(std::forward<Arguments>(arguments)...);
+    }
     return {};
 }
 

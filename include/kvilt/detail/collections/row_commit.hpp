@@ -92,7 +92,7 @@ public:
     // Returns false, and writes nothing, if the row or any other expected value has changed.
     template <class Options = WriteOptions>
     Result<bool> commit(const Options& options) {
-        KVILT_ASSERT(present_.has_value()); // an unreadable row must not be taken for an absent one
+        KVILT_ASSERT(present_.ok()); // an unreadable row must not be taken for an absent one
         expected_.insert(expected_.begin(), {key_, *present_ ? std::optional<Bytes>(stored_.value) : std::nullopt});
         if constexpr (Provides<Backend, Capability::replicated>) // a ring also takes the consistency level
             return backend_.commit(batch_, AllEqual{expected_, stored_.deadline}, options);

@@ -5,7 +5,11 @@
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
-// `row` is the key of the conflicting row, without the table prefix.
+// The value of Error::constraint for a key or an index with the schema text `fields`.
+KVILT_DECL std::string constraint_name(const CatalogueEntry& table, const std::string& fields);
+
+// In both functions, `row` is the key of the conflicting row, without the table prefix.
+[[KVILT_COLD]] KVILT_DECL std::unexpected<Error> duplicate_key(const CatalogueEntry& table, Bytes row);
 [[KVILT_COLD]] KVILT_DECL std::unexpected<Error> unique_violation(const CatalogueEntry& table,
                                                                   const CatalogueIndex& index, Bytes row);
 

@@ -55,15 +55,34 @@ KVILT_DECL std::unexpected<Error> failed_conversion(const CatalogueEntry& collec
     return std::unexpected(std::move(error));
 }
 
+// Returns text such as `album, number`.
+inline std::string field_list(const std::string& fields) {
+    std::string names;
+    if (const auto shape = codec::SchemaTree::parse(fields))
+        for (const codec::SchemaPart& member : shape->root().type->parts)
+            names.append(names.empty() ? "" : ", ").append(IndexedName(member.name).field);
+    return names;
+}
+
+KVILT_DECL std::string constraint_name(const CatalogueEntry& table, const std::string& fields) {
+    return table.name + '(' + field_list(fields) + ')';
+}
+
+KVILT_DECL std::unexpected<Error> duplicate_key(const CatalogueEntry& table, Bytes row) {
+    auto violation = failure(Errc::exists, "insert",
+                             "table " + table.name + ": another row" + key_text(table, row) +
+                                 " has the same primary key; call put() to replace it");
+    violation.error().constraint = constraint_name(table, table.key);
+    return violation;
+}
+
 KVILT_DECL std::unexpected<Error> unique_violation(const CatalogueEntry& table, const CatalogueIndex& index,
                                                    Bytes row) {
-    std::string members;
-    if (const auto shape = codec::SchemaTree::parse(index.members))
-        for (const codec::SchemaPart& member : shape->root().type->parts)
-            members.append(members.empty() ? "" : ", ").append(IndexedName(member.name).field);
-    return failure(Errc::exists, "write row",
-                   "table " + table.name + ": another row" + key_text(table, row) + " has the same " + members +
-                       ", which has a unique index");
+    auto violation = failure(Errc::exists, "write row",
+                             "table " + table.name + ": another row" + key_text(table, row) + " has the same " +
+                                 field_list(index.members) + ", which has a unique index");
+    violation.error().constraint = constraint_name(table, index.members);
+    return violation;
 }
 
 } // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -74,7 +74,7 @@ protected:
     Result<void> check_exists() const { return collections::check_exists(*backend_, *collection_, at_.at()); }
 
     template <class Key>
-    Answer<std::optional<Value>> read_value(const std::optional<Key>& key) const {
+    Result<std::optional<Value>> read_value(const std::optional<Key>& key) const {
         KVILT_TRY(check());
         if (!key) return std::optional<Value>();
         return collections::read_row<Value>(backend_.unchecked(), *key, *collection_, at_.at());
@@ -85,7 +85,7 @@ protected:
         if (!key) return false;
         if constexpr (is_per_key_ring<S>) {
             Result<bool> found = backend_->read(*key, at_.at(), [](const Record&) {});
-            if (!found && found.error() == Errc::siblings) found = true;
+            if (!found.ok() && found.error() == Errc::siblings) found = true;
             return found;
         } else {
             KVILT_TRY_ASSIGN(found, detail::view_value(*backend_, *key, at_.at(), [](Bytes) {}));
@@ -140,7 +140,7 @@ protected:
     }
     template <class EncodeKey>
     auto fetch_from_ring(EncodeKey encode_key) const {
-        using Returned = Answer<Fetched<Value>>;
+        using Returned = Result<Fetched<Value>>;
         if (!backend_.is_open()) return Returned(detail::handle_is_closed());
         const auto key = encode_key();
         if (!key) return Returned();
@@ -149,7 +149,7 @@ protected:
             return backend_->read_siblings(*key, at_.at(), use,
                                            [&](const auto& summary) { counts = {summary.replies, summary.repaired}; });
         });
-        if (fetched) std::tie(fetched->replies, fetched->repaired) = counts;
+        if (fetched.ok()) std::tie(fetched->replies, fetched->repaired) = counts;
         return fetched;
     }
 
@@ -171,7 +171,7 @@ protected:
     auto write(Attempt attempt) {
         auto written = collection_->write(attempt);
         if constexpr (may_be_in_transaction)
-            if (!written.has_value()) abort_with(written.error());
+            if (!written.ok()) abort_with(written.error());
         return written;
     }
 
@@ -181,7 +181,7 @@ protected:
     Result<bool> write_conditionally(Attempt attempt) {
         Result<bool> written = collection_->write(attempt);
         if constexpr (may_be_in_transaction)
-            if (!written.has_value() && written.error() != Errc::exists) abort_with(written.error());
+            if (!written.ok() && written.error() != Errc::exists) abort_with(written.error());
         return written;
     }
 
@@ -194,7 +194,7 @@ protected:
     }
     template <class Options>
     Result<bool> honor_sync(const Options& options, Result<bool> written) {
-        if (options.sync && written && !*written) KVILT_TRY(honor_sync(options));
+        if (options.sync && written.ok() && !*written) KVILT_TRY(honor_sync(options));
         return written;
     }
 
@@ -202,7 +202,7 @@ protected:
     template <class Written>
     Written abort_on_error(Written written) const {
         if constexpr (may_be_in_transaction)
-            if (!written.has_value()) abort_with(written.error());
+            if (!written.ok()) abort_with(written.error());
         return written;
     }
 

@@ -63,6 +63,8 @@ template <bool auto_increment, class... Indexes>
 struct IndexList {
     static constexpr bool has_sequence = auto_increment;
     static constexpr std::size_t size = sizeof...(Indexes);
+    template <class Index>
+    static constexpr bool contains = (std::is_same_v<Index, Indexes> || ...);
     template <std::size_t position>
     using At = std::tuple_element_t<position, std::tuple<Indexes...>>;
     template <class Row>

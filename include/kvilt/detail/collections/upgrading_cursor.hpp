@@ -68,7 +68,7 @@ private:
     [[KVILT_NOINLINE]] bool upgrade() {
         const bool is_moving = collection_->definition().entry.staging != 0;
         auto upgraded = collection_->upgrade(is_moving ? row_key() : std::string(), cursor_.value());
-        if (!upgraded) return fail(std::move(upgraded).error());
+        if (!upgraded.ok()) return fail(std::move(upgraded).error());
         upgraded_ = std::move(*upgraded);
         is_upgraded_ = true;
         return true;

@@ -106,7 +106,7 @@ protected:
     Interface* real_ = nullptr; // valid only under a pass
 
 private:
-    static const void* real(const void* snapshot) noexcept {
+    const void* real(const void* snapshot) const noexcept {
         return snapshot != nullptr ? static_cast<const GatedSnapshot*>(snapshot)->real : nullptr;
     }
     AnyCursor* attached(AnyCursor* opened) const noexcept {
@@ -139,10 +139,8 @@ public:
     }
 
 private:
-    static void release(void* self) noexcept { delete static_cast<GatedTransaction*>(self)->real_; }
-
     const AnyOwner& store_;
-    CallGate::Resource resource_{this, &release};
+    CallGate::Resource resource_{this, [](void* self) noexcept { delete static_cast<GatedTransaction*>(self)->real_; }};
 };
 
 class GatedOwner final : public Gated<AnyOwner> {

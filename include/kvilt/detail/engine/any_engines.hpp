@@ -80,11 +80,12 @@ public:
     virtual std::vector<Sequence> next_sequences(bool is_last) = 0;
     // `records` are LogRecords whose keys follow all earlier ones.
     virtual Result<void> append(Bytes records, std::span<const Sequence> sequences) = 0;
-    // Thread-safe. `records` are sorted. `has_duplicates` means that the group broke the rule of require_absent().
+    // Thread-safe. `records` are sorted. `duplicate` is null, or a record that broke the rule of require_absent().
     virtual Result<void> write(std::span<const LogRecord* const> records, std::span<const Sequence> sequences,
-                               bool in_order, bool has_duplicates) = 0;
+                               bool in_order, const LogRecord* duplicate) = 0;
     // Requires a single shard. The load then fails with Errc::exists if it has two values for a key, or if the store
-    // has a key with this prefix, either now or at the time of install().
+    // has a key with this prefix, either now or at the time of install(). In the first case, the error's
+    // `constraint` is the key, which the caller must replace with a name.
     virtual Result<void> require_absent(Bytes prefix) = 0;
     virtual Result<void> finish() = 0;
     // Follows finish(). Fails if one of the schema checks no longer holds.

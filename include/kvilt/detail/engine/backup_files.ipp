@@ -231,7 +231,7 @@ KVILT_DECL Result<void> BackupWriter::check_same_identity(std::uint64_t identity
         environment_.files->open(detail::join_path(earlier_->directory, manifest_name(1)), OpenMode::read);
     char bytes[FileHeader::bytes] = {};
     // Ignore an unreadable manifest here. verify() will report it.
-    if (!file || !(*file)->read_at(0, bytes, sizeof bytes)) return {};
+    if (!file || !(*file)->read_at(0, bytes, sizeof bytes).ok()) return {};
     const auto header = FileHeader::read({bytes, sizeof bytes}, "man");
     if (!header || header->identity == identity) return {};
     return failure(Errc::exists, "back up",

@@ -214,7 +214,7 @@ public:
         auto found = at.snapshot != nullptr ? reader_.find(pin, key, *at.snapshot, use_record)
                                             : reader_.find_newest(pin, key, use_record);
         maintenance_.after_read(pin);
-        if (!found) return found;
+        if (!found.ok()) return found;
         return use_record.live;
     }
 
@@ -387,7 +387,7 @@ public:
         const SuperVersion<P>& view = state_->current_view();
         Result<std::uint64_t> bytes = 0;
         if constexpr (P::tables) bytes = state_->tables->approximate_size(*view.tables, range);
-        if (bytes) *bytes += memtable_bytes_in(view, range);
+        if (bytes.ok()) *bytes += memtable_bytes_in(view, range);
         return bytes;
     }
 
@@ -709,7 +709,7 @@ public:
                 detail::UniqueLock lock(state_->writer, std::adopt_lock);
                 // Each Result ends at once, so that no later call forces the compiler to test it again.
                 bool ready = false;
-                if (auto prepared = prepare(); prepared.has_value()) [[likely]]
+                if (auto prepared = prepare(); prepared.ok()) [[likely]]
                     ready = *prepared;
                 else
                     return std::unexpected(std::move(prepared).error());

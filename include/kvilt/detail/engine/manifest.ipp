@@ -113,10 +113,11 @@ KVILT_DECL bool Manifest::keep(const ManifestState& state) {
     auto file = files_->open(path(), OpenMode::write);
     if (!file || (*file)->has_other_links()) return false; // appending would also change a hard-linked copy
     const auto size = (*file)->size();
-    if (!size || *size < offset_ || *size > offset_ + 2 * spare_bytes) return false;
+    if (!size.ok() || *size < offset_ || *size > offset_ + 2 * spare_bytes) return false;
     wanted.resize(static_cast<std::size_t>(*size)); // the reserved space must not hold a torn edit
     std::string stored(wanted.size(), '\0');
-    if ((*file)->read_at(0, stored.data(), stored.size()) != stored.size() || stored != wanted) return false;
+    if (!detail::yields((*file)->read_at(0, stored.data(), stored.size()), stored.size()) || stored != wanted)
+        return false;
     file_ = std::move(*file);
     if (!reserve(offset_)) return false; // the file may be sparse if the store was copied
     first_edit_end_ = offset_;

@@ -53,7 +53,7 @@ KVILT_DECL Result<void> NodeOwner::disown() const {
 KVILT_DECL bool NodeOwner::is_store_path(const std::string& path) const {
     std::string one = lexically_normal(path), other = lexically_normal(store_);
     while (one != other) { // a symbolic link may lead to a common ancestor
-        if (const auto id = files_.identify(one)) return files_.identify(other) == *id;
+        if (const auto id = files_.identify(one)) return detail::yields(files_.identify(other), *id);
         if (one == detail::root_of(one) || detail::file_name_of(one) != detail::file_name_of(other)) return false;
         one.resize(detail::directory_of(one).size());
         other.resize(detail::directory_of(other).size());
@@ -101,7 +101,8 @@ KVILT_DECL Result<bool> NodeOwner::is_external() const {
             if (const auto other = Manifest::read({.files = &files_}, ancestor))
                 if (other->identity() == identity_) {
                     const std::string plain = lexically_normal(ancestor); // differs if the path has a symbolic link
-                    return owned_by_other("the store in " + (files_.identify(plain) == *id ? plain : ancestor));
+                    return owned_by_other("the store in " +
+                                          (detail::yields(files_.identify(plain), *id) ? plain : ancestor));
                 }
         below = std::move(id);
     }

@@ -16,7 +16,7 @@ KVILT_DECL std::string StoreDirectory::resolve_user_path(const std::string& path
 
 KVILT_DECL Result<void> StoreDirectory::check_present() const {
     const auto there = Manifest::exists(*environment.files, directory);
-    if (there && !*there) return detail::removed_while_open("sync", Manifest::current_path(directory));
+    if (there.ok() && !*there) return detail::removed_while_open("sync", Manifest::current_path(directory));
     return {}; // a failure of exists() is not evidence of deletion
 }
 

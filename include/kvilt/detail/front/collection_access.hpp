@@ -51,6 +51,15 @@ struct CollectionAccess {
     static Bytes row_prefix(const Table& table) {
         return table.row_prefix();
     }
+    // Appends the key prefix and the constraint_name() of the table's primary key and of its unique indexes.
+    template <class Table, class Pairs>
+    static void list_constraints(const Table& table, Pairs& to) {
+        if (table.collection_ == nullptr) return;
+        const auto& entry = table.collection_->definition().entry;
+        to.emplace_back(table.row_prefix(), constraint_name(entry, entry.key));
+        for (const auto& index : entry.indexes)
+            if (index.unique) to.emplace_back(entries_of_index(entry, index), constraint_name(entry, index.members));
+    }
     template <class Table>
     static constexpr bool has_indexes = Table::indexed;
     template <class Table>

@@ -2,11 +2,11 @@
 // docs/decisions/0037-make-monitoring-part-of-the-stores-type.md
 #pragma once
 
+#include <kvilt/detail/core/callbacks/stored_callback.hpp>
 #include <kvilt/detail/engine/monitor/monitored_backend.hpp>
 #include <kvilt/detail/front/composed_backend.hpp>
 #include <kvilt/detail/txn/transaction_backend.hpp>
 
-#include <functional>
 #include <utility>
 
 namespace kvilt::inline KVILT_ABI::detail {
@@ -22,12 +22,12 @@ struct UnmonitoredMemTable<MonitoredMemTable<MemTable, Hook>> {
 };
 
 // The hook type of a store that is monitored only if it is opened with a hook or with {.metrics = true}.
-struct OptionalHook : std::function<void(const Event&)> {
-    using function::function;
+struct OptionalHook : StoredCallback<const Event&> {
+    using StoredCallback::StoredCallback;
     static constexpr bool is_optional = true;
 
     OptionalHook() = default;
-    OptionalHook(function hook) : function(std::move(hook)) {} // NOLINT: meant to be implicit
+    OptionalHook(StoredCallback hook) : StoredCallback(std::move(hook)) {} // NOLINT: meant to be implicit
 };
 
 template <engine::Monitored P, class Backend>

@@ -1,6 +1,7 @@
 // Checks and calls the function that a user passes to update().
 #pragma once
 
+#include <kvilt/detail/core/callbacks/return_types.hpp>
 #include <kvilt/detail/core/namespaces.hpp>
 
 #include <concepts>
@@ -38,6 +39,7 @@ bool run_change(Change& change, std::optional<Value>& value) {
                   "reference to the value or to a std::optional of it, as in [](int& n) { ++n; }.");
     if constexpr (std::invocable<Change&, Argument&>) {
         using Returned = std::invoke_result_t<Change&, Argument&>;
+        detail::refuse_coroutine<Returned>();
         static_assert(std::is_void_v<Returned> || std::same_as<Returned, bool>,
                       "kvilt: the function passed to update() must return void, or a bool that says whether to write.");
         const auto call = [&](Argument& argument) {

@@ -223,7 +223,7 @@ private:
     std::string path_of(const SealedSegment& one) const { return path_of(history_file_name(one.number, one.end)); }
 
     bool is_foreign(const SealedSegment& one) const {
-        return detail::origin_of(files(), path_of(one), context_.identity) == detail::Origin::other;
+        return detail::yields(detail::origin_of(files(), path_of(one), context_.identity), detail::Origin::other);
     }
 
     auto find(SegmentNumber number) const noexcept KVILT_REQUIRES(mutex_) {

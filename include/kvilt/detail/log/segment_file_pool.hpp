@@ -117,7 +117,8 @@ public:
     // Returns the path for a new log file.
     std::string unused_path() {
         for (;;)
-            if (std::string path = named(0)->path; context_.environment.files->exists(path) != true) return path;
+            if (std::string path = named(0)->path; !context_.environment.files->exists(path).value_or(false))
+                return path;
     }
 
     // Deletes the file. If that fails, or a power loss undoes it, the next open finds the file and ignores it.

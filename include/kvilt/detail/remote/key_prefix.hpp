@@ -133,7 +133,7 @@ private:
         KVILT_TRY_ASSIGN(recorded, unless_denied(read(layout_key), {std::string(layout)}));
         if (!recorded) {
             if (automatic) KVILT_TRY(check_no_overlap(prefix));
-            if (record(layout) != false) return {}; // a store that takes no writes must still be readable
+            if (record(layout).value_or(true)) return {}; // a store that takes no writes must still be readable
             KVILT_TRY_ASSIGN(meanwhile, read(layout_key));
             recorded = std::move(meanwhile);
         }
@@ -151,7 +151,7 @@ private:
     // A user whose permissions rule out a check can still open the store.
     template <class T>
     static Result<T> unless_denied(Result<T> result, T assumed) {
-        if (!result && result.error().os_code == os::access_denied) return assumed;
+        if (!result.ok() && result.error().os_code == os::access_denied) return assumed;
         return result;
     }
 
@@ -203,10 +203,10 @@ private:
                                    detected.error().subject,
                                detected.error().os_code);
             const Result<bool> written = record(*detected);
-            if (written && !*written) continue; // another client recorded it first
+            if (written.ok() && !*written) continue; // another client recorded it first
             // Continue even if the layout could not be recorded because the user lacks write permission or the server
             // is full. The store must still be readable in those cases.
-            if (written || written.error().os_code == os::access_denied || written.error() == Errc::full)
+            if (written.ok() || written.error().os_code == os::access_denied || written.error() == Errc::full)
                 return std::string(*detected);
             if (written.error() != Errc::outcome_unknown) return std::unexpected(written.error());
             KVILT_TRY_ASSIGN(meanwhile, read(layout_key));

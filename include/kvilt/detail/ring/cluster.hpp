@@ -446,7 +446,7 @@ public:
         KVILT_TRY(each_engine([&](auto& engine) -> Result<void> {
             if constexpr (P::on_disk) {
                 auto checked = engine.verify();
-                if (!checked.has_value()) {
+                if (!checked.ok()) {
                     Error error = std::move(checked).error();
                     error.subject = without_engine_advice(std::move(error.subject));
                     return std::unexpected(std::move(error));
@@ -554,7 +554,8 @@ private:
         Result<void> done;
         if (at.snapshot != nullptr) {
             if constexpr (Ring::has_commits)
-                if (auto then = at.snapshot->snapshot->read(key, found); !then) done = std::unexpected(then.error());
+                if (auto then = at.snapshot->snapshot->read(key, found); !then.ok())
+                    done = std::unexpected(then.error());
         } else if (at.level != ConsistencyLevel::standard || !LeaderReads<Ring>(*this).read_leased(key, found)) {
             return read(key, at.level, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
                 cell ? found.assign(*cell) : found.clear();
@@ -639,7 +640,7 @@ private:
         const std::unique_lock lock(operator_mutex_, std::try_to_lock);
         if (!lock) return false; // the lock's holder may be waiting for this thread to leave a node
         std::uint64_t bytes = 0;
-        return scheduler_->repairer().purge(bytes).has_value();
+        return scheduler_->repairer().purge(bytes).ok();
     }
     [[KVILT_NOINLINE]] bool must_prune_at(Bytes key) const {
         bool must_prune = false;
@@ -666,7 +667,7 @@ private:
         [[maybe_unused]] bool has_waited = false;
         for (typename Gate::Attempts attempts(nodes_.gate());;) {
             auto result = coordinate(via, act);
-            if (!result && result.error() == Errc::unavailable) {
+            if (!result.ok() && result.error() == Errc::unavailable) {
                 if (attempts.again()) continue;
                 if constexpr (isolates_disks<Ring>)
                     if (!std::exchange(has_waited, true) && upkeep_.repair_outage.wait()) continue;

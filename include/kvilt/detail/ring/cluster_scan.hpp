@@ -144,7 +144,7 @@ private:
         if constexpr (!C::total_order)
             if (!keeps_siblings_) {
                 if (auto used = ring::use_value_of<C>(key(), loaded_cell(), [this](Bytes value) { value_ = value; });
-                    !used)
+                    !used.ok())
                     status_ = std::unexpected(std::move(used).error());
                 return status_.has_value();
             }

@@ -23,7 +23,7 @@ public:
     template <class T>
     void end(StoreCall call, std::uint64_t begin_ns, const Result<T>& result) const noexcept {
         if (begin_ns != 0) [[unlikely]]
-            record(call, begin_ns, result ? nullptr : &result.error());
+            record(call, begin_ns, result.ok() ? nullptr : &result.error());
     }
 
     void count(Repaired what, std::uint64_t more) const noexcept {

@@ -33,12 +33,13 @@ public:
     Result<std::string> read(std::uint64_t offset, std::uint64_t count) const {
         constexpr std::size_t sector_bytes = 512;
         std::string bytes(static_cast<std::size_t>(std::min(count, size_ - std::min(size_, offset))), '\0');
-        if (bytes.empty() || file_->read_at(offset, bytes.data(), bytes.size())) return bytes;
+        if (bytes.empty() || file_->read_at(offset, bytes.data(), bytes.size()).ok()) return bytes;
         for (std::size_t at = 0, piece = 0; at < bytes.size(); at += piece) {
             piece = std::min<std::size_t>(sector_bytes - (offset + at) % sector_bytes, bytes.size() - at);
             auto got = file_->read_at(offset + at, bytes.data() + at, piece);
-            if (!got && got.error().os_code != detail::os::device_error) return std::unexpected(std::move(got).error());
-            if (!got) std::fill_n(bytes.data() + at, piece, '\0');
+            if (!got.ok() && got.error().os_code != detail::os::device_error)
+                return std::unexpected(std::move(got).error());
+            if (!got.ok()) std::fill_n(bytes.data() + at, piece, '\0');
         }
         return bytes;
     }

@@ -62,7 +62,8 @@ KVILT_DECL Result<void> Inventory::list() {
         if (const auto number = number_after("manifest-", name)) manifests_.push_back(*number);
         if (const auto shard = number_after("shard-", name))
             shard_directories = std::max(shard_directories, std::size_t{*shard} + 1);
-        has_clock = has_clock || (name == "CLOCK" && detail::origin_of(*files_, path) != detail::Origin::other);
+        has_clock =
+            has_clock || (name == "CLOCK" && !detail::yields(detail::origin_of(*files_, path), detail::Origin::other));
     }
     std::sort(manifests_.begin(), manifests_.end());
     return {};

@@ -50,7 +50,7 @@ KVILT_DECL Result<SalvageReport> Salvager::run(const std::string& given_from, co
         }
         KVILT_TRY(writers_[shard].finish(std::move(formats), highest_[shard], expires_));
     }
-    if (sharded() && shards::LoadMarker(*files_, from).exists() == true)
+    if (sharded() && shards::LoadMarker(*files_, from).exists().value_or(false))
         KVILT_TRY(shards::LoadMarker(*files_, to).create());
     if (sharded()) KVILT_TRY(engine::Manifest::create(options_.environment, to, {.formats = layout_.formats}));
     return std::move(report_);

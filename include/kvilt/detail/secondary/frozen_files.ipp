@@ -62,10 +62,10 @@ KVILT_DECL Result<std::unique_ptr<FrozenFiles>> FrozenFiles::take(FileSystem& li
     for (const std::string& path : directories) shared.directories.emplace_back(live, path);
     for (int attempts = 0; attempts < attempts_max; ++attempts) {
         const Result<bool> copied = frozen->attempt();
-        if (copied == false) continue;
+        if (!copied.value_or(true)) continue;
         KVILT_TRY_ASSIGN(unchanged, frozen->manifests_unchanged());
         if (!unchanged) continue; // any error may have been caused by the change
-        if (!copied) return std::unexpected(copied.error());
+        if (!copied.ok()) return std::unexpected(copied.error());
         for (DirectoryCopy& directory : shared.directories) KVILT_TRY(directory.finish(shared.files));
         return frozen;
     }

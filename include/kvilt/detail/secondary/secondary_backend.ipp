@@ -13,12 +13,12 @@ namespace kvilt::inline KVILT_ABI::detail::secondary {
 struct KeptGeneration {
     std::shared_ptr<const Generation> generation;
 };
-struct GenerationCursor : KeptGeneration, detail::ErasedCursor {
-    static detail::AnyCursor* adapt(const std::shared_ptr<const Generation>& kept, detail::ErasedCursor cursor) {
-        return new detail::CursorAdapter<GenerationCursor, true>(
-            [&] { return GenerationCursor{{kept}, std::move(cursor)}; });
-    }
-};
+struct GenerationCursor : KeptGeneration, detail::ErasedCursor {};
+
+inline detail::AnyCursor* keep_open(const std::shared_ptr<const Generation>& kept, detail::ErasedCursor cursor) {
+    return new detail::CursorAdapter<GenerationCursor, true>(
+        [&] { return GenerationCursor{{kept}, std::move(cursor)}; });
+}
 
 // Hashes the catalogue's entries. An unordered store has no indexes, so its handles need not notice changes.
 inline Result<std::uint64_t> hash_catalogue(const detail::AnyOwner& store) {
@@ -65,14 +65,14 @@ KVILT_DECL Result<bool> SecondaryBackend::refresh() {
 KVILT_DECL detail::AnyCursor* SecondaryBackend::cursor(Range&& range, const void* snapshot, KeySpace keys) const {
     const Point at = point(snapshot);
     detail::ErasedCursor inner(at.generation->store->cursor(std::move(range), at.snapshot, keys));
-    return GenerationCursor::adapt(at.generation, std::move(inner));
+    return keep_open(at.generation, std::move(inner));
 }
 
 KVILT_DECL detail::AnyCursor* SecondaryBackend::shard_cursor(std::size_t shard, Range&& range,
                                                              const void* snapshot) const {
     const Point at = point(snapshot);
     detail::ErasedCursor inner(at.generation->store->shard_cursor(shard, std::move(range), at.snapshot));
-    return GenerationCursor::adapt(at.generation, std::move(inner));
+    return keep_open(at.generation, std::move(inner));
 }
 
 KVILT_DECL const void* SecondaryBackend::take_snapshot() const {

@@ -67,8 +67,8 @@ public:
     }
 
     Result<void> write(std::span<const LogRecord* const> records, std::span<const Sequence> sequences, bool in_order,
-                       bool has_duplicates) override {
-        if (has_duplicates) return Run::two_values();
+                       const LogRecord* duplicate) override {
+        if (duplicate != nullptr) return Run::two_values(duplicate->key());
         if (runs_.size() == 1) return runs_[0]->write(records, sequences[0], in_order);
         if constexpr (Provides<B, Capability::sharded>) {
             std::vector<std::vector<const LogRecord*>> parts(runs_.size());

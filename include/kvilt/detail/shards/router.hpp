@@ -144,7 +144,7 @@ public:
             auto committed = attempt();
             // Does what Expiry::write() does, but for all shards, so that idle shards drop their expired records too.
             if constexpr (expires) {
-                if (!committed && committed.error() == Errc::full && drop_expired()) committed = attempt();
+                if (!committed.ok() && committed.error() == Errc::full && drop_expired()) committed = attempt();
                 for (auto& shard : shards_) shard->expiry().after_write(batch.bytes().size() / shards_.size());
             }
             return committed;
@@ -394,7 +394,7 @@ private:
         Options unsynced = options;
         unsynced.sync = false;
         auto written = write(unsynced);
-        if (!written) return written;
+        if (!written.ok()) return written;
         KVILT_TRY(make_durable());
         return written;
     }

@@ -82,10 +82,13 @@ public:
 
     // Makes the merge fail if it finds two different values for one key.
     void refuse_two_values() noexcept { one_value_ = true; }
-    static std::unexpected<Error> two_values() {
-        return failure(Errc::exists, "bulk load",
-                       "duplicate key: when loading a table with indexes, each primary key and each value of a unique "
-                       "index may appear only once");
+    static std::unexpected<Error> two_values(Bytes key) {
+        auto violation =
+            failure(Errc::exists, "bulk load",
+                    "duplicate key: when loading a table with indexes, each primary key and each value of a unique "
+                    "index may appear only once");
+        violation.error().constraint = key;
+        return violation;
     }
 
     bool empty() const noexcept { return pieces_.empty(); }
@@ -167,7 +170,8 @@ private:
         for (records.seek_first(); records.valid(); records.next()) {
             Record record = records.record();
             if (one_value_) {
-                if (record.key == Bytes(key_before) && record.cell.value != Bytes(value_before)) return two_values();
+                if (record.key == Bytes(key_before) && record.cell.value != Bytes(value_before))
+                    return two_values(record.key);
                 key_before = record.key;
                 value_before = record.cell.value;
             }

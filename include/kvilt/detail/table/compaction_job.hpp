@@ -62,7 +62,7 @@ public:
         if (done_) return true;
         at_boundary_ = false;
         auto result = work(bytes_budget);
-        failed_ = !result;
+        failed_ = !result.ok();
         return result;
     }
 

@@ -33,7 +33,7 @@ struct FileParts {
                       Blocks& blocks) {
         path = table_path(context, file.number);
         auto opened = blocks.open(context, path);
-        if (!opened && opened.error() == Errc::not_found) opened = blocks.open(context, path + new_table_suffix);
+        if (!opened.ok() && opened.error() == Errc::not_found) opened = blocks.open(context, path + new_table_suffix);
         KVILT_TRY_ASSIGN(bytes, std::move(opened));
         if (bytes != file.bytes || bytes < Footer::bytes)
             return corruption("the file size does not match the manifest");

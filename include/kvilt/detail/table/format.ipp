@@ -19,7 +19,7 @@ KVILT_DECL std::string table_path(const TableContext& context, std::uint64_t num
 KVILT_DECL void remove_table(const TableContext& context, std::uint64_t number) noexcept {
     KVILT_TRY_BLOCK {
         const std::string path = table_path(context, number);
-        if (context.environment.files->exists(path + new_table_suffix) == false)
+        if (!context.environment.files->exists(path + new_table_suffix).value_or(true))
             remove_if_possible(*context.environment.files, path);
         else
             remove_leftover_table(context, number); // one of the names may be the user's

@@ -168,7 +168,7 @@ public:
     Result<std::uint64_t> verify() const {
         auto verified = verify_file();
         if constexpr (checked_once)
-            if (!verified && loaded_.load(std::memory_order_acquire)) blocks_.forget_checks();
+            if (!verified.ok() && loaded_.load(std::memory_order_acquire)) blocks_.forget_checks();
         return verified;
     }
 
@@ -266,8 +266,8 @@ private:
             KVILT_TRY(metadata_.promote(parts_, blocks_, filter_));
         }
         Result<bool> hit = metadata_.may_contain(parts_, blocks_, hash);
-        if (hit && *hit) hit = find_by_index(key, at, found);
-        metadata_.count_lookup(hit && *hit);
+        if (hit.ok() && *hit) hit = find_by_index(key, at, found);
+        metadata_.count_lookup(hit.ok() && *hit);
         return hit;
     }
 
@@ -285,7 +285,7 @@ private:
             result = std::unexpected(std::move(entry).error());
             return true;
         });
-        if (!result) return result;
+        if (!result.ok()) return result;
         if (!hit)
             *result = false;
         else if (record.sequence > at) [[unlikely]]

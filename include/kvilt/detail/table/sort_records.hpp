@@ -11,8 +11,8 @@
 namespace kvilt::inline KVILT_ABI::table::detail {
 
 struct SortedRecords {
-    bool in_order;       // the input was already sorted
-    bool has_two_values; // some key had two different values
+    bool in_order;              // the input was already sorted
+    const LogRecord* duplicate; // a record whose key had two different values, or null
 };
 
 // Sorts the records and keeps only the last write of each key. Their addresses must ascend in write order.

@@ -32,15 +32,15 @@ KVILT_DECL SortedRecords sort_records(std::vector<const LogRecord*>& records) {
         });
         std::transform(heads.begin(), heads.end(), records.begin(), [](const Head& head) { return head.record; });
     }
-    bool has_two_values = false;
+    const LogRecord* duplicate = nullptr;
     const auto same = [&](const LogRecord* a, const LogRecord* b) {
         if (a->key() != b->key()) return false;
-        has_two_values = has_two_values || a->value() != b->value();
+        if (duplicate == nullptr && a->value() != b->value()) duplicate = a;
         return true;
     };
     const auto kept = std::unique(records.rbegin(), records.rend(), same);
     records.erase(records.begin(), kept.base());
-    return {in_order, has_two_values};
+    return {in_order, duplicate};
 }
 
 } // namespace kvilt::inline KVILT_ABI::table::detail

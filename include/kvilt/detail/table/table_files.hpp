@@ -94,7 +94,7 @@ public:
     void name(std::uint64_t number) noexcept {
         KVILT_TRY_BLOCK {
             const std::string named = path(number);
-            if (files().exists(named) == true) return; // one of the two files is the user's
+            if (files().exists(named).value_or(false)) return; // one of the two files is the user's
             static_cast<void>(files().rename(named + sstable::new_table_suffix, named));
         }
         KVILT_CATCH(const std::bad_alloc&) {}

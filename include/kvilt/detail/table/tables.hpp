@@ -474,11 +474,11 @@ public:
         if constexpr (checks_ahead) {
             if (unchecked_.empty()) return false;
             auto more = unchecked_.back().reader->check_ahead(next_unchecked_block_, bytes);
-            if (!more || !*more) {
+            if (!more.ok() || !*more) {
                 unchecked_.pop_back();
                 next_unchecked_block_ = 0;
             }
-            if (!more) return more;
+            if (!more.ok()) return more;
         }
         return !unchecked_.empty();
     }

@@ -143,7 +143,7 @@ public:
             const Reader* const reader = candidate(run, wanted);
             if (reader == nullptr) continue;
             typename Reader::Found found;
-            if (auto hit = reader->find(key, wanted.hash, at, found); !hit || *hit) return hit;
+            if (auto hit = reader->find(key, wanted.hash, at, found); !hit.ok() || *hit) return hit;
         }
         return false;
     }
@@ -172,7 +172,7 @@ public:
         Result<bool> find(Found& found) {
             if (reader_ == nullptr) return false;
             auto hit = reader_->find(lookup_key_.key, lookup_key_.hash, lookup_key_.at, found);
-            if (!hit || *hit || run_ + 1 == version_->runs()) return hit;
+            if (!hit.ok() || *hit || run_ + 1 == version_->runs()) return hit;
             return version_->find_from(run_ + 1, lookup_key_, found);
         }
 
@@ -207,7 +207,7 @@ private:
     [[KVILT_ALWAYS_INLINE]] static Result<bool> find_in(const Reader& reader, const LookupKey& wanted, Found& found) {
         auto hit = reader.find(wanted.key, wanted.hash, wanted.at, found);
         if constexpr (requires { found.count_search(reader, wanted.hash, true); })
-            found.count_search(reader, wanted.hash, hit && *hit); // see detail/engine/monitor/monitor.hpp
+            found.count_search(reader, wanted.hash, hit.ok() && *hit); // see detail/engine/monitor/monitor.hpp
         return hit;
     }
 
@@ -224,7 +224,7 @@ private:
                 readers[count++] = reader;
             }
             for (std::size_t next = 0; next < count; ++next) {
-                if (auto hit = find_in(*readers[next], wanted, found); !hit || *hit) return hit;
+                if (auto hit = find_in(*readers[next], wanted, found); !hit.ok() || *hit) return hit;
             }
         }
         return false;

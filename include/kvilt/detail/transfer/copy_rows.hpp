@@ -143,7 +143,7 @@ Result<void> verify_source([[maybe_unused]] const S& from) {
         // A ring reports the nodes that are down, but the copy does not read those.
         const bool is_replicated =
             detail::actual_capabilities(detail::BackendAccess::backend(from)).has(Capability::replicated);
-        if (!verified && !(is_replicated && verified.error() == Errc::unavailable))
+        if (!verified.ok() && !(is_replicated && verified.error() == Errc::unavailable))
             return std::unexpected(verified.error());
     }
     return {};

@@ -105,9 +105,9 @@ public:
           const SchemaChecks&... schema_checks) {
         Unfinished unfinished{&lost_};
         auto written = first_.write(key, value, condition, options, schema_checks...);
-        bool changed = written.has_value();
+        bool changed = written.ok();
         if constexpr (!std::same_as<Condition, Always>) changed = changed && *written;
-        const bool unsure = !written && written.error() != Errc::unavailable;
+        const bool unsure = !written.ok() && written.error() != Errc::unavailable;
         if (changed || unsure) propagate_or_record(key, unsure);
         unfinished.lost = nullptr;
         return written;

@@ -228,7 +228,7 @@ private:
         KVILT_TRY_ASSIGN(batch, writes_.take_batch());
         for (const auto& schema_check : schema_checks_.schema_checks()) batch.require(*schema_check);
         Result<bool> committed = commit_.commit(batch, reads_, options, read_until_);
-        if (!committed && committed.error() == Errc::conflict && !batch.check_schemas()) return false;
+        if (!committed.ok() && committed.error() == Errc::conflict && !batch.check_schemas()) return false;
         return committed;
     }
 

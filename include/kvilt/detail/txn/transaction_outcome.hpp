@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/core/callbacks/return_types.hpp>
 
 #include <concepts>
 #include <cstddef>
@@ -15,18 +16,13 @@
 
 namespace kvilt::inline KVILT_ABI::detail {
 
-// Matches std::expected and similar types from other libraries.
+// Matches Result, std::expected and similar types from other libraries.
 template <class T>
 concept ExpectedLike = requires(const T& outcome) {
     typename T::value_type;
     { outcome.has_value() } -> std::same_as<bool>;
     outcome.error();
 };
-
-template <class T>
-inline constexpr bool is_unexpected = false;
-template <class E>
-inline constexpr bool is_unexpected<std::unexpected<E>> = true;
 
 // Matches types that exist to report errors. The category() test matches std::error_code, std::error_condition and
 // their Boost equivalents. The ok() test matches the Status types of Abseil, gRPC, LevelDB and RocksDB.
@@ -54,6 +50,11 @@ struct HidesError<T> : HidesError<std::remove_cv_t<typename T::value_type>> {};
 
 template <class Returned>
 struct HasClearOutcome {
+    using IsNoCoroutine = decltype(detail::refuse_coroutine<Returned>());
+    static_assert(
+        Deferred<Returned> || !may_dangle<Returned>,
+        "kvilt: the result of transact() outlives the transaction, so it cannot be or contain a view, pointer, "
+        "scan, query or handle. Return the data itself, such as a std::string, a row or page().");
     static_assert(!HidesError<Returned>::value,
                   "kvilt: transact() cannot tell from this return type whether to commit. To abort with an error of "
                   "your own, let the function return std::expected<T, YourError>; to commit and return the value as "
@@ -85,7 +86,7 @@ template <ExpectedLike T>
 struct OutcomeOf<T> {
     using Inner = typename OutcomeOf<std::remove_cv_t<typename T::value_type>>::type;
     using Own = std::remove_cvref_t<decltype(std::declval<T&>().error())>;
-    using type = std::expected<typename Inner::value_type, typename JoinedError<Own, typename Inner::error_type>::type>;
+    using type = Result<typename Inner::value_type, typename JoinedError<Own, typename Inner::error_type>::type>;
 };
 // HasClearOutcome rejects this type with a helpful message. This specialization only prevents other compiler errors
 // from appearing before that message.
@@ -93,20 +94,6 @@ template <class E>
 struct OutcomeOf<std::unexpected<E>> {
     using type = Result<void>;
 };
-
-template <class T>
-concept IsContainer = requires { typename T::const_iterator; };
-
-template <class T>
-inline constexpr bool is_bool_like = std::same_as<T, bool>;
-template <class T>
-inline constexpr bool is_bool_like<std::optional<T>> = true;
-
-// The return type of transact(). It is an Answer if the value is bool-like, so that it cannot be confused with the
-// success of the call, or a container, so that a range-based for loop over it is safe. An Answer stays an Answer.
-template <class Returned, class Outcome = typename OutcomeOf<Returned>::type, class T = typename Outcome::value_type>
-using TransactResult = std::conditional_t<is_bool_like<T> || IsContainer<T> || std::same_as<Returned, Answer<T>>,
-                                          Answer<T, typename Outcome::error_type>, Outcome>;
 
 // Converts the function's return value to the return type of transact().
 template <class Outcome, class T>
@@ -116,7 +103,7 @@ Outcome flatten(T returned) {
     } else if constexpr (!ExpectedLike<T>) {
         return Outcome(std::in_place, std::move(returned));
     } else {
-        if (!returned.has_value()) return Outcome(std::unexpect, std::move(returned).error());
+        if (!detail::succeeded(returned)) return std::unexpected(std::move(returned).error());
         if constexpr (std::is_void_v<typename T::value_type>)
             return {};
         else

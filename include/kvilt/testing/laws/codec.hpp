@@ -63,7 +63,7 @@ std::string check_key_codec(const std::vector<T>& samples, std::uint64_t seed = 
     };
     for (std::size_t a = 0; a < samples.size(); ++a) {
         const auto decoded = detail::decode_exactly<Codec>(encoded[a]);
-        if (!decoded) return violation("an encoded key fails to decode: " + decoded.error().message(), a, a);
+        if (!decoded.ok()) return violation("an encoded key fails to decode: " + decoded.error().message(), a, a);
         if (less(*decoded, samples[a]) || less(samples[a], *decoded))
             return violation("a key changes in an encode/decode round trip", a, a);
         for (std::size_t b = 0; b < samples.size(); ++b)
@@ -71,7 +71,7 @@ std::string check_key_codec(const std::vector<T>& samples, std::uint64_t seed = 
                 return violation("the encoding does not preserve the order of keys", a, b);
         std::string damage = detail::for_each_damage(encoded[a], mix(seed, a), [](Bytes damaged) -> std::string {
             const auto other = detail::decode_exactly<Codec>(damaged);
-            if (!other) return {};
+            if (!other.ok()) return {};
             std::string again;
             Codec::append(again, *other);
             return again == damaged ? "" : "the decoder accepts bytes that are not the canonical encoding of a key";
@@ -95,17 +95,18 @@ std::string check_value_codec(const std::vector<T>& samples, std::uint64_t seed 
         std::string encoded;
         Codec::append(encoded, samples[i]);
         const auto decoded = detail::decode_exactly<Codec>(encoded);
-        if (!decoded) return violation("an encoded value fails to decode: " + decoded.error().message());
+        if (!decoded.ok()) return violation("an encoded value fails to decode: " + decoded.error().message());
         if (!(*decoded == samples[i])) return violation("a value changes in an encode/decode round trip");
         std::string damage = detail::for_each_damage(encoded, mix(seed, i), [](Bytes damaged) -> std::string {
             const auto other = detail::decode_exactly<Codec>(damaged);
-            if (!other && (other.error() == Errc::corruption || other.error() == Errc::incompatible)) return {};
-            if (!other)
+            if (!other.ok() && (other.error() == Errc::corruption || other.error() == Errc::incompatible)) return {};
+            if (!other.ok())
                 return "corrupt input must be reported as corruption or incompatible, not as " +
                        std::string(name_of(other.error().code));
             std::string again;
             Codec::append(again, *other);
-            return detail::decode_exactly<Codec>(again) ? "" : "a value decoded from corrupt input fails a round trip";
+            return detail::decode_exactly<Codec>(again).ok() ? ""
+                                                             : "a value decoded from corrupt input fails a round trip";
         });
         if (!damage.empty()) return violation(damage);
     }

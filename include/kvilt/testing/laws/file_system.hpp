@@ -335,7 +335,7 @@ inline std::string check_file_system(FileSystem& files, const std::string& direc
                                      "the directory must be empty after all files are removed");
     } catch (const detail::file_system::Violation& found) {
         return violation(found.law);
-    } catch (const std::bad_expected_access<Error>& refused) {
+    } catch (const Exception& refused) {
         return violation("a call fails unexpectedly: " + refused.error().message());
     }
     return {};

@@ -87,7 +87,7 @@ std::string check_log(const Environment& environment, const std::string& directo
                 return violation;
             highest = harness.log().next_number() - 1; // recovery may reuse a segment number that no file ever had
             if (sealed && harness.scan.bytes_cut > 0) return harness.says("recovery truncated a sealed log");
-            if (auto checked = harness.log().verify(); !checked)
+            if (auto checked = harness.log().verify(); !checked.ok())
                 return harness.says("verify fails: " + checked.error().message());
         }
     }

@@ -233,15 +233,15 @@ private:
                 return;
         if (state_.is_retired(node) || node.has_disk_errors()) return;
         const auto flipped = node.flip(state_.random);
-        state_.require_success(flipped ? Result<void>{} : std::unexpected(flipped.error()), "flipping a bit");
-        if (!flipped || !*flipped) return;
+        state_.require_success(flipped.ok() ? Result<void>{} : std::unexpected(flipped.error()), "flipping a bit");
+        if (!flipped.ok() || !*flipped) return;
         ++state_.counts.bit_flips;
         state_.network.links().crash(node.self());
         node.crash(CrashChoice::everything());
         restart(node);
         if (!node.is_serving()) return;
         const auto verified = node.member().engine().verify();
-        if (verified) return;
+        if (verified.ok()) return;
         ++state_.counts.damages;
         replace(node);
     }

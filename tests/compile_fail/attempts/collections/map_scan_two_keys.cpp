@@ -1,4 +1,4 @@
-// expect: call query().range(first, end)
+// expect: call query().between(low, high)
 #include <kvilt/kvilt.hpp>
 
 #include "../types.hpp"

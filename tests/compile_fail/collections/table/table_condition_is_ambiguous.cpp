@@ -10,4 +10,4 @@ struct Issue {
 using Issues = kvilt::Table<Issue, kvilt::PrimaryKey<&Issue::id>, kvilt::Index<&Issue::project, &Issue::labels>,
                             kvilt::Index<&Issue::project>, kvilt::Store<>>;
 
-auto refused(const Issues& issues) { return issues.by<&Issue::project>(1).below(2); }
+auto refused(const Issues& issues) { return issues.by<&Issue::project>(1).less_than(2); }

@@ -8,4 +8,4 @@ struct Order {
 };
 using Orders = kvilt::Table<Order, kvilt::PrimaryKey<&Order::user, &Order::id>, kvilt::Store<>>;
 
-auto refused(const Orders& orders) { return orders.query(1, 2).from(3); }
+auto refused(const Orders& orders) { return orders.query(1, 2).at_least(3); }

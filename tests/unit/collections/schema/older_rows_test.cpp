@@ -99,7 +99,7 @@ detail::collections::StoredEntry entry_of(S& store) {
 
 template <class T>
 std::string message_of(const Result<T>& result) {
-    return result ? "no error" : result.error().message();
+    return result.ok() ? "no error" : result.error().message();
 }
 
 } // namespace
@@ -307,7 +307,7 @@ TEST_CASE_ON(every_store, "a table holds rows of several schema versions") {
     auto orders = Orders::open(store, "orders").value();
     CHECK(orders.update("ann", 1, [](RatedOrder& order) { order.stars = 5; }).value());
     std::int64_t cents = 0;
-    for (const RatedOrder& order : orders.query("ann").from(1)) cents += order.cents + order.stars.value_or(0);
+    for (const RatedOrder& order : orders.query("ann").at_least(1)) cents += order.cents + order.stars.value_or(0);
     for (const RatedOrder& order : orders.scan().reverse()) cents += order.cents;
     CHECK(cents == 1205);
     CHECK(orders.get("ann", 3).value()->cents == 300);

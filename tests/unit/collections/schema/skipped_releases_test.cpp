@@ -6,7 +6,7 @@
 #include "edited_types.hpp"
 #include "histories.hpp"
 
-namespace histories {
+using namespace histories;
 
 using kvilt::testing::MemoryWorld;
 using Numbers = Map<int, int>;
@@ -39,7 +39,7 @@ inline std::string check_paths(databases::Site& site, const std::vector<Release>
 
 template <class T>
 bool is_refused(const Result<T>& result, std::string_view advice) {
-    if (result.has_value()) return false;
+    if (result.ok()) return false;
     if (!result.error().subject.contains(advice)) MESSAGE(result.error().message());
     return result.error() == Errc::incompatible && result.error().subject.contains(advice);
 }
@@ -186,5 +186,3 @@ TEST_CASE_ON(every_store, "a release that would lock out only older stores is re
         CHECK(Keyed<Cents>::open(db, "t", migration<1>(dropped("cents")), dropped_index({"name"})));
     }
 }
-
-} // namespace histories

@@ -112,7 +112,7 @@ TEST_CASE_ON(every_store, "an older program preserves unknown fields and indexes
     older.put({1, "put", 2}).value();
     CHECK(older.update(2, [](User& user) { user.cents = 2; }).value());
     transact(store, [&](auto& t) { t.in(older).put({3, "transaction", 2}); }).value();
-    older.erase(older.query().from(4)).value();
+    older.erase(older.query().at_least(4)).value();
     CHECK(older.put_if_absent({5, "new", 2}).value());
     CHECK(newer.by<&NotedUser::note, &NotedUser::cents>("call back", 2).count().value() == 3);
     CHECK(newer.get(1).value()->name == "put");

@@ -78,7 +78,7 @@ TEST_CASE_TEMPLATE("a copy into a ring replaces what a node held when it went do
     LiveCopy(from, to).catch_up().value();
     to.cluster().stop(NodeId{0}).value();
     for (int n = 0; n < 20; ++n) names.put(n, "new", {.expires_in = 1h}).value();
-    names.erase(names.query().below(5)).value();
+    names.erase(names.query().less_than(5)).value();
     LiveCopy(from, to).finish().value();
     to.cluster().start(NodeId{0}).value();
     to.cluster().repair().value();

@@ -227,7 +227,7 @@ TEST_CASE("a failover between two replicas loses no schema") {
     map_names(store).value();
     stop_and_start(store, {}, {leader});
     auto users = Map<int, Release3>::open(store, "users").value();
-    for (int n = 0; n < 10; ++n) CHECK(users.get(n).has_value());
+    for (int n = 0; n < 10; ++n) CHECK(users.get(n).ok());
     users.put(0, {"eve", 20, 1}).value();
 }
 

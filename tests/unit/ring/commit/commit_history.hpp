@@ -53,7 +53,7 @@ public:
             require(admin().differences().value() == 0, "the replicas differ after a repair");
         } catch (const Violation& violation) {
             return violation.what;
-        } catch (const std::bad_expected_access<Error>& failed) {
+        } catch (const Exception& failed) {
             return "unexpected error: " + failed.error().message();
         }
         return {};
@@ -101,7 +101,7 @@ private:
     // Any request may fail during a fault, but never with an error that speaks of damaged data.
     template <class T>
     bool succeeded(const T& result) {
-        if (result.has_value()) return true;
+        if (result.ok()) return true;
         require(result.error() != Errc::corruption && result.error() != Errc::invalid_argument &&
                     result.error() != Errc::exists,
                 result.error().message());
@@ -121,7 +121,7 @@ private:
         if (!read.id) return add(rows.query(branch).page());
         const auto row = rows.get(branch, *read.id);
         if (succeeded(row) && *row) read.seen.emplace(*read.id, **row);
-        return row.has_value();
+        return row.ok();
     }
 
     void act() {
@@ -179,7 +179,7 @@ private:
             row = next_row(id);
             trace.write(id, row);
         });
-        note_outcome(trace, updated.has_value() ? Result<void>() : std::unexpected(updated.error()), false);
+        note_outcome(trace, updated.ok() ? Result<void>() : std::unexpected(updated.error()), false);
     }
 
     void put(int id) {
@@ -212,7 +212,7 @@ private:
         }
         const auto unique = rows.template by<&Row::branch, &Row::version>(branch).count();
         if (is_read && succeeded(unique)) require(*unique == all.seen.size(), "the unique index differs from the rows");
-        require(!must_succeed || (is_read && unique.has_value()), "the healed ring cannot be read");
+        require(!must_succeed || (is_read && unique.ok()), "the healed ring cannot be read");
     }
 
     // ---- faults

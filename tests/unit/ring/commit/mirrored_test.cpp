@@ -375,7 +375,7 @@ TEST_CASE("threads transfer money on real disks while nodes crash, and every sna
                              return sum;
                          },
                          {.sync = n % 50 == 0});
-            ++((total.has_value() ? *total == 400 : is_tolerated(total.error())) ? transfers : violations);
+            ++((total.ok() ? *total == 400 : is_tolerated(total.error())) ? transfers : violations);
         }
     };
     std::vector<std::jthread> threads;

@@ -48,7 +48,7 @@ struct Fixture {
 };
 
 bool spans(const auto& result) {
-    return !result.has_value() && result.error() == Errc::invalid_argument &&
+    return !result.ok() && result.error() == Errc::invalid_argument &&
            result.error().message().contains("more than one partition key");
 }
 

@@ -59,10 +59,10 @@ public:
     std::string problem() override {
         if (const auto problems = store_.cluster().health(); !problems.empty()) return problems[0].text;
         const auto differences = store_.cluster().differences();
-        if (!differences.has_value()) return differences.error().message();
+        if (!differences.ok()) return differences.error().message();
         if (*differences != 0) return "health() is empty, but " + std::to_string(*differences) + " keys differ";
         const auto verified = store_.verify();
-        return verified.has_value() ? "" : verified.error().message();
+        return verified.ok() ? "" : verified.error().message();
     }
 
 private:

@@ -35,7 +35,7 @@ public:
     Outcome run() {
         try {
             play();
-        } catch (const std::bad_expected_access<Error>& failed) {
+        } catch (const Exception& failed) {
             outcome_.violations.push_back(phase_ + ": " + failed.error().message());
         }
         for (const CheckingClient& client : clients_) outcome_.add(client.outcome());

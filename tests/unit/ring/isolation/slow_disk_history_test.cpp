@@ -48,7 +48,7 @@ private:
             if (const auto written = store_.put(name, std::to_string(number)); !written)
                 outcome =
                     written.error() == Errc::unavailable ? Operation::Outcome::failed : Operation::Outcome::unknown;
-        } else if (const auto read = store_.get(name); read.has_value()) {
+        } else if (const auto read = store_.get(name); read.ok()) {
             seen = *read ? std::stoull(**read) : sim::detail::no_value;
         } else {
             outcome = Operation::Outcome::failed;

@@ -134,7 +134,7 @@ TEST_CASE("a request without a quorum times out and says whether it may have had
     store.flush().value();
     world.hang([](const Call& call) { return call.kind == CallKind::read && !is_on(call, 0); });
     const auto read = store.get(key(0));
-    CHECK((!read.has_value() && read.error() == Errc::unavailable));
+    CHECK((!read.ok() && read.error() == Errc::unavailable));
     world.heal();
 }
 
@@ -342,7 +342,7 @@ TEST_CASE("a read of an expired value fails over if the leader cannot write its 
     std::this_thread::sleep_for(std::chrono::milliseconds(300)); // lets the ring finish its own writes
     world.hang_even_writes(store.cluster().owners("key").front().number);
     const auto read = store.get("key");
-    CHECK((read.has_value() && read.value() == std::nullopt));
+    CHECK((read.ok() && read.value() == std::nullopt));
     world.heal();
 }
 

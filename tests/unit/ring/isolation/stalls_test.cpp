@@ -25,7 +25,7 @@ TEST_CASE_TEMPLATE("unsynced writes succeed while every call to one disk hangs",
     }
     CHECK(store.sync().has_value());
     CHECK(store.compact().has_value());
-    CHECK(!store.verify().has_value());
+    CHECK(!store.verify().ok());
     (void)store.stats();
     CHECK(store.cluster().nodes().size() == 3);
     CHECK(!store.cluster().health().empty());
@@ -94,7 +94,7 @@ TEST_CASE("sync() needs a write quorum, and a node that has each write") {
     SUBCASE("nodes go down one by one") {
         store.cluster().faults().crash(NodeId{0}).value();
         CHECK(store.sync().has_value());
-        CHECK(!store.verify().has_value());
+        CHECK(!store.verify().ok());
         store.put("key", "unsynced").value();
         store.cluster().faults().crash(NodeId{1}).value();
         CHECK(!store.sync().has_value());

@@ -84,8 +84,8 @@ private:
     void read(int k, NodeId via) {
         const auto ticket = recorder_.begin(key(k), {}, ++now_);
         const auto found = store_.via(via).get(key(k));
-        if (found.has_value()) ticket->value = *found ? std::stoull(**found) : sim::detail::no_value;
-        finish_operation(ticket, found.has_value() ? Errc{} : Errc::unavailable);
+        if (found.ok()) ticket->value = *found ? std::stoull(**found) : sim::detail::no_value;
+        finish_operation(ticket, found.ok() ? Errc{} : Errc::unavailable);
     }
 
     void finish_operation(const sim::detail::Recorder::Ticket& ticket, Errc code) {

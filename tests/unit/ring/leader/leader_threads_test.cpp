@@ -37,7 +37,7 @@ TEST_CASE("no acknowledged write is lost when threads read and write during lead
                 if (written) last[at][mine] = n;
                 sure[at][mine] = written || (written.error() == Errc::unavailable && sure[at][mine]);
                 if (written)
-                    if (const auto found = store.get(mine); found.has_value() && *found != std::to_string(n))
+                    if (const auto found = store.get(mine); found.ok() && *found != std::to_string(n))
                         sure[at]["lost"] = true;
             }
             running.fetch_sub(1);

@@ -129,7 +129,7 @@ TEST_CASE_TEMPLATE("a ring heals if a join runs into bad bits on two disks", S, 
     REQUIRE_FALSE(joined.has_value());
     CHECK_FALSE(joined.error().message().contains("salvage")); // the ring repairs itself
     ring.check_heals();
-    CHECK(ring.store->verify().has_value());
+    CHECK(ring.store->verify().ok());
 }
 
 } // namespace bad_disk_during_move

@@ -15,7 +15,7 @@ constexpr int keys = 100;
 std::string wrong(Slotted& store) {
     for (int n = 0; n < keys; ++n) {
         const auto read = store.get(key(n));
-        if (!read.has_value()) return key(n) + ": " + read.error().message();
+        if (!read.ok()) return key(n) + ": " + read.error().message();
         if (*read != value(n)) return key(n) + " has " + read->value_or("no value");
     }
     return {};

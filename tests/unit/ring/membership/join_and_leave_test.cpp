@@ -244,7 +244,7 @@ void check_threads_during_changes(const typename Store::Options& options) {
                 for (int n = thread; n < threads * keys && failure.empty(); n += threads) {
                     if (const auto put = store.put(key(n), value(round)); !put) failure = put.error().message();
                     const auto read = store.get(key(n));
-                    if (!read.has_value())
+                    if (!read.ok())
                         failure = read.error().message();
                     else if (*read != value(round))
                         failure = key(n) + " has " + read->value_or("no value") + " after " + value(round);
@@ -297,8 +297,7 @@ TEST_CASE("threads that need the same lagging follower do not interrupt one anot
     std::vector<std::thread> clients;
     for (int thread = 0; thread < 4; ++thread)
         clients.emplace_back([&, thread] {
-            for (int n = thread; n < 80; n += 4)
-                failed += !store.put(key(n), value(n)) || !store.get(key(n)).has_value();
+            for (int n = thread; n < 80; n += 4) failed += !store.put(key(n), value(n)) || !store.get(key(n)).ok();
         });
     for (std::thread& client : clients) client.join();
     world->on_call({});

@@ -48,7 +48,7 @@ int absent(Store& store, int count) {
     int absent = 0;
     for (int n = 0; n < count; ++n) {
         const auto read = store.get(key(n));
-        absent += read.has_value() && !*read;
+        absent += read.ok() && !*read;
     }
     return absent;
 }

@@ -80,7 +80,7 @@ TEST_CASE("a node with full memory accepts erases and restarts without trusting 
     node.restart();
     CHECK(node.dirty_shards() == 0); // the digests were saved
     int written = 0;
-    for (Result<bool> done = true; done; ++written) done = node.write("key " + std::to_string(written), "value");
+    for (Result<bool> done = true; done.ok(); ++written) done = node.write("key " + std::to_string(written), "value");
     CHECK(written > 100);
     CHECK(node.write("one more", "value").error() == Errc::full);
     node.restart();

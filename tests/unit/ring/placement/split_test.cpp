@@ -137,9 +137,9 @@ private:
         else if (whole)
             take(orders_->scan());
         else if (reverse)
-            take(orders_->query(user).from(5).below(25).reverse());
+            take(orders_->query(user).at_least(5).less_than(25).reverse());
         else
-            take(orders_->query(user).from(5).below(25));
+            take(orders_->query(user).at_least(5).less_than(25));
         REQUIRE(found == expected);
     }
 

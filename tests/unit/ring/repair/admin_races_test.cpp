@@ -38,7 +38,7 @@ struct Race {
         (void)store.cluster().start(victim); // a damaged node is left to maintenance
         for (int round = 0; round < 3; ++round) maintain(1h);
         CHECK(store.cluster().health().empty());
-        CHECK(store.verify().has_value());
+        CHECK(store.verify().ok());
         for (int n = 0; n < 20; ++n) CHECK(store.get(key(n)).value() == value(n));
     }
 

@@ -72,7 +72,7 @@ struct DamagedRing {
 
     std::uint64_t maintain() {
         std::uint64_t cells = 0;
-        if (const auto verified = store->verify(); !verified.has_value())
+        if (const auto verified = store->verify(); !verified.ok())
             CHECK_FALSE((verified.error().message() + problems()).contains("salvage")); // it cannot read a ring
         for (int round = 0; round < 4; ++round) {
             world->clock().advance(1min);
@@ -87,7 +87,7 @@ struct DamagedRing {
     }
     void check_healed() {
         REQUIRE(problems() == "");
-        CHECK(store->verify().has_value());
+        CHECK(store->verify().ok());
         CHECK(store->cluster().differences().value() == 0);
         for (int n = 0; n < keys; ++n)
             REQUIRE(store->get(key(n)).value().value_or("") == (n % 3 == 0 ? "" : current(n)));
@@ -136,7 +136,7 @@ TEST_CASE("a request that needs a node waits for the end of its repair") {
     world.hang([](const Call& call) {
         return call.kind == CallKind::write && call.path.contains(detail::ring::StagedFiles::subdirectory);
     });
-    CHECK(!store.verify().has_value());
+    CHECK(!store.verify().ok());
     REQUIRE(eventually([&] { return world.stuck_calls() > 0; }));
     const std::jthread healer([&] {
         std::this_thread::sleep_for(100ms);
@@ -161,13 +161,13 @@ TEST_CASE_TEMPLATE("a key without an intact copy stays unreadable, and no node i
     DamagedRing<Store> ring;
     for (int node = 0; node < 3; ++node) ring.damage_value(node, 100);
     ring.open();
-    CHECK(!ring.store->verify().has_value());
+    CHECK(!ring.store->verify().ok());
     CHECK(ring.problems().contains("node 2 has encountered corrupt data"));
     ring.maintain();
     CHECK(ring.problems().contains("have no intact replica"));
     CHECK(ring.store->cluster().rebuild(NodeId{0}).error() == Errc::unavailable);
     for (const NodeStatus& node : ring.store->cluster().nodes()) CHECK(node.is_up);
-    CHECK(!ring.store->get(key(100)).has_value());
+    CHECK(!ring.store->get(key(100)).ok());
     ring.store->cluster().rebuild({NodeId{0}, NodeId{1}, NodeId{2}}).value();
     CHECK(ring.store->get(key(100)).value() == std::nullopt);
     CHECK(ring.store->get(key(10)).value() == ring.current(10));
@@ -194,7 +194,7 @@ TEST_CASE("a replica that has missed a write does not replace its damaged copies
             ring.open();
             ring.maintain();
             CHECK(ring.problems().contains("no intact replica that is known to be current"));
-            CHECK(!ring.store->get(key(100)).has_value());
+            CHECK(!ring.store->get(key(100)).ok());
             CHECK(ring.store->cluster().rebuild(NodeId{0}).value().shards_short != 0);
         }
 }
@@ -207,7 +207,7 @@ TEST_CASE("a node that was rebuilt from damaged replicas does not vouch for the 
     ring.store->cluster().rebuild(NodeId{0}).value();
     ring.maintain();
     CHECK(ring.problems().contains("no intact replica"));
-    CHECK(!ring.store->get(key(100)).has_value());
+    CHECK(!ring.store->get(key(100)).ok());
 }
 
 TEST_CASE_TEMPLATE("an old copy of a node brings no purged key back", Store, Careful, Leaders) {

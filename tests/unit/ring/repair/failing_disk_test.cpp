@@ -388,7 +388,7 @@ TEST_CASE("repair() rebuilds a node whose files are damaged but not while anothe
         REQUIRE(!refused);
         CHECK(refused.error().message().contains("node 3 is also lost"));
         cluster.rebuild(NodeId{3}).value(); // first repairs the node from which it must copy
-        CHECK(store.verify().has_value());
+        CHECK(store.verify().ok());
         CHECK(cluster.repair().value().rebuilt == 0);
     }
     check_all(store);

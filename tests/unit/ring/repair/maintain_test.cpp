@@ -91,7 +91,7 @@ private:
     // Returns whether enough replicas have answered.
     bool read(std::uint64_t number) {
         const auto found = store_->get(key(static_cast<int>(number)));
-        if (!found.has_value()) return false;
+        if (!found.ok()) return false;
         const std::set<std::string>& possible = possible_.try_emplace(number, std::set<std::string>{""}).first->second;
         CAPTURE(number);
         CAPTURE(found->value_or(""));
@@ -132,7 +132,7 @@ private:
             store_->cluster().faults().cut(NodeId{node}, NodeId{(node + 1) % nodes});
         } else if (chance < 96) {
             store_->cluster().faults().heal_all();
-        } else if (problems(*store_) == "" && store_->verify().has_value()) {
+        } else if (problems(*store_) == "" && store_->verify().ok()) {
             if (chance % 2 == 0 && flip_bits(node)) return;
             store_->cluster().faults().crash(NodeId{node}).value();
             ring::lose_disk(*world_, "ring/node-" + std::to_string(node));

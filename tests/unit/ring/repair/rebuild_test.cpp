@@ -22,7 +22,7 @@ int found(const Store& store, int count, ConsistencyLevel level = ConsistencyLev
     int found = 0;
     for (int n = 0; n < count; ++n) {
         const auto read = store.get(key(n), {.level = level});
-        found += read.has_value() && *read == value(n);
+        found += read.ok() && *read == value(n);
     }
     return found;
 }

@@ -139,7 +139,7 @@ TEST_CASE("repairs are retried after a fence that has reached only one node") {
     }
     SUBCASE("anti-entropy") {
         fence_last_node();
-        CHECK(cluster.differences().has_value());
+        CHECK(cluster.differences().ok());
     }
     SUBCASE("a membership change") {
         fence_last_node();

@@ -19,7 +19,7 @@ std::size_t call_all(MemoryWorld& world, std::vector<CallKind>& failed) {
     FileSystem& files = world.files();
     std::size_t failures = 0;
     const auto note = [&](const auto& outcome, CallKind kind) {
-        if (outcome) return;
+        if (outcome.ok()) return;
         ++failures;
         failed.push_back(kind);
         CHECK(outcome.error().os_code == EIO);

@@ -356,7 +356,7 @@ TEST_CASE("copies of a world are independent and files left open in the old worl
     CHECK(seen(*world, "db/f") == "=2");
     world.reset();
     mapping->data()[0] = '5';
-    CHECK(file->read_at(0, mapping->data(), 0));
+    CHECK(file->read_at(0, mapping->data(), 0).ok());
     file->sync().value();
     CHECK(seen(*next, "db/f") == "=4");
     mapping.reset();

@@ -45,7 +45,7 @@ KVILT_DECL void Catalogue::protect(const StoredEntry& stored) const {
 
 KVILT_DECL void Catalogue::protect_key(const std::string& key) const {
     const Result<Value> value = calls_.read(backend_, key);
-    if (!value) return;
+    if (!value.ok()) return;
     if (key.starts_with(sequence_key_prefix)) {
         if (*value) in_use_->copy().reserve(key, **value);
     } else if (!*value || !key.starts_with(entry_key_prefix)) { // find() records an entry, with its generation
@@ -236,7 +236,7 @@ KVILT_DECL Result<void> Catalogue::check_not_replica() const {
 
 KVILT_DECL bool Catalogue::is_read_only() const {
     const Result<bool> swapped = calls_.swap(backend_, map_catalogue_key, "?", "?"); // no root has this value
-    return !swapped && swapped.error() == Errc::read_only;
+    return !swapped.ok() && swapped.error() == Errc::read_only;
 }
 
 inline void merge_into(std::vector<std::string>& names, const std::vector<std::string>& other) {

@@ -51,7 +51,7 @@ KVILT_DECL std::uint64_t CatalogueCopy::reserve(Bytes key, Bytes id) {
 KVILT_DECL void CatalogueCopy::save() {
     const std::lock_guard lock(mutex_);
     const detail::CallGate::Pass pass(gate_);
-    if (pass && !pending_.empty() && (append() == true || rewrite())) pending_.clear();
+    if (pass && !pending_.empty() && (append().value_or(false) || rewrite())) pending_.clear();
 }
 
 KVILT_DECL detail::LeanVector<std::pair<Bytes, Bytes>> CatalogueCopy::decode(Bytes file) {
@@ -109,7 +109,7 @@ KVILT_DECL Result<bool> CatalogueCopy::append() {
     constexpr std::uint64_t slack_bytes = 64 << 10;
     if (file_bytes_ == 0 || file_bytes_ > 2 * live_bytes_ + slack_bytes) return false;
     KVILT_TRY_ASSIGN(file, files_->open(path_, OpenMode::write));
-    if (file->has_other_links() || file->size() != file_bytes_) return false;
+    if (file->has_other_links() || !detail::yields(file->size(), file_bytes_)) return false;
     KVILT_TRY(file->write_at(file_bytes_, pending_));
     file_bytes_ += pending_.size();
     return true;

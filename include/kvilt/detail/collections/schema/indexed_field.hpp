@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/collections/schema/key_fields.hpp>
+#include <kvilt/detail/core/callbacks/return_types.hpp>
 
 #include <concepts>
 #include <cstddef>
@@ -54,7 +55,16 @@ struct KeyName {
 };
 
 template <class Returned, class Row>
-Returned returned_by(Returned (*)(Row));
+struct ResultOfKeyFunction {
+    using IsNoCoroutine = decltype(detail::refuse_coroutine<Returned>());
+    static_assert(std::is_reference_v<Row> || !may_dangle<Returned>,
+                  "kvilt: this computed key refers to a copy of the row that is destroyed when the function returns. "
+                  "Take the row by const reference.");
+    using type = Returned;
+};
+
+template <class Returned, class Row>
+typename ResultOfKeyFunction<Returned, Row>::type returned_by(Returned (*)(Row));
 template <class Returned, class Row>
 Returned returned_by(Returned (Row::*)() const);
 template <class Lambda>

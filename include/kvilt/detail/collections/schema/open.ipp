@@ -67,8 +67,8 @@ public:
             for (const Opener& one : all) KVILT_TRY(one.check_users(all));
             if (const RowWork* const work = ordered_work(all)) KVILT_TRY(work->check_order(all));
             const Result<bool> done = advance_all(all);
-            if (done == false) continue;
-            if (done) return {};
+            if (!done.value_or(true)) continue;
+            if (done.ok()) return {};
             for (Opener& one : all)
                 if (!one.load() || !one.opens_despite(done.error())) return std::unexpected(done.error());
             return {};
@@ -95,7 +95,7 @@ private:
     }
 
     // Whether the program only attaches to the collection, and so need not be able to upgrade older stores.
-    bool is_guest() const { return !creates_ || catalogue_.is_replica() == true || catalogue_.is_read_only(); }
+    bool is_guest() const { return !creates_ || catalogue_.is_replica().value_or(false) || catalogue_.is_read_only(); }
 
     bool exists() const noexcept { return !stored_.entry.kind.empty(); }
     bool must_build() const noexcept { return migrates_ || !has_indexes_; }
@@ -167,7 +167,7 @@ private:
     // entry proves nothing while others write, and an unreadable row is left for the read that needs it.
     Result<void> check_computed_entries() const {
         if (work_.find_stale_index == nullptr || !exists() || program_->is_shared || history_->has_earlier_stages() ||
-            catalogue_.in_use()->count(stored_.entry.number) != 1 || catalogue_.is_replica() != false)
+            catalogue_.in_use()->count(stored_.entry.number) != 1 || catalogue_.is_replica().value_or(true))
             return {};
         const auto table = Definition::of(catalogue_, stored_, history_, nullptr);
         const CatalogueIndex* const stale = work_.find_stale_index(work_, *table, *program_).value_or(nullptr);
@@ -189,7 +189,7 @@ private:
         if (!history) return named(history.error());
         drops_indexes_ = discard_dropped_indexes(entry, *target, *program_);
         if (const auto unique = check_unique_indexes(entry, *target, *program_);
-            !unique && catalogue_.is_replica() != true && !catalogue_.is_read_only())
+            !unique && !catalogue_.is_replica().value_or(false) && !catalogue_.is_read_only())
             return named(unique.error());
         history_ = std::move(*history);
         return target;
@@ -377,9 +377,10 @@ private:
         CatalogueEntry entry = stored_.entry;
         entry.cancel_upgrade();
         Result<bool> replaced = catalogue_.replace(stored_, entry);
-        if (!replaced && replaced.error() == Errc::full && make_room(entry.garbage))
+        if (!replaced.ok() && replaced.error() == Errc::full && make_room(entry.garbage))
             replaced = catalogue_.replace(stored_, entry);
-        if (replaced == true && work_.erase != nullptr) static_cast<void>(erase_garbage(catalogue_, stored_, work_));
+        if (replaced.value_or(false) && work_.erase != nullptr)
+            static_cast<void>(erase_garbage(catalogue_, stored_, work_));
         return replaced;
     }
 

@@ -131,8 +131,8 @@ private:
         }
         const Result<bool> committed = commit(std::move(batch), std::move(expected), rows[count - 1].key + '\0');
         if (!size_.adapt(count, committed)) KVILT_TRY(committed);
-        is_contended_ |= committed != true;
-        return committed == true ? count : 0;
+        is_contended_ |= !committed.value_or(false);
+        return committed.value_or(false) ? count : 0;
     }
 
     // Computes the puts of as many rows as fit into a commit, and into a tenth of the lease.

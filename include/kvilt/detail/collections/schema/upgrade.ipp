@@ -475,7 +475,7 @@ private:
         delete std::exchange(transaction_, nullptr); // its snapshot would keep the erased keys
         bool is_current = true;
         for (Member& member : members_)
-            if (member.has_begun && member.opener.abandon() == false) is_current = false;
+            if (member.has_begun && !member.opener.abandon().value_or(true)) is_current = false;
         return is_current;
     }
 

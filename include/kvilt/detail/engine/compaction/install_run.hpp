@@ -152,7 +152,7 @@ private:
         constexpr std::size_t runs_max = 16;
         auto& maintainer = engine_.maintenance().maintainer();
         KVILT_TRY_BLOCK {
-            for (Result<bool> more = true; more && *more;) {
+            for (Result<bool> more = true; more.ok() && *more;) {
                 const detail::MutexLock maintaining(state_.maintainer); // writers can flush between slices
                 if (MaintenanceScheduler<P>::has_worker && maintainer.current().runs() <= runs_max) break;
                 more = maintainer.compact_slice(Maintainer<P>::slice_bytes);

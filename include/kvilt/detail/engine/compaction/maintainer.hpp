@@ -55,8 +55,9 @@ public:
         auto flush = std::move(flush_); // on an error or exception, the job is destroyed and deletes its files
         auto done = flush->step(bytes);
         if constexpr (P::keeps_history)
-            if (!done && done.error() == Errc::full && state_.log->drop_history()) return false; // freed some space
-        if (!done) return state_.health.note_if_damage(std::move(done).error());
+            if (!done.ok() && done.error() == Errc::full && state_.log->drop_history())
+                return false; // freed some space
+        if (!done.ok()) return state_.health.note_if_damage(std::move(done).error());
         if (!*done) {
             flush_ = std::move(flush);
             return false;
@@ -103,7 +104,7 @@ public:
         [[maybe_unused]] TaskTimer<P> timer(state_, BackgroundTask::compaction);
         auto job = std::move(job_); // as in flush_slice
         auto done = job->step(bytes);
-        if (!done) return compaction_failed(std::move(done).error());
+        if (!done.ok()) return compaction_failed(std::move(done).error());
         if (!*done) {
             auto finished = job->take_finished();
             if (!finished) return compaction_failed(std::move(finished).error());
@@ -151,7 +152,7 @@ public:
             const TableFile& file = files[at];
             if (file.key_last < range.from || !range.before_end(file.key_first)) continue;
             auto needed = state_.tables->has_garbage(file.number, range, state_.snapshots.list(), erased);
-            if (!needed) return compaction_failed(std::move(needed).error());
+            if (!needed.ok()) return compaction_failed(std::move(needed).error());
             if (*needed) KVILT_TRY(purge(file.number, erased));
             KVILT_TRY(flush_all());
         }

@@ -456,9 +456,9 @@ private:
     }
 
     void record_result(const Result<bool>& result) {
-        if constexpr (Monitored<P>) state_.monitor.note_background(state_, result ? nullptr : &result.error());
+        if constexpr (Monitored<P>) state_.monitor.note_background(state_, result.ok() ? nullptr : &result.error());
         const detail::MutexLock lock(error_mutex_);
-        if (result)
+        if (result.ok())
             last_error_.reset();
         else
             last_error_ = result.error();
@@ -493,7 +493,7 @@ private:
     [[KVILT_COLD, KVILT_NOINLINE]] void work_without_worker() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         if (State<P>::must_not_wait()) return;
         [[maybe_unused]] const Stall<P> stall(state_, StallCause::maintenance);
-        if (const auto more = slice(slice_for_debt()); !more) record_result(more);
+        if (const auto more = slice(slice_for_debt()); !more.ok()) record_result(more);
         if constexpr (P::durable) state_.log->remove_freed();
     }
 
@@ -515,11 +515,11 @@ private:
             record_result(more);
             report_events();
             if constexpr (P::tables)
-                if (!more) { // retry at the next wake(), but not every second
+                if (!more.ok()) { // retry at the next wake(), but not every second
                     const detail::MutexLock lock(state_.maintainer);
                     set_ticking(false);
                 }
-            if (!more || (!*more && !run_idle_work(calls_before))) return;
+            if (!more.ok() || (!*more && !run_idle_work(calls_before))) return;
         }
     }
 
@@ -541,13 +541,13 @@ private:
                 maintainer_.try_release_spare_segments();
                 if (compact_if_writes_paused()) return true;
             }
-            for (Result<bool> more = true; more && *more;) {
+            for (Result<bool> more = true; more.ok() && *more;) {
                 while (state_.maintainer.has_waiters()) detail::os::yield();
                 if (stopping_.load() || wake_calls_.load() != calls_before) return false;
                 if (owed_bytes_.load(std::memory_order_relaxed) != owed_before) return false;
                 const detail::MutexLock lock(state_.maintainer);
                 more = maintainer_.check_ahead(check_slice_bytes);
-                if (!more) record_result(more);
+                if (!more.ok()) record_result(more);
             }
             state_.epochs.collect(); // free replaced data that readers were still using when the last jobs finished
             const detail::MutexLock lock(state_.maintainer);
@@ -573,7 +573,7 @@ private:
         if (std::exchange(last_written_, written) != written || !was_ticking) last_write_time_ = now;
         if (now - last_write_time_ < idle_after) return false;
         const auto started = maintainer_.compact_for_space(true);
-        if (!started) record_result(started);
+        if (!started.ok()) record_result(started);
         return started.value_or(false);
     }
 

@@ -405,7 +405,7 @@ private:
         if (cursor_.offset == cursor_.frame_end) verified_from_ = cursor_.offset;
         auto end =
             state_.log->verify_frames({cursor_.number, verified_from_}, cursor_.offset + std::min(bytes, bytes_max));
-        if (!end) return state_.health.note_if_damage(std::move(end).error());
+        if (!end.ok()) return state_.health.note_if_damage(std::move(end).error());
         return end;
     }
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/result.hpp>
+#include <kvilt/detail/core/callbacks/return_types.hpp>
 #include <kvilt/detail/core/event_hook.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/process/call_scope.hpp>
@@ -30,7 +31,10 @@ public:
     using Timer = typename CallSampler<Threads>::Timer;
     using Mutex = typename Threads::Mutex;
 
-    explicit Monitor(Hook hook) : hook_(std::move(hook)) {}
+    explicit Monitor(Hook hook) : hook_(std::move(hook)) {
+        if constexpr (std::invocable<Hook&, const Event&>)
+            detail::refuse_coroutine<std::invoke_result_t<Hook&, const Event&>>();
+    }
 
     // Sets the clock of an on-disk store. Must be called before anything is measured.
     void use(const Clock* clock) noexcept { clock_ = clock; }

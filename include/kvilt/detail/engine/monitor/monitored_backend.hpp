@@ -242,7 +242,7 @@ public:
     // Counts the error in `result`, if any, and returns `result` unchanged.
     template <class T>
     Result<T> reported(Result<T> result) const {
-        if (!result) report(&result.error());
+        if (!result.ok()) report(&result.error());
         return result;
     }
 
@@ -252,8 +252,8 @@ public:
         typename Monitor::Timer timer(monitor().sampler(), call);
         auto result = act();
         const bool waited = timer.finish();
-        if (waited || !result) [[unlikely]]
-            report(result ? nullptr : &result.error());
+        if (waited || !result.ok()) [[unlikely]]
+            report(result.ok() ? nullptr : &result.error());
         return result;
     }
 

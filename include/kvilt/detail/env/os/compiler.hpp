@@ -107,10 +107,12 @@
 #define KVILT_NO_THREAD_SANITIZER gnu::no_sanitize_thread
 #endif
 
-#if defined(__clang__) // see thread_annotations.hpp
+#if defined(__clang__)                                // see thread_annotations.hpp
+#define KVILT_LIFETIME_BOUND [[clang::lifetimebound]] // the result refers to the object
 #define KVILT_THREAD_ANALYSIS
 #define KVILT_THREAD_ANNOTATION(x) __attribute__((x))
 #else
+#define KVILT_LIFETIME_BOUND
 #define KVILT_THREAD_ANNOTATION(x)
 #endif
 

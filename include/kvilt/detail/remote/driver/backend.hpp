@@ -265,7 +265,7 @@ private:
         }
         for (;;) {
             Result<bool> committed = send(guards, checked, writes, nullptr);
-            if (!committed || *committed) return committed;
+            if (!committed.ok() || *committed) return committed;
             KVILT_TRY_ASSIGN(entries, read_rejected(keys, checked));
             if (!matches(condition, entries, writes)) return false;
             for (KeyGuard& guard : guards.keys) {
@@ -325,7 +325,7 @@ public:
         if (read_until <= now) return false;
         Result<bool> committed =
             backend_.send(guards_of(reads), batch, writes, at_.shared != nullptr ? &at_.shared->snapshot : nullptr);
-        if (committed == false) KVILT_TRY(backend_.read_rejected({}, batch));
+        if (!committed.value_or(true)) KVILT_TRY(backend_.read_rejected({}, batch));
         return committed;
     }
 

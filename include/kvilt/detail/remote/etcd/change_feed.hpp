@@ -116,8 +116,8 @@ private:
         Result<bool> is_shown = true;
         const auto add = [&](const KeyValue& one) {
             is_shown = keys_->shows(one);
-            if (is_shown == true) digest += hash_of(one);
-            return is_shown ? Visit::more : Visit::stop;
+            if (is_shown.value_or(false)) digest += hash_of(one);
+            return is_shown.ok() ? Visit::more : Visit::stop;
         };
         KVILT_TRY(keys_->for_each(stored_range(keys_->prefix(), {}), {.limit = 64, .revision = seen_.revision}, add));
         KVILT_TRY(is_shown);
@@ -147,7 +147,8 @@ private:
             return gap("the position belongs to another cluster, or to a newer state of this one: call "
                        "copy_and_subscribe()");
         const auto digest = read_digest();
-        if (!digest) return digest.error() == Errc::history_unavailable ? compacted() : std::unexpected(digest.error());
+        if (!digest.ok())
+            return digest.error() == Errc::history_unavailable ? compacted() : std::unexpected(digest.error());
         if (seen_.digest.value_or(*digest) != *digest)
             return gap("the store's contents differ at this position, so either etcd was restored from a backup or the "
                        "position belongs to another store: call copy_and_subscribe()");

@@ -358,7 +358,7 @@ private:
         const Result<Header> header = parse(status.message.bytes(), read_reply_header);
         if (header && !is_own(*header)) return Verdict::foreign;
         const auto leader = parse(status.message.bytes(), read_leader);
-        return header && leader && (*leader != 0 || !request.needs_leader) ? Verdict::usable : Verdict::not_now;
+        return header && leader.ok() && (*leader != 0 || !request.needs_leader) ? Verdict::usable : Verdict::not_now;
     }
 
     // ---- membership

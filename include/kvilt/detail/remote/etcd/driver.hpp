@@ -90,12 +90,13 @@ public:
             Result<bool> is_shown = true;
             KVILT_TRY_ASSIGN(read, keys_.read_page(part, options, [&](const KeyValue& one) {
                 last = one.key;
-                if (is_shown && (is_shown = keys_.shows(one)) == true) page.entries.push_back(entry_of(one));
+                if (is_shown.ok() && (is_shown = keys_.shows(one)).value_or(false))
+                    page.entries.push_back(entry_of(one));
             }));
             at.pin(read.header);
             if (page.entries.empty()) KVILT_TRY(is_shown); // otherwise the next page reports the error
-            page.more = read.more || part.from != rest->from || !is_shown;
-            if (!page.more || !is_shown) break;
+            page.more = read.more || part.from != rest->from || !is_shown.ok();
+            if (!page.more || !is_shown.ok()) break;
             if (request.reverse && read.count > 4 * divided_entries) {
                 const std::lock_guard lock(at.mutex);
                 at.large_range_end = last;
@@ -122,7 +123,7 @@ public:
         for (;;) {
             Result<bool> committed = is_plain ? write_alone(writes.keys.front()) : transact(guards, writes, at);
             // Errc::not_found means that a lease has expired since it was granted, and that nothing was written.
-            if (committed || committed.error() != Errc::not_found) return committed;
+            if (committed.ok() || committed.error() != Errc::not_found) return committed;
         }
     }
 

@@ -40,7 +40,7 @@ public:
         const auto took = TimeLimit::Clock::now() - (limit_.end() - client_.request_timeout);
         client_.requests.fetch_add(1, std::memory_order_relaxed);
         client_.time_us.fetch_add(to_us(Duration(took)), std::memory_order_relaxed);
-        if (!result) client_.errors.fetch_add(1, std::memory_order_relaxed);
+        if (!result.ok()) client_.errors.fetch_add(1, std::memory_order_relaxed);
         return result;
     }
 

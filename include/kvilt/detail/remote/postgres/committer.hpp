@@ -135,7 +135,7 @@ public:
     Result<bool> commit(Call& call, const Guards& guards, const Mutations& writes, bool in_snapshot) {
         Session session = take_session();
         Result<bool> committed = commit_in(session, call, guards, writes, in_snapshot);
-        if (committed || committed.error() != Errc::outcome_unknown) {
+        if (committed.ok() || committed.error() != Errc::outcome_unknown) {
             const std::lock_guard lock(mutex_);
             idle_.push_back(session);
         }

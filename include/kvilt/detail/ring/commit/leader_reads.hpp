@@ -32,8 +32,7 @@ public:
             const auto* const participant = member.serving_group(shard);
             if (participant == nullptr || participant->leading_term() != leader->term) return;
             const detail::NoWait no_wait(false);
-            is_read =
-                member.replica_store().read(shard, key, [&](const Cell& cell) { found.assign(cell); }).has_value();
+            is_read = member.replica_store().read(shard, key, [&](const Cell& cell) { found.assign(cell); }).ok();
         });
         const std::optional<Cell>& cell = found.cell();
         const Position at = cell ? C::position(*cell) : Position();

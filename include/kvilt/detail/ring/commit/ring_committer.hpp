@@ -91,7 +91,7 @@ private:
     // and the next attempt reports the error if it persists.
     bool revalidate(const engine::ReadSet& reads) {
         ReadPoint later = cluster_.take_snapshot();
-        if (engine::SnapshotComparison(cluster_, at_, later).has_same(reads) != true) return false;
+        if (!engine::SnapshotComparison(cluster_, at_, later).has_same(reads).value_or(false)) return false;
         at_ = std::move(later);
         return true;
     }

@@ -73,7 +73,7 @@ public:
     template <class Value, class Query>
     Value query(Value otherwise, Query ask) noexcept {
         KVILT_TRY_BLOCK {
-            if (auto answer = run(CallKind::buffered, [ask] { return Result<Value>(ask()); }))
+            if (auto answer = run(CallKind::buffered, [ask] { return Result<Value>(ask()); }); answer.ok())
                 return std::move(*answer);
         }
         KVILT_CATCH(...) {}

@@ -272,7 +272,7 @@ public:
         if (missing_writes.whole) {
             Result<bool> read = true;
             recent_.for_each_key_after(follower.position.sequence, [&](ShardId shard, Bytes key) {
-                if (read) read = replica_store_.append_cell(cells, shard, key);
+                if (read.ok()) read = replica_store_.append_cell(cells, shard, key);
             });
             KVILT_TRY(read);
         }
@@ -581,9 +581,9 @@ private:
     Result<void> replace_cell(EngineBatch& records, ShardId shard, Bytes key, const Cell* cell) {
         if (state_.fallback() && state_.fallback()->position != Position{}) {
             const Result<bool> differs = undo_.save(records, shard, key, cell);
-            if (differs == false) return {};
-            if (!differs && differs.error() != Errc::corruption) return std::unexpected(differs.error());
-            if (!differs) KVILT_TRY(state_.give_up_fallback());
+            if (!differs.value_or(true)) return {};
+            if (!differs.ok() && differs.error() != Errc::corruption) return std::unexpected(differs.error());
+            if (!differs.ok()) KVILT_TRY(state_.give_up_fallback());
         }
         const StoredKey stored = replica_store_.stored(shard, key);
         cell != nullptr ? records.add(stored, *cell) : records.remove(stored);

@@ -263,7 +263,7 @@ public:
             last = entry.key;
             if (!valued) return;
             auto value = value_of(entry.cell);
-            if (!value)
+            if (!value.ok())
                 valued = std::unexpected(std::move(value).error());
             else if (*value)
                 page.pairs.emplace_back(entry.key, std::move(**value));

@@ -338,7 +338,7 @@ private:
         const auto read_cells = [&]() -> Result<void> {
             Result<bool> found = true;
             payload::for_each_key_digest(request.context, [&](const payload::KeyDigest& key_digest) {
-                if (found) found = replica_store_.append_cell(cells, key_digest.shard, key_digest.key);
+                if (found.ok()) found = replica_store_.append_cell(cells, key_digest.shard, key_digest.key);
             });
             KVILT_TRY(found);
             return {};

@@ -48,7 +48,7 @@ KVILT_DECL std::optional<MemberTable> MembersFile::read(const std::string& path)
     const auto file = files_.open(path, OpenMode::read);
     if (!file) return std::nullopt;
     const auto bytes = (*file)->size();
-    if (!bytes || *bytes < sizeof(std::uint64_t) || *bytes > bytes_max) return std::nullopt;
+    if (!bytes.ok() || *bytes < sizeof(std::uint64_t) || *bytes > bytes_max) return std::nullopt;
     std::string encoded(*bytes, '\0');
     if ((*file)->read_at(0, encoded.data(), encoded.size()).value_or(0) != encoded.size()) return std::nullopt;
     const Bytes table = Bytes(encoded).substr(0, encoded.size() - sizeof(std::uint64_t));

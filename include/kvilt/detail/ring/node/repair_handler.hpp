@@ -89,7 +89,7 @@ private:
         std::string cells;
         Result<bool> found = true;
         const bool asked = payload::for_each_key_digest(request.context, [&](const payload::KeyDigest& key_digest) {
-            if (found) found = replica_store_.append_cell(cells, key_digest.shard, key_digest.key);
+            if (found.ok()) found = replica_store_.append_cell(cells, key_digest.shard, key_digest.key);
         });
         KVILT_TRY(found);
         if (!asked) return malformed_message();
@@ -162,7 +162,7 @@ private:
         std::string expired, scratch;
         Result<bool> found = true;
         payload::for_each_key_digest(request.payload, [&](const payload::KeyDigest& key_digest) {
-            if (found)
+            if (found.ok())
                 found = replica_store_.read_cold(key_digest.shard, key_digest.key, [&](Cell cell) {
                     const auto tombstone = tombstone_if_expired(cell, no_deadline - 1, scratch);
                     if (tombstone && digest_of(*tombstone) == key_digest.digest) {

@@ -128,7 +128,7 @@ public:
         const bool syncs = sync_by == engine::SyncBy::commit && begin_synced(sync, leaf);
         bool is_in_doubt = false;
         auto written = update_record(stored(shard, key), {.sync = sync}, decide, sync_by, is_in_doubt);
-        if (!written && !is_in_doubt) result.clear();
+        if (!written.ok() && !is_in_doubt) result.clear();
         if (syncs) end_synced(Unsynced::slot_of(leaf));
         tree_.mark_dirty(leaf); // also on error
         return written;

@@ -223,8 +223,8 @@ private:
                 request.sync_deferred && P::durable && replica_store_.engine().syncs({.sync = must_sync});
             auto stored = replica_store_.update(request.shard, request.key, make, must_sync, result,
                                                 request.fence_epoch, sync_by(reply));
-            if (!stored && !result.cell()) return std::unexpected(std::move(stored).error());
-            if (!stored) reply.sync_deferred = true;
+            if (!stored.ok() && !result.cell()) return std::unexpected(std::move(stored).error());
+            if (!stored.ok()) reply.sync_deferred = true;
         } else {
             KVILT_TRY(update_hint(request, make, result));
         }

@@ -182,7 +182,7 @@ private:
     Result<std::optional<MemberTable>> table_at(NodeId node, const Placement& placement) {
         if (engines_[node.number] != nullptr) {
             auto table = read_member_table(NodeMetadata<P>(*engines_[node.number]));
-            if (table) return table;
+            if (table.ok()) return table;
             KVILT_TRY(this->go_on_without(node, std::move(table).error()));
         } else if (placement.is_member(node) && *this->down_reason(node) == Errc::not_found) {
             auto table = directories_.table_left_in(this->directory_of(node));

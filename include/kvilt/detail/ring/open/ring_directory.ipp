@@ -35,9 +35,9 @@ KVILT_DECL Result<void> RingDirectory::open(const OpenOptions& options, const en
     const Result<bool> found = find_any_node(listed);
     ring_exists_ = found.value_or(false);
     const Result<void> opened = with_time_limit([&](const Environment& environment) -> Result<void> {
-        if (!found || *found) {
+        if (!found.ok() || *found) {
             KVILT_TRY_ASSIGN(there, environment.files->exists(path()));
-            if (!there && !found) return std::unexpected(found.error());
+            if (!there && !found.ok()) return std::unexpected(found.error());
             if (!there) return kvilt::failure(Errc::not_found, "open store", path() + " does not exist");
         }
         return read(environment, options, formats);
@@ -72,8 +72,8 @@ KVILT_DECL Result<bool> RingDirectory::find_any_node(const NodeList& listed) {
     Result<bool> found = false;
     for (const std::string& directory : listed_) {
         Result<bool> here = holds_node(directory);
-        if (here && *here) return true;
-        if (!here && found) found = std::move(here);
+        if (here.ok() && *here) return true;
+        if (!here.ok() && found.ok()) found = std::move(here);
     }
     return found;
 }
@@ -82,7 +82,7 @@ KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, cons
                                             const engine::Formats& formats) {
     engine::StoreDirectory disk{.environment = environment, .directory = path()};
     const Result<bool> known = engine::open_store_directory(disk, options, formats);
-    if (disk.files == nullptr || (!known && known.error() == Errc::locked)) return std::unexpected(known.error());
+    if (disk.files == nullptr || (!known.ok() && known.error() == Errc::locked)) return std::unexpected(known.error());
     const std::shared_ptr<FileSystem> files = std::move(disk.files);
     files_ = own_disks_ != nullptr ? static_cast<IsolatedFileSystem&>(*files).underlying() : files;
     disk_.lock = std::move(disk.lock);
@@ -92,11 +92,11 @@ KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, cons
         if (!options.read_only) KVILT_TRY(disk.manifest->state().required.check_write(path()));
         manifest_ = disk.manifest->state();
         owner_.is_substitute = manifest_->identity % 2 == 0;
-    } else if (!known) {
+    } else if (!known.ok()) {
         is_unfinished_copy_ = engine::Manifest::is_marked(
             detail::read_head(*files, engine::Manifest::current_path(path()), 64).value_or(""));
     }
-    if (!known && !disk.manifest && (known.error() == Errc::incompatible || is_unfinished_copy_)) KVILT_TRY(known);
+    if (!known.ok() && !disk.manifest && (known.error() == Errc::incompatible || is_unfinished_copy_)) KVILT_TRY(known);
     KVILT_TRY_ASSIGN(is_restored, files->exists(detail::join_path(path(), detail::restored_name)));
     is_restored_ = is_restored;
     KVILT_TRY_ASSIGN(id, files->identify(path()));

@@ -54,7 +54,7 @@ Result<void> verify_node([[maybe_unused]] Cluster<Ring>& cluster, [[maybe_unused
     if constexpr (Ring::P::on_disk) {
         auto& slot = cluster.node_slot(node);
         const bool is_running = slot.with([&](Member<Ring>& member) {
-            if (const auto verified = member.engine().verify(); !verified.has_value())
+            if (const auto verified = member.engine().verify(); !verified.ok())
                 result = std::unexpected(verified.error());
         });
         if (!is_running) result = cluster.lifecycle().check_startable(node);

@@ -205,14 +205,14 @@ private:
         return replica_store_.write_and_sync(false, [&]() -> Result<void> {
             Result<bool> written = true;
             const bool read = payload::for_each_cell(reply.payload, [&](const payload::Entry& entry) {
-                if (!written || !P::Conflict::well_formed(entry.cell)) return;
+                if (!written.ok() || !P::Conflict::well_formed(entry.cell)) return;
                 this->coordinator().adopt(P::Conflict::time(entry.cell));
                 written = replica_store_.write_cold(entry.shard, entry.key, entry.cell, this->fence_epoch(),
                                                     engine::SyncBy::caller);
-                received_ += written && *written;
+                received_ += written.ok() && *written;
             });
             if (!read) return malformed();
-            if (!written) return std::unexpected(std::move(written).error());
+            if (!written.ok()) return std::unexpected(std::move(written).error());
             return {};
         });
     }

@@ -799,7 +799,7 @@ private:
         const auto purged = repairer().purge(report_.bytes, purge_from_, end);
         purge_us_ = (purge_from_ == 0 ? 0 : purge_us_) + now_us() - begin_us;
         report_.purged_keys += purged.value_or(0);
-        purge_from_ = purged ? end : shards;
+        purge_from_ = purged.ok() ? end : shards;
         return true;
     }
 
@@ -857,15 +857,15 @@ private:
             has_stepped = is_same_run();
             if (has_stepped) more = scrubber_->step(member.engine());
         });
-        report_.checked_files += more && *more;
-        if (more && *more) return;
+        report_.checked_files += more.ok() && *more;
+        if (more.ok() && *more) return;
         scrubber_.reset();
         const auto lock = lock_if([&] { return has_stepped && is_same_run(); });
         if (!lock) return; // the result says nothing about the files that the node has now
-        if (!more) cluster_.node_slot(node).note_error(more.error());
+        if (!more.ok()) cluster_.node_slot(node).note_error(more.error());
         if (!is_running(node)) return;
         Result<void> outcome;
-        if (more)
+        if (more.ok())
             note_intact(node);
         else
             outcome = must_rebuild(node, more.error()) ? rebuild(node) : std::unexpected(more.error());

@@ -37,7 +37,7 @@ public:
 
     Result<bool> find(Bytes key, Sequence at, CustomFound& found) const {
         for (const auto& file : open_files_)
-            if (auto hit = file->find(key, at, found); !hit || *hit) return hit;
+            if (auto hit = file->find(key, at, found); !hit.ok() || *hit) return hit;
         return false;
     }
 
@@ -123,10 +123,11 @@ public:
             auto file = directory().files().open(path, OpenMode::read);
             if (!file) return file.error() == Errc::not_found ? Result<Sequence>(0) : std::unexpected(file.error());
             const auto pages = sstable::PagedFile::open(**file, path);
-            if (!pages) return pages.error() == Errc::corruption ? Result<Sequence>(0) : std::unexpected(pages.error());
+            if (!pages.ok())
+                return pages.error() == Errc::corruption ? Result<Sequence>(0) : std::unexpected(pages.error());
             if (!*pages || (*pages)->header.identity != directory().context().identity) return 0;
             auto highest = (*pages)->highest_sequence();
-            return !highest && highest.error() == Errc::corruption ? Result<Sequence>(0) : highest;
+            return !highest.ok() && highest.error() == Errc::corruption ? Result<Sequence>(0) : highest;
         });
     }
     void remove_leftovers() { shared_.directory.remove_leftovers(); }

@@ -138,8 +138,8 @@ public:
         }
         if (writer_.listed.entries != 0) {
             auto done = read_back(bytes_budget);
-            if (!done && done.error() == Errc::corruption) return misread(Errc::io, done.error().reason());
-            if (!done || !*done) return done;
+            if (!done.ok() && done.error() == Errc::corruption) return misread(Errc::io, done.error().reason());
+            if (!done.ok() || !*done) return done;
             edit_.added.push_back(output_->listed());
             context_.pending = output_;
         }

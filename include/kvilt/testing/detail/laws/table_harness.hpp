@@ -136,7 +136,7 @@ public:
         if (job == nullptr) return {};
         for (;;) {
             auto done = job->step(1 + random_.below(20'000));
-            if (!done) return done.error().message();
+            if (!done.ok()) return done.error().message();
             if (*done) break;
             const auto finished = job->take_finished();
             if (!finished) return finished.error().message();
@@ -159,7 +159,7 @@ public:
     std::string check_ahead() {
         for (;;) {
             const auto more = tables_->check_ahead(1 + random_.below(8'000));
-            if (!more) return more.error().message();
+            if (!more.ok()) return more.error().message();
             if (!*more || random_.one_in(8)) return {};
         }
     }
@@ -193,7 +193,7 @@ public:
         if (!names) return names.error().message();
         if (names->size() != tables_->files(version).size()) return "the directory contains files that no version uses";
         const auto verified = tables_->verify(version);
-        if (!verified) return verified.error().message();
+        if (!verified.ok()) return verified.error().message();
         if (*verified != tables_->stats(version).bytes) return "verify() does not check every byte";
         return {};
     }
@@ -228,7 +228,7 @@ public:
         const std::string& middle = keys_[keys_.size() / 2];
         const auto below = tables_->approximate_size(version, {"", middle});
         const auto above = tables_->approximate_size(version, {middle, std::nullopt});
-        if (!below || !above) return (below ? above : below).error().message();
+        if (!below.ok() || !above.ok()) return (below.ok() ? above : below).error().message();
         const std::uint64_t bytes = tables_->stats(version).bytes;
         if (bytes >= 64_KiB && (*below + *above < bytes / 8 || *below + *above > bytes / 4 * 7))
             return "approximate_size() is far from the size of the files";
@@ -288,7 +288,7 @@ private:
             typename Tables::Found found;
             const auto hit = tables.find(version, key, flushed_sequence_, found);
             const TableWrite* wanted = expected(writes, flushed_sequence_);
-            if (hit && wanted != nullptr && !(*hit && wanted->matches(found.record)))
+            if (hit.ok() && wanted != nullptr && !(*hit && wanted->matches(found.record)))
                 return "a lookup ignores a read error";
         }
         for (const bool forwards : {true, false}) {
@@ -299,19 +299,19 @@ private:
                 forwards ? cursor.next() : cursor.previous();
             if (cursor.status() && records != tables.stats(version).entries) return "a cursor ignores a read error";
         }
-        return tables.verify(version) ? "verify() misses a damaged byte" : "";
+        return tables.verify(version).ok() ? "verify() misses a damaged byte" : "";
     }
 
     std::string compare_find(const Tables& tables, const std::string& key, Sequence at) {
         typename Tables::Found found;
         const auto hit = tables.find(*tables.current(), key, at, found);
-        if (!hit) return hit.error().message();
+        if (!hit.ok()) return hit.error().message();
         typename Version::Search search(*tables.current(), key, at);
         while (search.step()) {
         }
         typename Tables::Found searched;
         const auto same = search.find(searched);
-        if (!same) return same.error().message();
+        if (!same.ok()) return same.error().message();
         if (*same != *hit || (*hit && (searched.record.sequence != found.record.sequence ||
                                        searched.record.cell.value != found.record.cell.value)))
             return "a search and find() return different records";

@@ -57,7 +57,7 @@ struct Disk {
         }();
         if (callback) {
             call.done = true;
-            call.failed = !result.has_value();
+            call.failed = !result.ok();
             (*callback)(call);
         }
         return result;

@@ -181,7 +181,7 @@ public:
     std::string read(const Store& store, Content& content) const {
         for (const std::string& key : workload_.keys()) {
             auto value = store.get(key);
-            if (!value.has_value()) return says("get fails", value.error());
+            if (!value.ok()) return says("get fails", value.error());
             if (*value) content.emplace(key, std::move(**value));
         }
         if constexpr (Provides<Backend, Capability::scans>) {
@@ -297,8 +297,7 @@ private:
         const auto write = [&](auto& t) {
             Result<void> read;
             batch.for_each([&](const LogRecord& record) {
-                if (const auto present = t.get(record.key()); !present.has_value())
-                    read = std::unexpected(present.error());
+                if (const auto present = t.get(record.key()); !present.ok()) read = std::unexpected(present.error());
                 record.kind() == RecordKind::put ? t.put(record.key(), record.value()) : t.erase(record.key());
             });
             return read;
@@ -321,7 +320,7 @@ private:
             if (snapshot_) {
                 for (const std::string& key : workload_.keys()) {
                     auto value = snapshot_->get(key);
-                    if (!value.has_value()) return says("get from a snapshot fails", value.error());
+                    if (!value.ok()) return says("get from a snapshot fails", value.error());
                     const auto wanted = seen_.find(key);
                     if (wanted == seen_.end() ? value->has_value() : *value != wanted->second)
                         return "a snapshot changed at key " + key;

@@ -1,4 +1,4 @@
 // expect: kvilt: value_or() on this result replaces an error, not a missing value
 #include <kvilt/core/result.hpp>
 
-bool refused(const kvilt::Answer<std::optional<int>>& stock) { return stock.value_or(0) == 0; }
+bool refused(const kvilt::Result<std::optional<int>>& stock) { return stock.value_or(0) == 0; }

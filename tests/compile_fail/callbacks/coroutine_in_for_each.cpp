@@ -1,0 +1,11 @@
+// expect: kvilt: this function must finish before it returns
+#include <kvilt/database.hpp>
+#include <kvilt/map.hpp>
+
+struct Task {
+    struct promise_type;
+};
+
+auto refused(kvilt::Map<int, int>& map) {
+    return map.query().for_each([](int, int) { return Task(); });
+}
