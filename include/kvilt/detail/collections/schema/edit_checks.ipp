@@ -309,8 +309,9 @@ inline Result<void> check_inputs(const CatalogueEntry& stored, const Declaration
 
 // ---- the identity of a migration
 
-// Returns the fields that a migration function removes ("-"), adds ("+") and gives another type ("~").
-inline std::set<std::string> effect_of(const CatalogueDefault& note) {
+// Returns the fields that a migration function removes ("-"), adds ("+") and gives another type ("~"). Omits those
+// that later migrations rename or drop, because each store has recorded the function as another release had it.
+inline std::set<std::string> effect_of(const CatalogueDefault& note, const Declaration& program) {
     std::set<std::string> effect;
     const auto from = Outline::of(note.shape);
     const auto to = Outline::of(note.value);
@@ -325,6 +326,9 @@ inline std::set<std::string> effect_of(const CatalogueDefault& note) {
                 fit_of(then.part.text, now.part.text) == Fit::unreadable)
                 effect.insert('~' + then.path);
     }
+    std::erase_if(effect, [&](const std::string& change) {
+        return program.edited_path(change.substr(1), note.migration) != change.substr(1);
+    });
     return effect;
 }
 
@@ -336,11 +340,11 @@ inline bool are_nested(const std::set<std::string>& a, const std::set<std::strin
 
 // The schemas need not be equal, because a function that uses the program's current struct changes with that struct.
 inline bool is_same_migration(const CatalogueEntry& stored, const CatalogueDefault& applied,
-                              const CatalogueDefault& own) {
+                              const CatalogueDefault& own, const Declaration& program) {
     if (applied == own) return true;
     if (applied.shape.empty() || own.shape.empty()) return false;
-    const std::set<std::string> then = effect_of(applied);
-    const std::set<std::string> now = effect_of(own);
+    const std::set<std::string> then = effect_of(applied, program);
+    const std::set<std::string> now = effect_of(own, program);
     if (applied.value.empty() || own.value.empty()) return then == now;
     const std::set<std::string> fields = field_paths(own.value);
     for (const std::string& change : then)
@@ -353,14 +357,16 @@ inline bool is_same_migration(const CatalogueEntry& stored, const CatalogueDefau
     return false;
 }
 
-inline Result<void> check_migration(const CatalogueEntry& stored, const Conversion& migration) {
+inline Result<void> check_migration(const CatalogueEntry& stored, const Conversion& migration,
+                                    const Declaration& program) {
     const CatalogueDefault own = note_for(migration);
     const auto describe = [](const CatalogueDefault& note) {
         if (note.shape.empty()) return "the edits {" + note.value + '}';
         return "a function from " + note.shape + " to " + (note.value.empty() ? "the same type" : note.value);
     };
     for (const CatalogueDefault& note : stored.defaults) {
-        if (note.field != migration_note || note.migration != own.migration || is_same_migration(stored, note, own))
+        if (note.field != migration_note || note.migration != own.migration ||
+            is_same_migration(stored, note, own, program))
             continue;
         const std::string number = std::to_string(migration.order);
         return refuse_edit("migration " + number + " was applied as " + describe(note) + ", but is now " +
@@ -412,7 +418,7 @@ inline Result<void> check_migrations(const CatalogueEntry& stored, const Declara
                                "cannot rename `" + edit.from + "` to `" + edit.to +
                                    "`: the paths must differ in their last component, and only there; to move a field, "
                                    "write a migration function");
-        KVILT_TRY(check_migration(stored, migration));
+        KVILT_TRY(check_migration(stored, migration, program));
     }
     return {};
 }
