@@ -136,17 +136,39 @@ private:
         return check_computed_keys();
     }
 
-    // A store that has skipped releases must run the migrations that use this collection before its later ones.
+    // Whether the program has the migration of another collection's used_note, or a placeholder for it. Its collection
+    // may have been renamed since.
+    bool accounts_for(const CatalogueDefault& note) const {
+        const bool is_named = program_->name == note.shape;
+        for (const Conversion& migration : program_->conversions)
+            if (is_named ? migration.order >= note.migration : migration.order == note.migration) return true;
+        return program_->placeholder_order >= note.migration &&
+               (is_named || stored_.entry.find_note(used_note) != nullptr);
+    }
+
+    // A store that has skipped releases must run the migrations that use this collection before its later ones. It also
+    // still has the rows of a collection that this store has moved here and dropped.
     Result<void> check_users(std::span<const Opener> all) const {
         for (const CatalogueDefault& note : stored_.entry.defaults) {
-            bool is_missing = note.field == used_note && !note.value.empty() && (is_joint_ || migrates_);
-            for (const Opener& other : all) is_missing &= other.program_->name != note.shape;
-            if (!is_missing) continue;
+            if (note.field != used_note || note.value.empty()) continue;
+            bool is_passed = false;
+            bool is_kept = false;
+            for (const Opener& other : all) {
+                is_passed |= other.program_->name == note.shape;
+                is_kept |= &other != this && other.accounts_for(note);
+            }
+            if ((is_passed && is_kept) || (!migrates_ && is_guest())) continue;
             KVILT_TRY_ASSIGN(user, catalogue_.find(note.shape));
-            if (user.entry.find_note(used_note) != nullptr && (migrates_ || !is_guest()))
-                return named({Errc::incompatible, 0, "",
-                              "migration " + std::to_string(note.migration) + " of " + note.shape +
-                                  " uses it: pass both to the same kvilt::upgrade()"});
+            const bool is_gone = user.entry.kind.empty();
+            const bool upgrades =
+                is_joint_ || migrates_ || (is_gone && !catalogue_.in_use()->was_opened(stored_.entry.number));
+            if (!upgrades || (is_kept && user.entry.find_note(used_note) == nullptr)) continue;
+            const std::string number = std::to_string(note.migration);
+            return named({Errc::incompatible, 0, "",
+                          "migration " + number + " of " + note.shape +
+                              " uses it, and older stores have yet to run it: pass both to the same kvilt::upgrade(), "
+                              "with that migration or with kvilt::migration<" +
+                              number + ">() in its place, before any open()"});
         }
         return {};
     }
