@@ -161,14 +161,39 @@ private:
         for (; n > 0 && all[n - 1].order > order; --n) std::swap(all[n - 1], all[n]);
         all[n].number = n == 0 ? chain.placeholder : all[n - 1].number;
         for (; n > 0 && !all[n - 1].edits.empty(); --n) derive_edited_type(all[n - 1], all[n].from);
-        if (step.is_pending()) note_use(*member, step);
+        if (step.is_pending()) note_use(*member, step, wanted);
+        return check_constraints(*member, step, wanted);
+    }
+
+    // Whether another migration may change the collection's rows after `step`.
+    bool changes_after(const Member& member, const Step& step) const {
+        for (const Conversion& other : member.opener->program_->conversions)
+            if (other.order > step.migration->order) return true;
+        for (const Step& other : steps_)
+            for (const UsedCollection& used : other.migration->uses)
+                if (other.migration->order > step.migration->order && used.name == member.chain.name) return true;
+        return false;
+    }
+
+    // The rows may satisfy a unique index that came after the step only thanks to a later migration.
+    Result<void> check_constraints(const Member& member, const Step& step, const Declaration& wanted) {
+        if (!changes_after(member, step)) return {};
+        for (const CatalogueDefault& note : member.entry.defaults) {
+            if (note.field != used_note || note.migration != step.migration->order) continue;
+            for (const CatalogueIndex& index : wanted.indexes)
+                if (index.unique && note.shape == step.owner->chain.name && !note.value.contains(index.members))
+                    return refuse(step, " ran before " + wanted.name + " had the unique index " + index.members +
+                                            ": give its uses() and t.in() the table type of that time");
+        }
         return {};
     }
 
     // The schemas that are recorded later cannot reach the step.
-    void note_use(Member& member, const Step& step) {
+    void note_use(Member& member, const Step& step, const Declaration& wanted) {
         CatalogueDefault note{step.migration->order, used_note, step.owner->chain.name};
         coding::append_varint(note.value, member.opener->stored_.entry.schemas.size());
+        for (const CatalogueIndex& index : wanted.indexes)
+            if (index.unique) note.value += index.members;
         member.entry.add_note(note);
     }
 
@@ -236,7 +261,7 @@ private:
         Opener& one = *member.opener;
         KVILT_TRY_ASSIGN(wanted, used.describe(used.name));
         const Program program = as_of(std::move(wanted), member, step.migration->order);
-        note_use(member, step);
+        note_use(member, step, *program);
         KVILT_TRY_ASSIGN(table, advance(member, program));
         one.is_used_ = true;
         choose_indexes(member, *program, step.name());
