@@ -83,7 +83,7 @@ inline void run() {
     }
     auto db = Database::open(directory).value();
     CHECK(check(db) >= acknowledged);
-    CHECK(db.verify().has_value());
+    CHECK(db.verify().ok());
     db.put("stop", "").value();
     const std::string states = reader.read_line();
     CHECK(reader.wait());

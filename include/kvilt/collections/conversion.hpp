@@ -236,7 +236,7 @@ struct NoIndexes {};
 template <class Value, class Indexes, bool may_upgrade, class S, class... Functions>
 void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, const Functions&... functions) {
     static_assert(((migration_number<Functions> != 0 || std::is_same_v<Functions, DroppedIndex>) && ...),
-                  "kvilt: give the function a number, as in kvilt::migration<1>(function).");
+                  "kvilt: give the function or edit a number, as in kvilt::migration<1>(function).");
     static_assert(are_in_order<Functions...>(), "kvilt: pass a collection's migrations in the order of their numbers.");
     BackendOf<S>& backend = detail::BackendAccess::backend(store);
     Declaration& program = opening.program;

@@ -114,8 +114,7 @@ inline Range keys_that_compare(Comparison comparison, Range equal, bool descends
     return {{}, std::move(inclusive ? *equal.to : equal.from)};
 }
 
-// Out of line, because g++ 16 otherwise warns that it reads an unset bound.
-[[KVILT_NOINLINE]] inline void intersect(Range& range, Range&& other) noexcept {
+inline void intersect(Range& range, Range&& other) noexcept {
     if (other.from > range.from) range.from.swap(other.from);
     if (other.to && range.before_end(*other.to)) range.to.swap(other.to);
 }
@@ -646,10 +645,7 @@ private:
                 return failure(Errc::invalid_argument, "query",
                                "the page token is malformed or came from a different query: use the same key, "
                                "conditions and order as for that page");
-            if (reverse_)
-                rows.to = std::min(*rows.to, *last);
-            else
-                rows.from = std::max(rows.from, *last + '\0');
+            detail::collections::intersect(rows, reverse_ ? Range{{}, *last} : Range{*last + '\0'});
         }
         return rows;
     }

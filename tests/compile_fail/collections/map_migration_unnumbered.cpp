@@ -1,4 +1,4 @@
-// expect: kvilt: give the function a number
+// expect: kvilt: give the function or edit a number
 #include <kvilt/database.hpp>
 #include <kvilt/map.hpp>
 

@@ -126,7 +126,9 @@ TEST_CASE("every file that a crash leaves behind is recognized") {
     sim::detail::CrashTester crashes({.every = crash_every()}, [](const sim::detail::CrashState& crash) -> std::string {
         const auto after = crash.world();
         for (const std::string& name : after->files().list("store").value_or(Names()))
-            if (kvilt::detail::origin_of(after->files(), "store/" + name) != kvilt::detail::Origin::store) return name;
+            if (kvilt::detail::origin_of(after->files(), "store/" + name).value_or(kvilt::detail::Origin::other) !=
+                kvilt::detail::Origin::store)
+                return name;
         return "";
     });
     crashes.watch(world);

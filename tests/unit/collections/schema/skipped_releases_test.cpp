@@ -137,7 +137,7 @@ TEST_CASE_ON(disk, "an applied migration must keep using the types of its time")
     for (const std::size_t n : {0U, 1U}) releases()[n](db, n == 0);
     const auto edited = migration<1>(with_total).uses(SoldProducts::declare("products"));
     CHECK(is_refused(upgrade(db, SoldProducts::declare("products", rename_price), Orders::declare("orders", edited)),
-                     "migration 1 of orders must use the type"));
+                     "migration 1 of orders"));
 }
 
 TEST_CASE_ON(every_store, "a release that would lock out only older stores is refused by the newest store") {

@@ -299,10 +299,9 @@ inline Result<void> check_inputs(const CatalogueEntry& stored, const Declaration
         if (audits || producer.number > applied) fits = checker.check_fields(producer.to.text);
         if (fits) fits = checker.check_enumerators({producer.number, 0}, &producer);
         if (!fits)
-            return refuse_edit(
-                "after migration " + std::to_string(producer.order) +
-                (producer.user.empty() ? ", which must return" : " of " + producer.user + ", which must use") +
-                " the type of its own time, " + fits.error().subject);
+            return refuse_edit("after migration " + std::to_string(producer.order) +
+                               (producer.user.empty() ? "" : " of " + producer.user) + ", " + fits.error().subject +
+                               "; or, if that migration's struct has since been edited, give it a copy as it was");
     }
     return {};
 }
