@@ -103,13 +103,13 @@ private:
     }
     [[KVILT_NOINLINE]] void open_next_file() {
         while (!cursor_->valid() && cursor_->status() && file_index_ + 1 < files_.size()) {
-            if (!open(file_index_ + 1)) std::unreachable();
+            cursor_->switch_to(*files_[++file_index_].reader);
             cursor_->seek_first();
         }
     }
     [[KVILT_NOINLINE]] void open_previous_file() {
         while (!cursor_->valid() && cursor_->status() && file_index_ != 0) {
-            if (!open(file_index_ - 1)) std::unreachable();
+            cursor_->switch_to(*files_[--file_index_].reader);
             cursor_->seek_last();
         }
     }

@@ -143,7 +143,7 @@ private:
                          const detail::CataloguePlace& place);
 
     // Records an entry, and the id sequence of its table, in the CatalogueCopy.
-    KVILT_DECL void protect(const StoredEntry& stored) const;
+    [[KVILT_COLD]] KVILT_DECL void protect(const StoredEntry& stored) const;
 
     // Records the store's value of `key` in the CatalogueCopy, if it can be read.
     KVILT_DECL void protect_key(const std::string& key) const;

@@ -30,7 +30,9 @@ struct FlaggedRecord {
 };
 
 // Must precede every write that is derived from this entry or root.
-inline Result<void> check_writable(Bytes record) { return FlaggedRecord(record).required.check_write("the catalogue"); }
+[[KVILT_NOINLINE]] inline Result<void> check_writable(Bytes record) {
+    return FlaggedRecord(record).required.check_write("the catalogue");
+}
 
 inline std::unexpected<Error> obsolete_catalogue() {
     return failure(Errc::incompatible, "read catalogue",
