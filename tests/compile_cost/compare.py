@@ -4,7 +4,7 @@
     compare.py COMPILER PROJECT_DIR EXPECTED            exits with 1 if a figure differs by over 4 %
     compare.py COMPILER PROJECT_DIR EXPECTED --update   replaces the expected figures
 
-Compiles the programs in bench/compiled/ and the README's first program. A figure is the peak memory of g++ with garbage
+Compiles the programs in bench/compiled/ and the README program of 0.22. A figure is the peak memory of g++ with garbage
 collection disabled, as a percentage of the same figure for a file of standard headers. It tracks compile time and,
 unlike time, is the same in every run. To measure seconds, run bench/compile_time.
 
@@ -34,7 +34,7 @@ def memory_kib(compiler, include, source):
 def main():
     compiler, project, expected = sys.argv[1], pathlib.Path(sys.argv[2]), sys.argv[3]
     programs = {source.stem: source for source in sorted(project.glob("bench/compiled/*.cpp"))}
-    programs["readme_program"] = project / "examples/first_program.cpp"
+    programs["readme_program"] = project / "examples/basics/custom_store.cpp"
     used = {name: memory_kib(compiler, project / "include", source) for name, source in programs.items()}
     return compare({name: 100 * kib / used[UNIT] for name, kib in used.items()}, expected,
                    "% of the standard headers", TOLERANCE)
