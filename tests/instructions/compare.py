@@ -18,7 +18,7 @@ from figures import compare  # noqa: E402
 
 RECORDS = 20_000  # as in main.cpp
 TOLERANCE = 0.02
-DATABASE_OVERHEAD_MAX = 0.12
+DATABASE_OVERHEAD_MAX = 0.10
 
 
 def measured(program):
