@@ -1,4 +1,4 @@
-// What the cases share: a directory of their own, and a verdict in one line.
+// Shared by all cases: a scratch directory and a one-line verdict.
 #pragma once
 
 #include <cstdio>
@@ -15,7 +15,7 @@ inline void expect(bool holds, const std::string& expected, const std::string& g
     std::_Exit(1); // no destructors: the store may be in any state
 }
 
-// What a call returned that has to succeed.
+// Returns the value of a call that must succeed.
 template <class Result>
 auto expect(Result result, const std::string& expected) {
     expect(result.ok(), expected, result.ok() ? std::string() : result.error().message());

@@ -125,7 +125,7 @@ public:
     std::shared_ptr<const void> keeps_open{};
 };
 
-// What take_snapshot() of a backend with a gate points to.
+// The snapshot that a gated backend returns from take_snapshot().
 struct GatedSnapshot {
     const AnyBackend* backend = nullptr;
     const void* real = nullptr; // null if the gate was closed

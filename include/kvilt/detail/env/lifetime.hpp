@@ -76,7 +76,7 @@ public:
     // Makes the leases report that they are closed, but leaves their contents. Thread-safe.
     KVILT_DECL void interrupt() noexcept;
 
-    // Keeps `object` for as long as there are handles. `gate` is that of a Database which owns this lifetime's store.
+    // Keeps `object` for as long as there are handles. `gate` belongs to a Database that owns this lifetime's store.
     void keep(std::shared_ptr<const void> object, CallGate* gate = nullptr) noexcept {
         kept_ = std::move(object);
         gate_ = gate;

@@ -276,7 +276,7 @@ inline bool may_recur(const CatalogueEntry& entry, const CatalogueSchema& schema
     return true;
 }
 
-// Checks the inputs of the pending migrations. With `audits`, also those of the applied ones.
+// Checks the inputs of the pending migrations. With `audits`, also checks the applied migrations.
 inline Result<void> check_inputs(const CatalogueEntry& stored, const Declaration& program, bool audits) {
     const std::uint32_t applied = stored.stage().first;
     std::size_t first_needed = program.conversions.size();
@@ -592,7 +592,7 @@ KVILT_DECL Result<void> check_history(const CatalogueEntry& stored, const Catalo
     KVILT_TRY(check_row_type(stored, program, is_guest));
     if (!is_guest) KVILT_TRY(check_former_indexes(stored, program));
     if (program.check_inputs == nullptr) return {};
-    // What kvilt 0.22 or earlier has accepted stays valid until the type changes.
+    // A schema that kvilt 0.22 or earlier accepted stays valid until the type changes.
     const bool audits = declared.schemas.size() != stored.schemas.size() ||
                         stored.find_note(consecutive_note) != nullptr || stored.find_note(used_note) != nullptr;
     return program.check_inputs(stored, program, audits && !is_guest);
