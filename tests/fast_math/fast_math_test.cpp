@@ -40,7 +40,7 @@ TEST_CASE("special numbers keep their keys and values") {
     check<float>(0x8000'0001, 0x7fff'fffe);
     check<float>(0x7f80'0000, 0xff80'0000);
     check<float>(0x7fc0'0000, 0xffff'ffff);
-    CHECK_FALSE(KeyCodec<float>::decode("\x7f\xff\xff\xff").has_value()); // -0 is never a key
+    CHECK_FALSE(KeyCodec<float>::decode("\x7f\xff\xff\xff").ok()); // -0 is never a key
 }
 
 TEST_CASE("a subnormal float and the equal double find the same key") {
