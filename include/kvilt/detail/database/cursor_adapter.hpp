@@ -64,7 +64,10 @@ public:
     }
     bool next() override {
         const Use use(resource_);
-        return use && cursor_.next() && show(cursor_.key(), cursor_.value());
+        if constexpr (requires { cursor_.next_inlined(); })
+            return use && cursor_.next_inlined() && show(cursor_.key(), cursor_.value());
+        else
+            return use && cursor_.next() && show(cursor_.key(), cursor_.value());
     }
     bool prev() override {
         const Use use(resource_);

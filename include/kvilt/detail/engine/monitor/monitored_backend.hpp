@@ -28,6 +28,8 @@ public:
 
     bool next() { return step<detail::Direction::forward>(); }
     bool prev() { return step<detail::Direction::backward>(); }
+    // For a wrapper that is itself called out of line.
+    [[KVILT_ALWAYS_INLINE]] bool next_inlined() { return step<detail::Direction::forward>(); }
 
 private:
     template <detail::Direction direction>
