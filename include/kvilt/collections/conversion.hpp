@@ -246,6 +246,7 @@ void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, co
     program.has_local_indexes = is_partitioned;
     constexpr Capabilities shared{ext::Trait::remote, ext::Trait::schema_checks};
     program.is_shared = detail::actual_capabilities(backend).has(shared);
+    program.upgrades_jointly = upgrades_atomically<S> && !program.is_shared;
     (collections::add_function<Value, S>(program, functions), ...);
     if constexpr (sizeof...(Functions) != 0) complete_migrations(program);
     RowWork& work = opening.work;

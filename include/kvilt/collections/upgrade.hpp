@@ -80,8 +80,8 @@ private:
 
 /// Opens several maps and tables, and applies all of their schema changes atomically.
 ///
-///     auto [users, orders] = kvilt::upgrade(db, Users::declare("users", split_name),
-///     Orders::declare("orders")).value();
+///     auto [users, orders] =
+///         kvilt::upgrade(db, Users::declare("users", split_name), Orders::declare("orders")).value();
 ///
 /// Each collection is treated as by Map::open() or Table::open(): it is created if necessary, new fields are recorded,
 /// migrations run in the order of their numbers, and indexes are built.

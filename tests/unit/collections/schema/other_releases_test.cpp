@@ -158,6 +158,41 @@ TEST_CASE_ON(disk, "migrations that kvilt 0.22 numbered per collection run exact
     check(502, migration<2>(scale).formerly(1), migration<5>(add).formerly(2), migration<9>(add));
 }
 
+TEST_CASE_ON(disk, "a move that kvilt 0.22 applied cannot be forgotten") {
+    const auto world = golden::copy_of("v22", "migrations");
+    {
+        Database db = site.open_in(*world, "migrations");
+        const auto target = Numbers::declare("none");
+        const auto move = migration<1>([](int n, Transaction<>&) { return n; }).uses(target);
+        upgrade(db, Numbers::declare("one", move), target).value();
+    }
+    Database db = site.open_in(*world, "migrations");
+    CHECK(Numbers::open(db, "none").error().subject.contains("migration 1 of one uses it"));
+}
+
+TEST_CASE_ON(disk, "declaring a removal that kvilt 0.22 allowed suits the stores before and after it") {
+    struct Before {
+        int id = 0;
+        int fax = 0;
+    };
+    struct After {
+        int id = 0;
+        std::string email{};
+    };
+    Database db = site.open();
+    for (const char* name : {"before", "after"}) Map<int, Before>::open(db, name).value().put(1, {5, 6}).value();
+    const auto catalogue = kvilt::detail::collections::catalogue_of(db).value();
+    auto stored = catalogue.find("after").value();
+    auto changed = stored.entry;
+    changed.schemas.push_back({"{id:i32,email:string,}"});
+    catalogue.replace(stored, changed).value();
+
+    CHECK(Map<int, After>::open(db, "after").ok());
+    CHECK(Map<int, After>::open(db, "before").error().subject.contains(R"(dropped("fax"))"));
+    for (const char* name : {"before", "after"})
+        CHECK(Map<int, After>::open(db, name, migration<1>(dropped("fax"))).value().get(1).required().id == 5);
+}
+
 TEST_CASE_ON(disk, "an unnumbered function of kvilt 0.22 becomes a migration that converts each row once") {
     struct Units {
         int price = 0;

@@ -16,6 +16,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -62,11 +63,18 @@ public:
     // Records the key of the entry through which a handle has opened the collection.
     KVILT_DECL void note_opened(std::uint64_t number, const std::string& entry_key);
 
+    // Returns those keys for all collections that are in use.
+    KVILT_DECL std::vector<std::string> opened_keys();
+
     // Whether a handle has opened the collection since the store was opened.
     KVILT_DECL bool was_opened(std::uint64_t number);
 
-    // Returns those keys for all collections that are in use.
-    KVILT_DECL std::vector<std::string> opened_keys();
+    // Whether open() or upgrade() has found that the program can upgrade this collection in older stores too.
+    KVILT_DECL std::atomic<bool>& was_audited(std::uint64_t number);
+
+    // Whether the program has asked to drop or rename this name since the store was opened, even if it was vacant.
+    KVILT_DECL bool was_vacated(std::string_view name);
+    KVILT_DECL void note_vacated(std::string_view name);
 
     // Returns the number of uses.
     KVILT_DECL std::size_t count(std::uint64_t number);
@@ -92,6 +100,7 @@ private:
         std::atomic<std::uint64_t> generation{0};
         detail::LeanVector<std::weak_ptr<const Use>> uses{};
         std::vector<std::string> opened_keys{};
+        std::atomic<bool> was_audited{false};
         detail::ReentrantMutex upgrading{};
         ReservedIds reserved_ids{};
     };
@@ -99,6 +108,7 @@ private:
     std::mutex mutex_{};
     // Elements are never removed, because a slow open() may still be working with an old catalogue entry.
     std::map<std::uint64_t, State> collections_{};
+    std::set<std::string> vacated_{};
     detail::HookDeferringMutex<std::mutex> ring_mutex_{};
     CatalogueCopy copy_{};
     UpgradePace pace_{};

@@ -66,6 +66,21 @@ KVILT_DECL bool CollectionsInUse::was_opened(std::uint64_t number) {
     return !collections_[number].opened_keys.empty();
 }
 
+KVILT_DECL std::atomic<bool>& CollectionsInUse::was_audited(std::uint64_t number) {
+    const std::lock_guard lock(mutex_);
+    return collections_[number].was_audited;
+}
+
+KVILT_DECL bool CollectionsInUse::was_vacated(std::string_view name) {
+    const std::lock_guard lock(mutex_);
+    return vacated_.contains(std::string(name));
+}
+
+KVILT_DECL void CollectionsInUse::note_vacated(std::string_view name) {
+    const std::lock_guard lock(mutex_);
+    vacated_.insert(std::string(name));
+}
+
 KVILT_DECL std::vector<std::string> CollectionsInUse::opened_keys() {
     const std::lock_guard lock(mutex_);
     std::vector<std::string> keys;

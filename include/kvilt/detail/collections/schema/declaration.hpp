@@ -47,7 +47,7 @@ struct Conversion {
     std::uint32_t order = 0;         // its place among all migrations; differs from `number` after formerly()
     detail::LeanVector<UsedCollection> uses{};
     // If set, this only stands for the type with which migration `order` of that collection uses this one. `number` is
-    // then that of the preceding migration. See MigrationOrder.
+    // then the preceding migration's number. See MigrationOrder.
     std::string user{};
 
     // Follows the name of a field in `from` that is not the stored field of that name, which an edit renames or drops.
@@ -89,6 +89,7 @@ struct Declaration {
     bool has_local_indexes = false;           // it can do so only within a partition key
     bool has_sequence = false;                // the table has AutoIncrement
     bool is_shared = false;                   // other processes may change the catalogue
+    bool upgrades_jointly = false;            // the store supports upgrade()
     bool is_draft = false;                    // it is an earlier version of a checked declaration
     const void* store = nullptr;              // see identity_of()
     // Set only if the program declares migrations, so that other programs do not link the code that checks them.

@@ -163,6 +163,26 @@ inline Result<void> check_row_type(const CatalogueEntry& stored, const Declarati
     return checked;
 }
 
+KVILT_DECL Result<void> check_reused_name(const CatalogueEntry& vacant, const Declaration& program) {
+    const CatalogueDefault* const last = vacant.find_note(vacated_note);
+    if (last == nullptr) return {};
+    // The old rows would be read by the first migration that they have not passed.
+    const std::string* reader = &program.type.text;
+    for (std::size_t n = program.conversions.size(); n-- > 0 && program.conversions[n].number > last->migration;)
+        reader = &program.conversions[n].from.text;
+    const FieldChanges changes(last->shape, *reader);
+    bool loses_field = false;
+    for (const std::string& path : changes.removed) loses_field |= !program.edited_path(path, last->migration).empty();
+    const bool is_rollback = program.migration == last->migration && changes.added.empty();
+    const bool fits = fit_of(last->shape, *reader) != Fit::unreadable && (!loses_field || is_rollback);
+    if (last->value == program.kind + ' ' + program.key && program.migration >= last->migration &&
+        (fits || program.placeholder > last->migration))
+        return {};
+    return refuse_edit("stores that have skipped its drop or rename still have rows of type " + last->shape +
+                       " under this name: choose another name, or restore that call before this one (a drop then "
+                       "erases the rows each time)");
+}
+
 // Compares one type that the program reads with the values that reach it. The type is the parameter type of the
 // migration at `position`, or the row type if that is past the last one.
 class InputChecker {
@@ -375,7 +395,7 @@ inline Result<void> check_migration(const CatalogueEntry& stored, const Conversi
     return {};
 }
 
-// The store must have applied exactly those of the program's migrations that are not above its stage.
+// The store must have applied every migration of the program up to its stage, and no other.
 inline Result<void> check_numbers(const CatalogueEntry& stored, const Declaration& program) {
     const CatalogueDefault* const first_note = stored.find_note(consecutive_note);
     const std::uint32_t consecutive = first_note != nullptr ? first_note->migration : stored.stage().first;
@@ -593,8 +613,8 @@ KVILT_DECL Result<void> check_history(const CatalogueEntry& stored, const Catalo
     if (!is_guest) KVILT_TRY(check_former_indexes(stored, program));
     if (program.check_inputs == nullptr) return {};
     // A schema that kvilt 0.22 or earlier accepted stays valid until the type changes.
-    const bool audits = declared.schemas.size() != stored.schemas.size() ||
-                        stored.find_note(consecutive_note) != nullptr || stored.find_note(used_note) != nullptr;
+    const bool audits =
+        declared.schemas.size() != stored.schemas.size() || stored.find_note(consecutive_note) != nullptr;
     return program.check_inputs(stored, program, audits && !is_guest);
 }
 

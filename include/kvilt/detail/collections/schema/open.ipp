@@ -78,6 +78,7 @@ public:
 
     std::shared_ptr<const Collection> collection() const {
         KVILT_ASSERT(exists() && has_indexes_ && use_ != nullptr);
+        if (creates_) catalogue_.in_use()->was_audited(stored_.entry.number) = true;
         return std::make_shared<const Collection>(catalogue_, program_, stored_, history_, use_);
     }
 
@@ -146,9 +147,10 @@ private:
                (is_named || stored_.entry.find_note(used_note) != nullptr);
     }
 
-    // A store that has skipped releases must run the migrations that use this collection before its later ones. It also
-    // still has the rows of a collection that this store has moved here and dropped.
+    // A store that has skipped releases must run the migrations that use this collection before its later ones, and
+    // before the program reads the rows that they move here.
     Result<void> check_users(std::span<const Opener> all) const {
+        if (!program_->upgrades_jointly) return {}; // the notes were copied from another kind of store
         for (const CatalogueDefault& note : stored_.entry.defaults) {
             if (note.field != used_note || note.value.empty()) continue;
             bool is_passed = false;
@@ -159,16 +161,14 @@ private:
             }
             if ((is_passed && is_kept) || (!migrates_ && is_guest())) continue;
             KVILT_TRY_ASSIGN(user, catalogue_.find(note.shape));
-            const bool is_gone = user.entry.kind.empty();
-            const bool upgrades =
-                is_joint_ || migrates_ || (is_gone && !catalogue_.in_use()->was_opened(stored_.entry.number));
+            const bool upgrades = is_joint_ || migrates_ || !catalogue_.in_use()->was_audited(stored_.entry.number);
             if (!upgrades || (is_kept && user.entry.find_note(used_note) == nullptr)) continue;
             const std::string number = std::to_string(note.migration);
             return named({Errc::incompatible, 0, "",
                           "migration " + number + " of " + note.shape +
                               " uses it, and older stores have yet to run it: pass both to the same kvilt::upgrade(), "
                               "with that migration or with kvilt::migration<" +
-                              number + ">() in its place, before any open()"});
+                              number + ">() in its place, before any open(); a tool can call open_existing()"});
         }
         return {};
     }
@@ -238,6 +238,10 @@ private:
             KVILT_TRY(check_kind_and_key());
             KVILT_TRY(use(false));
         } else if (creates_) {
+            if (const auto is_free = check_reused_name(base, program);
+                !is_free && !catalogue_.in_use()->was_vacated(program.name))
+                return named(is_free.error());
+            base.defaults.clear();
             base.kind = program.kind;
             base.number = derive_number(base, "rows");
             base.key = program.key;

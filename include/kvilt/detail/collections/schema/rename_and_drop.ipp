@@ -12,9 +12,15 @@
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
-// The entry that remains under the name of a dropped or renamed collection.
-inline CatalogueEntry vacated(const CatalogueEntry& entry) {
-    return {.name = entry.name, .number = entry.number, .generation = entry.generation, .garbage = entry.garbage};
+// The entry that remains under the name of a dropped or renamed collection. If this program has not opened it, it may
+// be a leftover of earlier releases, so the entry keeps its type for check_reused_name().
+inline CatalogueEntry vacated(const Catalogue& catalogue, const CatalogueEntry& entry) {
+    CatalogueEntry left{
+        .name = entry.name, .number = entry.number, .generation = entry.generation, .garbage = entry.garbage};
+    const CatalogueSchema& newest = entry.schemas.back();
+    if (!catalogue.in_use()->was_opened(entry.number))
+        left.add_note({newest.migration, vacated_note, newest.shape, entry.kind + ' ' + entry.key});
+    return left;
 }
 
 template <class Backend>
@@ -24,6 +30,7 @@ Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased
     return until_committed([&]() -> Result<bool> {
         KVILT_TRY_ASSIGN(source, catalogue.find(from));
         KVILT_TRY_ASSIGN(target, catalogue.find(to));
+        if (source.bytes) catalogue.in_use()->note_vacated(from);
         if (source.entry.kind != kind)
             return failure(Errc::not_found, "rename",
                            "the store has no " + std::string(kind) + " " + std::string(from));
@@ -37,7 +44,7 @@ Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased
         CatalogueEntry moved = source.entry;
         moved.name = to;
         moved.generation = catalogue.next_generation(std::max(moved.generation, target.entry.generation), moved.number);
-        CatalogueEntry left = vacated(moved);
+        CatalogueEntry left = vacated(catalogue, moved);
         left.name = from;
         left.garbage = target.entry.garbage;
         RowCommit<Backend> commit(backend, source.key);
@@ -78,18 +85,20 @@ KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, 
         KVILT_TRY_ASSIGN(stored, catalogue.find(name));
         const CatalogueEntry& entry = stored.entry;
         const bool found = entry.kind == kind;
+        if (stored.bytes) catalogue.in_use()->note_vacated(name);
         if (found) {
             if (catalogue.in_use()->count(entry.number) != 0)
                 return failure(Errc::locked, "drop",
                                entry.name + " is open in this process: first destroy the other handles to this map or "
                                             "table, and any batches that use them");
-            if (entry.find_note(used_note) != nullptr && !catalogue.in_use()->was_opened(entry.number))
-                return failure(Errc::incompatible, "drop",
-                               "a store that skips releases still needs " + entry.name +
-                                   " for a migration: pass it to kvilt::upgrade() first, and drop it afterwards");
+            if (entry.find_note(used_note) != nullptr && !catalogue.in_use()->was_audited(entry.number))
+                return failure(
+                    Errc::incompatible, "drop",
+                    "a store that skips releases still needs " + entry.name +
+                        " for a migration: pass it to kvilt::upgrade() or open() first, and drop it afterwards");
             KVILT_TRY(stored.required.check_write(name));
             KVILT_TRY(catalogue.change_root([&](CatalogueRoot& root) { root.dropping.push_back(entry.name); }));
-            CatalogueEntry left = vacated(entry);
+            CatalogueEntry left = vacated(catalogue, entry);
             left.garbage.push_back(entry.number);
             if (entry.staging != 0) left.garbage.push_back(entry.staging);
             for (const CatalogueIndex& index : entry.indexes) left.garbage.push_back(index.number);

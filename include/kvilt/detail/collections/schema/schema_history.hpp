@@ -291,7 +291,8 @@ private:
         const std::uint32_t applied = program_->applied_to(entry_, schema);
         if (applied < program_->placeholder)
             return refuse("rows of type " + schema.shape + " still need migration " +
-                          std::to_string(program_->placeholder_order) + ": pass it to open()");
+                          std::to_string(program_->placeholder_order) +
+                          ": pass it to open(), or keep its .formerly() on the placeholder");
         for (const CatalogueSchema& other : entry_.schemas)
             if (schema.migration == 0 && schema.conversion < other.conversion &&
                 program_->applied_to(entry_, other) == applied)

@@ -162,6 +162,7 @@ private:
         all[n].number = n == 0 ? chain.placeholder : all[n - 1].number;
         for (; n > 0 && !all[n - 1].edits.empty(); --n) derive_edited_type(all[n - 1], all[n].from);
         if (step.is_pending()) note_use(*member, step, wanted);
+        if (step.is_applied()) note_past_use(*member->opener, step, wanted);
         return check_constraints(*member, step, wanted);
     }
 
@@ -188,13 +189,27 @@ private:
         return {};
     }
 
-    // The schemas that are recorded later cannot reach the step.
-    void note_use(Member& member, const Step& step, const Declaration& wanted) {
+    // Only the collection's first `schemas` schemas can reach the step.
+    CatalogueDefault use_note(const Step& step, const Declaration& wanted, std::size_t schemas) {
         CatalogueDefault note{step.migration->order, used_note, step.owner->chain.name};
-        coding::append_varint(note.value, member.opener->stored_.entry.schemas.size());
+        coding::append_varint(note.value, schemas);
         for (const CatalogueIndex& index : wanted.indexes)
             if (index.unique) note.value += index.members;
-        member.entry.add_note(note);
+        return note;
+    }
+
+    void note_use(Member& member, const Step& step, const Declaration& wanted) {
+        member.entry.add_note(use_note(step, wanted, member.opener->stored_.entry.schemas.size()));
+    }
+
+    // A step has left no notes if kvilt 0.22 applied it, or if the store was created after it. Other stores need it
+    // all the same, so it must not be forgotten.
+    void note_past_use(Opener& used, const Step& step, const Declaration& wanted) {
+        for (const CatalogueDefault& note : used.target_.defaults)
+            if (note.field == used_note && note.migration == step.migration->order) return;
+        if (used.is_guest()) return;
+        used.target_.add_note(use_note(step, wanted, 0));
+        step.owner->opener->target_.add_note({step.migration->order, used_note});
     }
 
     // ---- running
