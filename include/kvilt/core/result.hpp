@@ -279,20 +279,17 @@ public:
         if (!ok_) detail::throw_error(error_);
         return static_cast<ConstReference>(value_);
     }
+    // clang-format off: it takes the qualifier && for an operator
     /// Moves the value out of a temporary, or throws if the operation failed.
-    T value() &&
-        requires(!detail::may_be_missing<T>) {
-            if (!ok_) detail::throw_error(error_);
-            return static_cast<T>(static_cast<Stored&&>(value_));
-        }
-        /// Returns the optional of a temporary by reference, because a move would add up to 8 % to the cost of a
-        /// lookup.
-        Stored&& value() &&
-        KVILT_LIFETIME_BOUND
-            requires detail::may_be_missing<T>
-    {
+    T value() && requires(!detail::may_be_missing<T>) {
+        if (!ok_) detail::throw_error(error_);
+        return static_cast<T>(static_cast<Stored&&>(value_));
+    }
+    /// Returns the optional of a temporary by reference, because a move would add up to 8 % to the cost of a lookup.
+    Stored&& value() && KVILT_LIFETIME_BOUND requires detail::may_be_missing<T> {
         return static_cast<Stored&&>(**this);
     }
+    // clang-format on
 
     /// Returns value().
     Reference operator*() & {
