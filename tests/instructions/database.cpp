@@ -32,9 +32,21 @@ void count_map(const std::string& name, S store) {
     if (cents != 2 * key_count) std::abort();
 }
 
+// A count must not cost more for large rows.
+void count_large_rows(Database db) {
+    constexpr std::uint64_t rows = 200;
+    auto files = Map<std::string, std::string>::open(db, "files").value();
+    for (std::uint64_t n = 0; n < rows; ++n) files.put(std::to_string(n), std::string(20'000, 'x')).value();
+    phase("count of 20 KB rows", [&] {
+        for (std::uint64_t counted = 0; counted < key_count; counted += rows)
+            if (files.count().value() != rows) std::abort();
+    });
+}
+
 } // namespace
 
 void count_database(const std::string& directory) {
     count_map("direct", DefaultStore::open(directory + "/direct").value());
     count_map("database", Database::open(directory + "/database").value());
+    count_large_rows(Database::open(directory + "/large").value());
 }

@@ -421,19 +421,20 @@ public:
     ///     Errc::unavailable, Errc::history_unavailable.
     [[nodiscard]] Result<std::uint64_t> count() const {
         std::uint64_t count = 0;
+        KVILT_TRY_ASSIGN(selection, selected());
+        if (selection.empty()) return count;
         if constexpr (detail::collections::Has<typename Source::Store, Capability::siblings>) {
-            KVILT_TRY_ASSIGN(selection, selected());
             auto rows = source_.stored_cursor(placed_key(), std::move(selection));
             rows.keep_siblings();
             while (count < rows_max_ && rows.next()) ++count;
             KVILT_TRY(rows.status());
+        } else if constexpr (!Source::is_index) {
+            auto rows = source_.scan(scope(rows_max_), std::move(selection));
+            while (count < rows_max_ && rows.skip(direction())) ++count;
+            KVILT_TRY(rows.status());
         } else {
-            if constexpr (Source::is_index) {
-                KVILT_TRY_ASSIGN(selection, selected());
-                if (selection.empty()) return count;
-                KVILT_TRY_ASSIGN(counted, source_.count_entries(scope(rows_max_), std::move(selection), direction()));
-                if (counted) return *counted;
-            }
+            KVILT_TRY_ASSIGN(counted, source_.count_entries(scope(rows_max_), std::move(selection), direction()));
+            if (counted) return *counted;
             KVILT_TRY_ASSIGN(rows, cursor(rows_max_));
             while (detail::step(rows, direction())) ++count;
             KVILT_TRY(rows.status());

@@ -29,7 +29,7 @@ using Orders =
 using Counts = Map<int, int>;
 using Call = std::function<Result<void>()>;
 
-const std::string text(300, 'v');
+const std::string text(2'000, 'v'); // a cursor copies it on demand, unlike the rows
 
 template <class R>
 Result<void> status_of(R result) {
@@ -174,15 +174,30 @@ TEST_CASE_ON(every_store, "close() does not wait for a parked scan or transactio
     auto cursor = db.cursor();
     REQUIRE(cursor.last().value());
     const Bytes outside = cursor.value();
+    auto unread = detail::BackendAccess::backend(db).cursor(all(), {}, ext::KeySpace::user);
+    REQUIRE(unread.next());
     CHECK(error_of(transact(db, [&](Transaction<>& t) {
               CHECK(error_of(t.scan(all(), [&](Bytes, Bytes inside) {
                         std::thread([&] { db.close().value(); }).join();
                         site.open().compact().value();
-                        CHECK((inside == text && outside == text));
+                        CHECK((inside == text && outside == text && unread.value() == text));
                     })) == Errc::closed);
               t.in(counts).put(1, 1);
           })) == Errc::closed);
     CHECK(error_of(cursor.prev()) == Errc::closed);
+}
+
+TEST_CASE_ON(disk, "close() between a commit and the end of its cursors does not read the committed writes") {
+    Database db = site.open();
+    detail::DatabaseTransaction t(detail::BackendAccess::backend(db));
+    const std::string large(100'000, 'v');
+    t.write("k", Bytes(large), ext::Always(), WriteOptions()).value();
+    auto unread = t.cursor(all(), {}, ext::KeySpace::user);
+    REQUIRE(unread.next());
+    REQUIRE(t.try_commit({}).value());
+    const std::string reuses_the_memory(large.size(), 'x');
+    db.close().value();
+    CHECK((unread.value() == large));
 }
 
 TEST_CASE_ON(local, "close() may overlap with maintenance and feeds and hooks") {
@@ -202,7 +217,7 @@ TEST_CASE_ON(local, "close() may overlap with maintenance and feeds and hooks") 
     };
     const Call load = [&] {
         BulkLoad loading(db, {.memory_bytes_max = 64_KiB});
-        for (int n = 100; n < 400; ++n) loading.put(std::to_string(n), text);
+        for (int n = 100; n < 150; ++n) loading.put(std::to_string(n), text);
         return loading.commit();
     };
     const Call wait = [&, is_first = true]() mutable -> Result<void> {

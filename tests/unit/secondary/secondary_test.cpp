@@ -277,6 +277,17 @@ TEST_CASE_FIXTURE(WriterAndSecondary, "a table that the writer has replaced does
     check_fails(before.in(reopened), Errc::incompatible);
 }
 
+TEST_CASE_FIXTURE(WriterAndSecondary, "a secondary notices a change in a large catalogue entry") {
+    const std::string name(2'000, 'p');
+    Parcels::open(writer, name).value();
+    reader.refresh().value();
+    const auto parcels = Parcels::open(reader, name).value();
+    drop_table(writer, name).value();
+    Parcels::open(writer, name).value();
+    reader.refresh().value();
+    CHECK(parcels.count().error() == Errc::not_found);
+}
+
 // Tests invariant 5 of FrozenFiles.
 TEST_CASE("a secondary of a sharded store sees rows and index entries that match its catalogue") {
     const commits::Shards::Options options{.partition = {.shards = 3}};

@@ -43,8 +43,18 @@ public:
     void seek(Bytes key) { cursor_.seek(key); }
     [[KVILT_ALWAYS_INLINE]] bool next() { return load(cursor_.next()); }
     bool prev() { return load(cursor_.prev()); }
+    // Takes a step without looking at the row, after which value() must not be called.
+    bool skip(detail::Direction direction) {
+        const bool found = detail::step(cursor_, direction);
+        return (!needs_check_ || check()) && found;
+    }
     Bytes key() const noexcept { return cursor_.key(); }
-    Bytes value() const noexcept { return is_upgraded_ ? Bytes(upgraded_) : cursor_.value(); }
+    Bytes value() const noexcept {
+        if constexpr (requires { cursor_.value_again(); })
+            return is_upgraded_ ? Bytes(upgraded_) : cursor_.value_again();
+        else
+            return is_upgraded_ ? Bytes(upgraded_) : cursor_.value();
+    }
     [[KVILT_NOINLINE]] Result<void> status() const { return failed_ ? std::unexpected(*failed_) : cursor_.status(); }
 
 private:

@@ -80,9 +80,15 @@ public:
     // closed cursor, so check status() afterwards.
     virtual Cell cell() = 0;
     virtual void attach(CallGate& gate) noexcept = 0;
+    // Fills `value` from `uncopied` and resets that, even if the store has been closed since the step.
+    virtual void copy_value() noexcept {}
+
+protected:
+    friend class ErasedCursor; // the only reader, because `value` may be unfilled
 
     Bytes key{};
     Bytes value{};
+    const char* uncopied = nullptr; // a large value stays in the store until it is needed
 };
 
 // The operations that stores and transactions share. `snapshot` is either null or a result of take_snapshot(). Callers

@@ -158,7 +158,7 @@ private:
     template <class Open>
     static AnyCursor* adapt(Open open) {
         constexpr bool has_deadlines = Provides<B, Trait::deadlines> && !Provides<B, Trait::in_transaction>;
-        return new CursorAdapter<decltype(open()), has_deadlines>(open);
+        return new CursorAdapter<decltype(open()), has_deadlines, !Provides<B, Trait::in_transaction>>(open);
     }
 };
 

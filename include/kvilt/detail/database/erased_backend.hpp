@@ -32,7 +32,17 @@ public:
     bool next() { return cursor_->next(); }
     bool prev() { return cursor_->prev(); }
     Bytes key() const noexcept { return cursor_->key; }
-    Bytes value() const noexcept { return cursor_->value; }
+    [[KVILT_ALWAYS_INLINE]] Bytes value() const noexcept {
+        if (cursor_->uncopied != nullptr) [[unlikely]]
+            cursor_->copy_value();
+        return cursor_->value;
+    }
+    // Only after value().
+    Bytes value_again() const noexcept { return cursor_->value; }
+    // Only for a caller that keeps the store open.
+    Bytes value_in_store() const noexcept {
+        return cursor_->uncopied != nullptr ? Bytes(cursor_->uncopied, cursor_->value.size()) : cursor_->value;
+    }
     Result<void> status() const { return cursor_->status(); }
     Cell cell() { return cursor_->cell(); }
 

@@ -13,10 +13,12 @@ namespace kvilt::inline KVILT_ABI::detail::secondary {
 struct KeptGeneration {
     std::shared_ptr<const Generation> generation;
 };
-struct GenerationCursor : KeptGeneration, detail::ErasedCursor {};
+struct GenerationCursor : KeptGeneration, detail::ErasedCursor {
+    Bytes value() const noexcept { return value_in_store(); }
+};
 
 inline detail::AnyCursor* keep_open(const std::shared_ptr<const Generation>& kept, detail::ErasedCursor cursor) {
-    return new detail::CursorAdapter<GenerationCursor, true>(
+    return new detail::CursorAdapter<GenerationCursor, true, true>(
         [&] { return GenerationCursor{{kept}, std::move(cursor)}; });
 }
 
@@ -26,10 +28,10 @@ inline Result<std::uint64_t> hash_catalogue(const detail::AnyOwner& store) {
     if (!store.actual.has(Capability::ordered_keys)) return hash;
     const auto add = [&](Bytes value) { hash = checksum64(value, hash); };
     KVILT_TRY(store.view_newest(map_catalogue_key, detail::Callback<Bytes>::to(add)));
-    const std::unique_ptr<detail::AnyCursor> entries(
+    detail::ErasedCursor entries(
         store.shard_cursor(store.shard_index(map_catalogue_key), prefix(collections::entry_key_prefix), nullptr));
-    while (entries->next()) add(entries->value);
-    KVILT_TRY(entries->status());
+    while (entries.next()) add(entries.value());
+    KVILT_TRY(entries.status());
     return hash;
 }
 
