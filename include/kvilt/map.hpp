@@ -30,7 +30,8 @@ template <class S>
 ///
 /// @retval Errc::not_found The store has no map called `from`.
 /// @retval Errc::exists The store already has a collection called `to`.
-/// @retval Errc::incompatible The store cannot change two keys atomically, like Redis or a leaderless ring.
+/// @retval Errc::incompatible The store cannot change two keys atomically, like Redis or a leaderless ring, or
+///     a migration that takes a transaction converts or uses either name.
 /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
 /// @retval Errc::closed The store is closed.
 /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,

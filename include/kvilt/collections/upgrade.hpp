@@ -94,6 +94,9 @@ private:
 /// Otherwise it writes each migrated row twice and each new index entry once, in batches of up to 1 MiB. Other threads
 /// can use other collections in the meantime, and wait if they open the same ones.
 ///
+/// If a collection of a migration with a Transaction was dropped, and the store is full or read-only, the call still
+/// succeeds, and the calls on that collection's handle fail with Errc::not_found.
+///
 /// The store must be presets::Mirrored, or a local store with transactions and ordered keys, which may be sharded.
 ///
 /// @return A `std::tuple` with one Map or Table for each declaration, in the same order.

@@ -15,7 +15,8 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 
 inline std::unexpected<Error> older_program(const std::string& why) {
     return failure(Errc::incompatible, "open",
-                   "a newer version of the program has " + why + ": use that version, and pass its migrations");
+                   "a newer version of the program has " + why +
+                       ": use that version, or pass its migrations or their placeholder");
 }
 
 // Whether `field` of a row is a wider version of `member` of an index.

@@ -46,6 +46,25 @@ auto guests() {
     return Numbers::declare("guests", migration<1>(seat).uses(Used::declare("seats")));
 }
 
+inline int scale(int n) { return 100 * n; }
+
+// Adds each value to key 1 of `target`.
+template <std::uint32_t number>
+auto move_to(const char* target) {
+    const auto add = [target](int n, Transaction<>& t) {
+        auto sums = t.in(Numbers::declare(target));
+        sums.put(1, sums.get(1).value().value_or(0) + n);
+        return n;
+    };
+    return migration<number>(add).uses(Numbers::declare(target));
+}
+
+template <class T>
+bool says(const Result<T>& result, std::string_view advice) {
+    if (!result.ok() && !result.error().subject.contains(advice)) MESSAGE(result.error().message());
+    return !result.ok() && result.error() == Errc::incompatible && result.error().subject.contains(advice);
+}
+
 TEST_CASE_ON(disk, "a migration to the current struct stays the same whichever release applied it") {
     struct Cents {
         int cents = 0;
@@ -109,51 +128,102 @@ TEST_CASE_ON(postgres, "linked collections can still migrate after they are copi
     CHECK(Numbers::open(db, "guests", migration<1>()).ok());
 }
 
-TEST_CASE_ON(every_store, "a vacated name accepts only the types that stores which skipped the call accept") {
-    struct Both {
-        int cents = 0;
-        int note = 0;
-        int stock = 0;
-    };
-    using Open = bool (*)(Database&, const std::string&);
-    const std::vector<Open> later_releases{
-        [](auto& db, auto& name) { return Map<int, WithNote>::open(db, name).ok(); },
-        [](auto& db, auto& name) { return Map<int, Both>::open(db, name).ok(); },
-        [](auto& db, auto& name) { return Map<int, WithStock>::open(db, name, migration<1>(dropped("note"))).ok(); },
-        [](auto& db, auto& name) { return Map<int, WithStock>::open(db, name).ok(); },
-        [](auto& db, auto& name) { return Map<int, Both>::open(db, name, migration<1>(to_cents<Both>)).ok(); },
-        [](auto& db, auto& name) { return Map<std::string, WithNote>::open(db, name).ok(); },
-        [](auto& db, auto& name) { return Numbers::open(db, name).ok(); },
-        [](auto& db, auto& name) { return Seats::open(db, name).ok(); }};
-    const auto start = [&](const auto& release) {
+TEST_CASE_ON(every_store, "the name of a dropped collection is free unless a migration links it to others") {
+    {
         Database db = site.open();
-        for (std::size_t n = 0; n < later_releases.size(); ++n) release(db, std::to_string(n), n);
-    };
-    start([](Database& db, const std::string& suffix, std::size_t) {
-        for (const char* name : {"skipped", "dropped", "renamed", "scratch"})
-            Map<int, WithNote>::open(db, name + suffix).value().put(1, {}).value();
-        drop_map(db, "scratch" + suffix).value();
-    });
-    start([](Database& db, const std::string& suffix, std::size_t) {
-        drop_map(db, "dropped" + suffix).value();
-        rename_map(db, "renamed" + suffix, "archive" + suffix).value();
-    });
-    start([&](Database& db, const std::string& suffix, std::size_t n) {
-        INFO(n);
-        const Open open = later_releases[n];
-        for (const char* name : {"skipped", "dropped", "renamed"}) CHECK(open(db, name + suffix) == (n < 3));
-        drop_map(db, "dropped" + suffix).value();
-        CHECK(!rename_map(db, "renamed" + suffix, "archive" + suffix).ok());
-        for (const char* name : {"dropped", "renamed", "scratch"}) CHECK(open(db, name + suffix));
-    });
+        Numbers::open(db, "scratch", migration<1>(scale)).value();
+    }
+    {
+        Database db = site.open();
+        drop_map(db, "scratch").value();
+    }
+    Database db = site.open();
+    CHECK(Seats::open(db, "scratch").ok());
 }
 
-TEST_CASE_ON(disk, "a collection can be renamed after its migration has used another") {
+TEST_CASE_ON(local, "a dropped link in a chain of moves keeps its history") {
+    const auto a = Numbers::declare("a", migration<1>(scale), move_to<2>("b"));
+    const auto b = Numbers::declare("b", move_to<3>("c"));
+    const auto c = Numbers::declare("c");
     Database db = site.open();
-    Numbers::open(db, "guests").value();
+    Numbers::open(db, "a").value().put(1, 5).value();
+    for (int start = 0; start < 2; ++start) {
+        CHECK(std::get<2>(upgrade(db, a, b, c).value()).get(1).required() == 500);
+        for (const char* name : {"a", "b"}) CHECK(drop_map(db, name).value());
+        CHECK(map_names(db).value() == std::vector<std::string>{"c"});
+        CHECK(says(upgrade(db, b, c), "migration 2 of a uses it"));
+        CHECK(says(upgrade(db, Numbers::declare("b", migration<3>()), c), "migration 2 of a uses it"));
+        CHECK(says(upgrade(db, Numbers::declare("a", move_to<2>("b")), b, c), "migration 1 has been applied"));
+        CHECK(says(Seats::open(db, "a"), "another name"));
+        CHECK(says(upgrade(db, a, b, Numbers::declare("c", move_to<4>("a"))), "dropped after a move"));
+        CHECK(says(upgrade(db, Numbers::declare("x", move_to<4>("y")), Numbers::declare("y")), "as one of a does"));
+    }
+    CHECK(upgrade(db, Numbers::declare("a", migration<2>(), migration<4>(scale)), b, c).ok());
+}
+
+TEST_CASE_ON(unreplicated, "a program that drops a linked collection starts on a full or read-only store") {
+    auto& world = site.simulate();
+    const auto start = [](Database& db) {
+        return upgrade(db, guests<UniqueSeats>(), UniqueSeats::declare("seats")).value();
+    };
+    {
+        Database db = site.open();
+        std::get<0>(start(db)).put(1, 1).value();
+        drop_table(db, "seats").value();
+    }
+    world.set_capacity(4096);
+    for (const bool read_only : {true, false}) {
+        Database db = site.open("store", {.read_only = read_only});
+        auto [kept, gone] = start(db);
+        CHECK(kept.get(1).required() == 1);
+        CHECK(!drop_table(db, "seats").value());
+        CHECK(gone.get(1).error() == Errc::not_found);
+        CHECK(gone.by<&Seat::place>(0).first().error() == Errc::not_found);
+        if (read_only) continue;
+        world.set_capacity(1_GiB);
+        CHECK(gone.put({}).error() == Errc::not_found);
+        CHECK(std::get<1>(start(db)).put({}).ok());
+    }
+}
+
+TEST_CASE_ON(disk, "neither end of a move can be renamed") {
+    Database db = site.open();
     upgrade(db, guests<Seats>(), Seats::declare("seats")).value();
-    rename_map(db, "guests", "people").value();
-    CHECK(upgrade(db, Numbers::declare("people", migration<1>()), Seats::declare("seats")).ok());
+    CHECK(says(rename_map(db, "guests", "people"), "keep the name"));
+    CHECK(says(rename_table(db, "seats", "places"), "keep the name"));
+    drop_map(db, "guests").value();
+    Numbers::open(db, "people").value();
+    CHECK(says(rename_map(db, "people", "guests"), "keep the name"));
+}
+
+TEST_CASE_ON(disk, "tenants can move their rows into one collection until that needs a migration of its own") {
+    const auto later = Numbers::declare("all", migration<2>(scale));
+    for (const bool is_old : {true, false}) {
+        Database db = site.open(is_old ? "old" : "new");
+        for (const int n : {1, 2, 3})
+            if (is_old) Numbers::open(db, std::to_string(n)).value().put(n, 1).value();
+        for (const char* tenant : {"1", "2", "3", "4", "1"})
+            upgrade(db, Numbers::declare(tenant, move_to<1>("all")), Numbers::declare("all")).value();
+        CHECK(Numbers::open(db, "all").value().get(1).value().value_or(0) == (is_old ? 3 : 0));
+        for (const char* tenant : {"1", "3"})
+            CHECK(says(upgrade(db, Numbers::declare(tenant, move_to<1>("all")), later), "kvilt::migration<1>()"));
+        for (const char* tenant : {"1", "3", "5", "5"})
+            CHECK(upgrade(db, Numbers::declare(tenant, migration<1>()), later).ok());
+    }
+}
+
+TEST_CASE_ON(disk, "moves in separate calls are refused even by a new store") {
+    Database db = site.open();
+    upgrade(db, guests<Seats>(), Seats::declare("seats")).value();
+    CHECK(
+        says(upgrade(db, Numbers::declare("a", move_to<2>("b")), Numbers::declare("b")), "the same kvilt::upgrade()"));
+}
+
+TEST_CASE_ON(disk, "the unique indexes that a migration uses cannot be edited") {
+    Database db = site.open();
+    upgrade(db, guests<Seats>(), Seats::declare("seats")).value();
+    CHECK(says(upgrade(db, guests<UniqueSeats>(), UniqueSeats::declare("seats")), "of that time"));
+    CHECK(upgrade(db, guests<Seats>(), UniqueSeats::declare("seats")).ok());
 }
 
 TEST_CASE_ON(disk, "an applied migration cannot use a unique index that relies on a later one") {

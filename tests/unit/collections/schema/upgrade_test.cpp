@@ -247,7 +247,7 @@ TEST_CASE_ON(every_store, "migrations run once per row and in order from any sto
     CHECK(Users<TitledUser>::open(store, "users", migration<3>()).value().verify().value() == 5);
     CHECK(Users<User>::open(store, "users", to_cents).error().message() ==
           "open table: incompatible: users: a newer version of the program has applied migration 3: use that version, "
-          "and pass its migrations");
+          "or pass its migrations or their placeholder");
     CHECK(stored_rows(store).size() == 5);
 
     Users<TitledUser>::open(store, "new", to_cents, add_fee, rename).value().put({1, "", 7}).value();

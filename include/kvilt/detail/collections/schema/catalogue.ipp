@@ -96,6 +96,7 @@ KVILT_DECL Result<StoredEntry> Catalogue::find(std::string_view name) const {
         if (obsolete) return obsolete_catalogue();
         return stored;
     }
+    KVILT_TRY(FlaggedRecord(*bytes).required.check_read(name));
     KVILT_TRY_ASSIGN(entry, decode_entry(*bytes));
     if (entry.name != name) return damaged_catalogue();
     stored.required.to_write |= FlaggedRecord(*bytes).required.to_write;

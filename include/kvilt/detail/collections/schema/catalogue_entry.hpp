@@ -91,7 +91,6 @@ inline constexpr const char* used_note = "#used";
 inline constexpr const char* draft_note = "#draft";
 inline constexpr const char* unique_note = "#unique";
 inline constexpr const char* sequence_note = "#sequence";
-inline constexpr const char* vacated_note = "#vacated";
 
 struct CatalogueEntry {
     std::string name{};

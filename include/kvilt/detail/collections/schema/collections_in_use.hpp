@@ -16,7 +16,6 @@
 #include <map>
 #include <memory>
 #include <mutex>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -66,15 +65,12 @@ public:
     // Returns those keys for all collections that are in use.
     KVILT_DECL std::vector<std::string> opened_keys();
 
-    // Whether a handle has opened the collection since the store was opened.
-    KVILT_DECL bool was_opened(std::uint64_t number);
-
     // Whether open() or upgrade() has found that the program can upgrade this collection in older stores too.
     KVILT_DECL std::atomic<bool>& was_audited(std::uint64_t number);
 
-    // Whether the program has asked to drop or rename this name since the store was opened, even if it was vacant.
-    KVILT_DECL bool was_vacated(std::string_view name);
-    KVILT_DECL void note_vacated(std::string_view name);
+    // Whether this program's migration with this store-wide number has been compared with all collections.
+    KVILT_DECL bool is_ordered(std::uint32_t migration);
+    KVILT_DECL void note_ordered(std::uint32_t migration);
 
     // Returns the number of uses.
     KVILT_DECL std::size_t count(std::uint64_t number);
@@ -108,7 +104,7 @@ private:
     std::mutex mutex_{};
     // Elements are never removed, because a slow open() may still be working with an old catalogue entry.
     std::map<std::uint64_t, State> collections_{};
-    std::set<std::string> vacated_{};
+    std::vector<std::uint64_t> ordered_{};
     detail::HookDeferringMutex<std::mutex> ring_mutex_{};
     CatalogueCopy copy_{};
     UpgradePace pace_{};

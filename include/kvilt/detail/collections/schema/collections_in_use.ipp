@@ -61,24 +61,21 @@ KVILT_DECL void CollectionsInUse::note_opened(std::uint64_t number, const std::s
     keys.push_back(entry_key);
 }
 
-KVILT_DECL bool CollectionsInUse::was_opened(std::uint64_t number) {
-    const std::lock_guard lock(mutex_);
-    return !collections_[number].opened_keys.empty();
-}
-
 KVILT_DECL std::atomic<bool>& CollectionsInUse::was_audited(std::uint64_t number) {
     const std::lock_guard lock(mutex_);
     return collections_[number].was_audited;
 }
 
-KVILT_DECL bool CollectionsInUse::was_vacated(std::string_view name) {
+KVILT_DECL bool CollectionsInUse::is_ordered(std::uint32_t migration) {
     const std::lock_guard lock(mutex_);
-    return vacated_.contains(std::string(name));
+    for (const std::uint64_t one : ordered_)
+        if (one == migration) return true;
+    return false;
 }
 
-KVILT_DECL void CollectionsInUse::note_vacated(std::string_view name) {
+KVILT_DECL void CollectionsInUse::note_ordered(std::uint32_t migration) {
     const std::lock_guard lock(mutex_);
-    vacated_.insert(std::string(name));
+    ordered_.push_back(migration);
 }
 
 KVILT_DECL std::vector<std::string> CollectionsInUse::opened_keys() {

@@ -28,10 +28,6 @@ KVILT_DECL void derive_edited_type(Conversion& migration, const codec::SchemaWit
 [[KVILT_COLD]] KVILT_DECL Result<void> check_edits(const CatalogueEntry& stored, const CatalogueEntry& declared,
                                                    const Declaration& program);
 
-// Fails with Errc::incompatible if the program could not open the collection that last had the name of `vacant`. A
-// store that has skipped the release which dropped or renamed that collection still has it.
-[[KVILT_COLD]] KVILT_DECL Result<void> check_reused_name(const CatalogueEntry& vacant, const Declaration& program);
-
 // Whether the declared index `own` takes the place of `stored`. That is the case if `stored` has another version of the
 // same computed key, or if it indexes as a whole (as kvilt 0.13 did) the vector whose elements `own` indexes.
 KVILT_DECL bool replaces(const CatalogueIndex& own, const CatalogueIndex& stored);

@@ -158,29 +158,9 @@ inline Result<void> check_row_type(const CatalogueEntry& stored, const Declarati
         if (!changes.removed.empty() && !changes.added.empty())
             checked = refuse_edit("field `" + changes.removed[0] + "` is gone and `" + changes.added[0] +
                                   "` is new: " + changes.advice(changes.removed[0]) +
-                                  "; a program that needs only some fields can call open_existing()");
+                                  (is_guest ? "" : "; a program that needs only some fields can call open_existing()"));
     }
     return checked;
-}
-
-KVILT_DECL Result<void> check_reused_name(const CatalogueEntry& vacant, const Declaration& program) {
-    const CatalogueDefault* const last = vacant.find_note(vacated_note);
-    if (last == nullptr) return {};
-    // The old rows would be read by the first migration that they have not passed.
-    const std::string* reader = &program.type.text;
-    for (std::size_t n = program.conversions.size(); n-- > 0 && program.conversions[n].number > last->migration;)
-        reader = &program.conversions[n].from.text;
-    const FieldChanges changes(last->shape, *reader);
-    bool loses_field = false;
-    for (const std::string& path : changes.removed) loses_field |= !program.edited_path(path, last->migration).empty();
-    const bool is_rollback = program.migration == last->migration && changes.added.empty();
-    const bool fits = fit_of(last->shape, *reader) != Fit::unreadable && (!loses_field || is_rollback);
-    if (last->value == program.kind + ' ' + program.key && program.migration >= last->migration &&
-        (fits || program.placeholder > last->migration))
-        return {};
-    return refuse_edit("stores that have skipped its drop or rename still have rows of type " + last->shape +
-                       " under this name: choose another name, or restore that call before this one (a drop then "
-                       "erases the rows each time)");
 }
 
 // Compares one type that the program reads with the values that reach it. The type is the parameter type of the

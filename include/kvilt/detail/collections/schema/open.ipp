@@ -77,6 +77,7 @@ public:
     }
 
     std::shared_ptr<const Collection> collection() const {
+        if (is_retired()) return dropped_collection();
         KVILT_ASSERT(exists() && has_indexes_ && use_ != nullptr);
         if (creates_) catalogue_.in_use()->was_audited(stored_.entry.number) = true;
         return std::make_shared<const Collection>(catalogue_, program_, stored_, history_, use_);
@@ -99,7 +100,24 @@ private:
     bool is_guest() const { return !creates_ || catalogue_.is_replica().value_or(false) || catalogue_.is_read_only(); }
 
     bool exists() const noexcept { return !stored_.entry.kind.empty(); }
+    // Whether the collection was dropped, but its entry has kept its history: see vacated().
+    bool is_retired() const noexcept { return !exists() && !stored_.entry.schemas.empty(); }
     bool must_build() const noexcept { return migrates_ || !has_indexes_; }
+
+    // Stands in for a retired collection that the store cannot create again. Its definition predates the drop, so all
+    // calls report that.
+    std::shared_ptr<const Collection> dropped_collection() const {
+        StoredEntry stale{target_, stored_.key};
+        stale.entry.number = stored_.entry.number;
+        stale.entry.generation = 0;
+        stale.entry.indexes = program_->indexes;
+        for (CatalogueIndex& index : stale.entry.indexes) {
+            index.number = derive_number(target_, "dropped");
+            index.state = IndexState::readable;
+        }
+        catalogue_.in_use()->observe(stale.entry.number, stored_.entry.generation);
+        return std::make_shared<const Collection>(catalogue_, program_, stale, history_, nullptr);
+    }
 
     // Whether a migration that has yet to run takes a transaction.
     bool needs_transaction() const noexcept {
@@ -115,7 +133,8 @@ private:
     // before the program may write, Collection::writable() tries again.
     bool opens_despite(const Error& error) const noexcept {
         if (stored_.required.to_write != 0) return exists() && !must_build();
-        if (!exists() || !has_indexes_ || (error != Errc::full && error != Errc::read_only)) return false;
+        if (error != Errc::full && error != Errc::read_only) return false;
+        if (!exists() || !has_indexes_) return is_retired() && is_joint_;
         if (drops_indexes_ && error == Errc::full) return false;
         if (!migrates_ && target_.stage() == stored_.entry.stage()) return true;
         return error == Errc::read_only && !has_begun_ && !needs_transaction(); // rows are migrated as they are read
@@ -123,7 +142,11 @@ private:
 
     const char* operation() const noexcept { return program_->kind == "map" ? "open map" : "open table"; }
     std::unexpected<Error> named(const Error& error) const {
-        return failure(error.code, operation(), program_->name + ": " + error.subject + codec_advice(error.subject));
+        const char* const history =
+            is_retired() ? "; it was dropped, but older stores still have it, so a new collection needs another name"
+                         : "";
+        return failure(error.code, operation(),
+                       program_->name + ": " + error.subject + codec_advice(error.subject) + history);
     }
 
     Result<void> check_declaration(std::span<const Opener> all) const {
@@ -137,32 +160,44 @@ private:
         return check_computed_keys();
     }
 
-    // Whether the program has the migration of another collection's used_note, or a placeholder for it. Its collection
-    // may have been renamed since.
-    bool accounts_for(const CatalogueDefault& note) const {
+    // Whether the program has the migration of another collection's used_note, or a placeholder for it. It may apply
+    // that migration to one tenant's collection after another, as long as `is_last` makes their order irrelevant.
+    bool accounts_for(const CatalogueDefault& note, bool is_last) const {
         const bool is_named = program_->name == note.shape;
         for (const Conversion& migration : program_->conversions)
-            if (is_named ? migration.order >= note.migration : migration.order == note.migration) return true;
-        return program_->placeholder_order >= note.migration &&
-               (is_named || stored_.entry.find_note(used_note) != nullptr);
+            if (is_named ? migration.order >= note.migration
+                         : migration.order == note.migration && migration.takes_transaction && is_last)
+                return true;
+        bool is_tenant = false;
+        for (const CatalogueDefault& own : target_.defaults)
+            is_tenant |= (own.field == used_note && own.value.empty() && own.migration == note.migration) ||
+                         own.field == placeholder_note;
+        return program_->placeholder_order >= note.migration && (is_named || is_tenant);
+    }
+
+    // Returns the highest store-wide number of a migration that converts or uses this collection.
+    std::uint32_t last_change(std::span<const Opener> all) const {
+        std::uint32_t last = 0;
+        for (const Opener& other : all)
+            for (const Conversion& migration : other.program_->conversions) {
+                bool touches = &other == this;
+                for (const UsedCollection& used : migration.uses) touches |= used.name == program_->name;
+                if (touches) last = std::max(last, migration.order);
+            }
+        return last;
     }
 
     // A store that has skipped releases must run the migrations that use this collection before its later ones, and
     // before the program reads the rows that they move here.
     Result<void> check_users(std::span<const Opener> all) const {
         if (!program_->upgrades_jointly) return {}; // the notes were copied from another kind of store
+        if (!is_joint_ && !migrates_ && catalogue_.in_use()->was_audited(stored_.entry.number)) return {};
         for (const CatalogueDefault& note : stored_.entry.defaults) {
             if (note.field != used_note || note.value.empty()) continue;
-            bool is_passed = false;
+            const bool is_last = last_change(all) == note.migration;
             bool is_kept = false;
-            for (const Opener& other : all) {
-                is_passed |= other.program_->name == note.shape;
-                is_kept |= &other != this && other.accounts_for(note);
-            }
-            if ((is_passed && is_kept) || (!migrates_ && is_guest())) continue;
-            KVILT_TRY_ASSIGN(user, catalogue_.find(note.shape));
-            const bool upgrades = is_joint_ || migrates_ || !catalogue_.in_use()->was_audited(stored_.entry.number);
-            if (!upgrades || (is_kept && user.entry.find_note(used_note) == nullptr)) continue;
+            for (const Opener& other : all) is_kept |= &other != this && other.accounts_for(note, is_last);
+            if (is_kept || (!migrates_ && is_guest())) continue;
             const std::string number = std::to_string(note.migration);
             return named({Errc::incompatible, 0, "",
                           "migration " + number + " of " + note.shape +
@@ -233,15 +268,16 @@ private:
         KVILT_TRY_ASSIGN(stored, catalogue_.find(program.name));
         if (stored.entry.number == number) stored.newest = newest;
         stored_ = std::move(stored);
+        for (CatalogueSchema& schema : stored_.entry.schemas)
+            if (!exists() && schema.stage() < std::max(stored_.entry.stage(), Stage{program.migration, 0}))
+                schema.state = SchemaState::retired;
         CatalogueEntry base = stored_.entry;
         if (exists()) {
             KVILT_TRY(check_kind_and_key());
             KVILT_TRY(use(false));
         } else if (creates_) {
-            if (const auto is_free = check_reused_name(base, program);
-                !is_free && !catalogue_.in_use()->was_vacated(program.name))
-                return named(is_free.error());
-            base.defaults.clear();
+            if (is_retired() && base.key != program.key)
+                return named({Errc::incompatible, 0, "", "its keys had the type " + base.key});
             base.kind = program.kind;
             base.number = derive_number(base, "rows");
             base.key = program.key;

@@ -12,15 +12,18 @@
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
-// The entry that remains under the name of a dropped or renamed collection. If this program has not opened it, it may
-// be a leftover of earlier releases, so the entry keeps its type for check_reused_name().
-inline CatalogueEntry vacated(const Catalogue& catalogue, const CatalogueEntry& entry) {
-    CatalogueEntry left{
-        .name = entry.name, .number = entry.number, .generation = entry.generation, .garbage = entry.garbage};
-    const CatalogueSchema& newest = entry.schemas.back();
-    if (!catalogue.in_use()->was_opened(entry.number))
-        left.add_note({newest.migration, vacated_note, newest.shape, entry.kind + ' ' + entry.key});
-    return left;
+// The entry that remains under the name of a dropped or renamed collection. If a migration links it to others, its rows
+// still matter in older stores, so the entry keeps the history against which later releases are checked.
+inline CatalogueEntry vacated(CatalogueEntry entry) {
+    if (entry.find_note(used_note) == nullptr)
+        return {.name = entry.name, .number = entry.number, .generation = entry.generation, .garbage = entry.garbage};
+    const std::vector<std::uint64_t> garbage = entry.garbage;
+    entry.cancel_upgrade();
+    for (const CatalogueIndex& index : std::exchange(entry.indexes, {})) entry.add_garbage(index); // for its notes
+    entry.garbage = garbage;
+    entry.staging = 0;
+    entry.kind.clear();
+    return entry;
 }
 
 template <class Backend>
@@ -30,7 +33,6 @@ Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased
     return until_committed([&]() -> Result<bool> {
         KVILT_TRY_ASSIGN(source, catalogue.find(from));
         KVILT_TRY_ASSIGN(target, catalogue.find(to));
-        if (source.bytes) catalogue.in_use()->note_vacated(from);
         if (source.entry.kind != kind)
             return failure(Errc::not_found, "rename",
                            "the store has no " + std::string(kind) + " " + std::string(from));
@@ -38,13 +40,20 @@ Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased
         if (!target.entry.kind.empty())
             return failure(Errc::exists, "rename",
                            "the store already has a " + target.entry.kind + " " + target.entry.name);
+        for (const CatalogueEntry* linked : {&source.entry, &target.entry})
+            if (linked->find_note(used_note) != nullptr)
+                return failure(
+                    Errc::incompatible, "rename",
+                    "older stores need " + linked->name +
+                        " under this name for a migration that takes a transaction: keep the name, or copy the "
+                        "rows in a new migration");
         KVILT_TRY(catalogue.prepare(source));
         KVILT_TRY(catalogue.prepare(target));
         KVILT_TRY(catalogue.make_durable());
         CatalogueEntry moved = source.entry;
         moved.name = to;
         moved.generation = catalogue.next_generation(std::max(moved.generation, target.entry.generation), moved.number);
-        CatalogueEntry left = vacated(catalogue, moved);
+        CatalogueEntry left = vacated(moved);
         left.name = from;
         left.garbage = target.entry.garbage;
         RowCommit<Backend> commit(backend, source.key);
@@ -85,20 +94,19 @@ KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, 
         KVILT_TRY_ASSIGN(stored, catalogue.find(name));
         const CatalogueEntry& entry = stored.entry;
         const bool found = entry.kind == kind;
-        if (stored.bytes) catalogue.in_use()->note_vacated(name);
         if (found) {
             if (catalogue.in_use()->count(entry.number) != 0)
                 return failure(Errc::locked, "drop",
                                entry.name + " is open in this process: first destroy the other handles to this map or "
                                             "table, and any batches that use them");
             if (entry.find_note(used_note) != nullptr && !catalogue.in_use()->was_audited(entry.number))
-                return failure(
-                    Errc::incompatible, "drop",
-                    "a store that skips releases still needs " + entry.name +
-                        " for a migration: pass it to kvilt::upgrade() or open() first, and drop it afterwards");
+                return failure(Errc::incompatible, "drop",
+                               "a store that skips releases still needs " + entry.name +
+                                   " for a migration: pass it to kvilt::upgrade() first (on a server, open it), and "
+                                   "drop it afterwards");
             KVILT_TRY(stored.required.check_write(name));
             KVILT_TRY(catalogue.change_root([&](CatalogueRoot& root) { root.dropping.push_back(entry.name); }));
-            CatalogueEntry left = vacated(catalogue, entry);
+            CatalogueEntry left = vacated(entry);
             left.garbage.push_back(entry.number);
             if (entry.staging != 0) left.garbage.push_back(entry.staging);
             for (const CatalogueIndex& index : entry.indexes) left.garbage.push_back(index.number);

@@ -7,6 +7,8 @@
 #include <kvilt/detail/collections/schema/upgrade.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 
+#include <set>
+
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // The order of migrations
@@ -23,6 +25,8 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 //      indexes that only a draft has, because the snapshot would hide them.
 //   4. check() needs no rows, and also covers the applied steps. It treats each used type as a migration that changes
 //      nothing, so that check_history() proves that the type fits its place.
+//   5. Every applied step is noted in its collections, so that it cannot be forgotten. check() adds the notes if kvilt
+//      0.22 applied the step, or if the store was created after it.
 template <class Backend>
 class MigrationOrder final : Drafts {
 public:
@@ -42,6 +46,9 @@ public:
             for (const Step& other : steps_) // they may share plain keys
                 if (other.owner != step.owner) KVILT_TRY(check_pair(step, other));
             for (const UsedCollection& used : step.migration->uses) KVILT_TRY(add_use(step, used));
+            if (step.is_noted()) continue;
+            KVILT_TRY(check_other_calls(step));
+            if (step.is_applied()) step.owner->opener->target_.add_note({step.migration->order, used_note});
         }
         for (Member& member : members_) {
             const Opener& one = *member.opener;
@@ -57,10 +64,7 @@ public:
         for (const Step& step : steps_) {
             Member& owner = *step.owner;
             if (step.is_applied() || (!owner.opener->exists() && !owner.has_draft)) continue;
-            if (begun == nullptr) {
-                for (const char* kind : {"map", "table"}) KVILT_TRY(check_other_calls(step, kind));
-                transaction_ = begun = work.begin(work.store, *this);
-            }
+            if (begun == nullptr) transaction_ = begun = work.begin(work.store, *this);
             for (const UsedCollection& used : step.migration->uses) KVILT_TRY(open_draft(step, used));
             Declaration result = *owner.opener->program_;
             result.type = step.migration->to;
@@ -88,6 +92,11 @@ private:
 
         bool is_applied() const noexcept { return migration->number <= owner->opener->stored_.entry.stage().first; }
         bool is_pending() const noexcept { return owner->opener->exists() && !is_applied(); }
+        bool is_noted() const noexcept {
+            for (const CatalogueDefault& note : owner->opener->stored_.entry.defaults)
+                if (note.field == used_note && note.migration == migration->order) return true;
+            return false;
+        }
         std::string name() const {
             return "migration " + std::to_string(migration->order) + " of " + owner->chain.name;
         }
@@ -117,6 +126,13 @@ private:
 
     // The steps of two calls would run in the order of the calls. Equal numbers are taken for the same step, which a
     // program applies to one set of collections after another.
+    Result<void> check_other_calls(const Step& step) {
+        CollectionsInUse& known = *step.owner->opener->catalogue_.in_use();
+        if (known.is_ordered(step.migration->order) || (step.is_applied() && step.owner->opener->is_guest())) return {};
+        for (const char* kind : {"map", "table", ""}) KVILT_TRY(check_other_calls(step, kind)); // "" means dropped
+        known.note_ordered(step.migration->order);
+        return {};
+    }
     Result<void> check_other_calls(const Step& step, std::string_view kind) {
         const Catalogue& catalogue = step.owner->opener->catalogue_;
         KVILT_TRY_ASSIGN(names, catalogue.names(kind));
@@ -143,6 +159,11 @@ private:
         if (member == nullptr)
             return refuse(step, " uses " + used.name +
                                     ": pass both to the same kvilt::upgrade(), or call open_existing() after it");
+        for (const CatalogueDefault& note : member->entry.defaults)
+            if (note.field == used_note && note.value.empty() && member->opener->is_retired() && step.is_pending())
+                return refuse(step, " uses " + used.name +
+                                        ", which was dropped after a move but still has rows in older stores: use "
+                                        "another collection");
         Declaration& chain = member->chain;
         KVILT_TRY_ASSIGN(wanted, used.describe(used.name));
         if (wanted.kind != chain.kind || wanted.key != chain.key ||
@@ -161,55 +182,45 @@ private:
         for (; n > 0 && all[n - 1].order > order; --n) std::swap(all[n - 1], all[n]);
         all[n].number = n == 0 ? chain.placeholder : all[n - 1].number;
         for (; n > 0 && !all[n - 1].edits.empty(); --n) derive_edited_type(all[n - 1], all[n].from);
-        if (step.is_pending()) note_use(*member, step, wanted);
-        if (step.is_applied()) note_past_use(*member->opener, step, wanted);
+        if (step.is_pending()) note_use(member->entry, step, wanted, member->opener->stored_.entry.schemas.size());
+        if (step.is_applied()) note_use(member->opener->target_, step, wanted, 0);
         return check_constraints(*member, step, wanted);
     }
 
-    // Whether another migration may change the collection's rows after `step`.
-    bool changes_after(const Member& member, const Step& step) const {
-        for (const Conversion& other : member.opener->program_->conversions)
-            if (other.order > step.migration->order) return true;
-        for (const Step& other : steps_)
-            for (const UsedCollection& used : other.migration->uses)
-                if (other.migration->order > step.migration->order && used.name == member.chain.name) return true;
-        return false;
-    }
-
-    // The rows may satisfy a unique index that came after the step only thanks to a later migration.
+    // The rows may satisfy a unique index that came after the step only thanks to a later migration. Any edit is
+    // refused at once, so that all stores record the same indexes.
     Result<void> check_constraints(const Member& member, const Step& step, const Declaration& wanted) {
-        if (!changes_after(member, step)) return {};
         for (const CatalogueDefault& note : member.entry.defaults) {
-            if (note.field != used_note || note.migration != step.migration->order) continue;
-            for (const CatalogueIndex& index : wanted.indexes)
-                if (index.unique && note.shape == step.owner->chain.name && !note.value.contains(index.members))
-                    return refuse(step, " ran before " + wanted.name + " had the unique index " + index.members +
-                                            ": give its uses() and t.in() the table type of that time");
+            if (note.field != used_note || note.migration != step.migration->order || note.value.empty()) continue;
+            coding::Reader from(note.value);
+            from.varint();
+            if (const std::string then(from.rest()); then != unique_indexes(wanted))
+                return refuse(step, " ran when " + wanted.name + " had the unique indexes [" + then +
+                                        "]: give its uses() and t.in() the table type of that time");
         }
         return {};
     }
 
-    // Only the collection's first `schemas` schemas can reach the step.
-    CatalogueDefault use_note(const Step& step, const Declaration& wanted, std::size_t schemas) {
+    std::string unique_indexes(const Declaration& table) {
+        std::set<std::string> sorted;
+        for (const CatalogueIndex& index : table.indexes)
+            if (index.unique) sorted.insert(index.members);
+        std::string members;
+        for (const std::string& one : sorted) members += one;
+        return members;
+    }
+
+    // Only the collection's first `schemas` schemas can reach the step. If the step is applied to many tenants, two
+    // notes are enough to show Opener::check_users() that one call never has them all.
+    void note_use(CatalogueEntry& used, const Step& step, const Declaration& wanted, std::size_t schemas) {
         CatalogueDefault note{step.migration->order, used_note, step.owner->chain.name};
         coding::append_varint(note.value, schemas);
-        for (const CatalogueIndex& index : wanted.indexes)
-            if (index.unique) note.value += index.members;
-        return note;
-    }
-
-    void note_use(Member& member, const Step& step, const Declaration& wanted) {
-        member.entry.add_note(use_note(step, wanted, member.opener->stored_.entry.schemas.size()));
-    }
-
-    // A step has left no notes if kvilt 0.22 applied it, or if the store was created after it. Other stores need it
-    // all the same, so it must not be forgotten.
-    void note_past_use(Opener& used, const Step& step, const Declaration& wanted) {
-        for (const CatalogueDefault& note : used.target_.defaults)
-            if (note.field == used_note && note.migration == step.migration->order) return;
-        if (used.is_guest()) return;
-        used.target_.add_note(use_note(step, wanted, 0));
-        step.owner->opener->target_.add_note({step.migration->order, used_note});
+        note.value += unique_indexes(wanted);
+        std::size_t owners = 0;
+        for (const CatalogueDefault& other : used.defaults)
+            if (other.field == used_note && other.migration == note.migration && ++owners == 1)
+                note.value = other.value;
+        if (owners < 2) used.add_note(note);
     }
 
     // ---- running
@@ -276,7 +287,7 @@ private:
         Opener& one = *member.opener;
         KVILT_TRY_ASSIGN(wanted, used.describe(used.name));
         const Program program = as_of(std::move(wanted), member, step.migration->order);
-        note_use(member, step, *program);
+        note_use(member.entry, step, *program, one.stored_.entry.schemas.size());
         KVILT_TRY_ASSIGN(table, advance(member, program));
         one.is_used_ = true;
         choose_indexes(member, *program, step.name());
