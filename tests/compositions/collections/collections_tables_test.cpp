@@ -270,7 +270,7 @@ private:
     void ask_everywhere(const Item& a, const Item& b, RandomNumbers& draw) {
         check(items_->query().at_least(a.owner).less_than(b.owner),
               rows_where([&](const Item& row) { return row.owner >= a.owner && row.owner < b.owner; }), draw);
-        auto rows = rows_where([&](const Item& row) { return row.ticket >= a.ticket; });
+        auto rows = rows_where([&](const Item& row) { return a.ticket && row.ticket >= a.ticket; });
         std::sort(rows.begin(), rows.end(), [](const Item& x, const Item& y) {
             return std::tuple(x.ticket, key_of(x)) < std::tuple(y.ticket, key_of(y));
         });
