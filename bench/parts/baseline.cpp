@@ -114,7 +114,7 @@ struct Pair {
             if (const auto found = side.find(key)) benchmark::DoNotOptimize(found->data());
         } else {
             const auto found = side.view(key, [](Bytes bytes) { benchmark::DoNotOptimize(bytes.data()); });
-            benchmark::DoNotOptimize(found.has_value());
+            benchmark::DoNotOptimize(found.ok());
         }
     }
 

@@ -64,8 +64,8 @@ struct Checker {
 
     template <class Outcome>
     bool operator()(const Outcome& outcome, std::source_location where = std::source_location::current()) const {
-        fuzz::require(outcome.has_value() || !intact, where);
-        return outcome.has_value();
+        fuzz::require(outcome.ok() || !intact, where);
+        return outcome.ok();
     }
 };
 

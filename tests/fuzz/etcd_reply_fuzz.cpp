@@ -27,7 +27,7 @@ void expect(bool holds, const char* invariant) {
 template <class Read>
 auto decode(Bytes message, Read read) {
     auto result = parse(message, read);
-    expect(result || result.error() == Errc::corruption, "a malformed reply is corruption");
+    expect(result.ok() || result.error() == Errc::corruption, "a malformed reply is corruption");
     return result;
 }
 
