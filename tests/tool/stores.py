@@ -101,6 +101,15 @@ def check_salvage(tool, store):
     shutil.rmtree(saved)
 
 
+def check_obsolete(tool, store):
+    """The catalogue of 0.6 is refused with the way to convert it."""
+    before = files(store)
+    for words in (("info", store), ("ls", store), ("salvage", store, store.with_suffix(".salvaged"))):
+        code, _, err = run(tool, *words)
+        need(code == 1 and "with kvilt 0.22" in err, f"{words} ends with {code}: {err}")
+    need(files(store) == before, f"the tool has changed {store}")
+
+
 def check_refusals(tool, stores):
     """What needs another state of the directory than the page can show."""
 
@@ -154,6 +163,9 @@ def main():
         shutil.copytree(golden, stores)
         expected = sorted(stores.glob("*/*.txt"))
         need(len(expected) >= 11, "the golden stores are not there")
+        for path in stores.glob("v6/*.txt"):
+            check_obsolete(tool, path.with_suffix(""))
+            expected.remove(path)
         pairs = sum(check_store(tool, path.with_suffix(""), path) for path in expected)
         for path in expected:
             check_salvage(tool, path.with_suffix(""))
