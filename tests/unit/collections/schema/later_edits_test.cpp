@@ -110,6 +110,7 @@ TEST_CASE_ON(local, "a move cannot be forgotten by abandoning its source") {
         }
         Database db = site.open(name);
         CHECK(Seats::open(db, "seats").error().subject.contains("migration 1 of guests uses it"));
+        CHECK(says(upgrade(db, Seats::declare("seats"), Numbers::declare("z", migration<2>())), "of guests uses it"));
         CHECK(Seats::open_existing(db, "seats").ok());
         CHECK(Seats::open(db, "seats").error().subject.contains("migration 1 of guests uses it"));
         CHECK(upgrade(db, guests<Seats>(), Seats::declare("seats")).ok());
@@ -155,6 +156,7 @@ TEST_CASE_ON(local, "a dropped link in a chain of moves keeps its history") {
         CHECK(says(upgrade(db, Numbers::declare("b", migration<3>()), c), "migration 2 of a uses it"));
         CHECK(says(upgrade(db, Numbers::declare("a", move_to<2>("b")), b, c), "migration 1 has been applied"));
         CHECK(says(Seats::open(db, "a"), "another name"));
+        CHECK(says(upgrade(db, a, Numbers::declare("b", move_to<3>("c"), move_to<4>("c")), c), "where they are now"));
         CHECK(says(upgrade(db, a, b, Numbers::declare("c", move_to<4>("a"))), "dropped after a move"));
         CHECK(says(upgrade(db, Numbers::declare("x", move_to<4>("y")), Numbers::declare("y")), "as one of a does"));
     }
@@ -210,6 +212,13 @@ TEST_CASE_ON(disk, "tenants can move their rows into one collection until that n
         for (const char* tenant : {"1", "3", "5", "5"})
             CHECK(upgrade(db, Numbers::declare(tenant, migration<1>()), later).ok());
     }
+}
+
+TEST_CASE_ON(disk, "a dropped tenant can be created again by a release with a new move") {
+    Database db = site.open();
+    upgrade(db, Numbers::declare("a", move_to<1>("b")), Numbers::declare("b")).value();
+    for (const char* name : {"a", "b"}) drop_map(db, name).value();
+    CHECK(upgrade(db, Numbers::declare("a", move_to<1>("b"), move_to<2>("b")), Numbers::declare("b")).ok());
 }
 
 TEST_CASE_ON(disk, "moves in separate calls are refused even by a new store") {

@@ -47,6 +47,13 @@ inline const char* codec_advice(std::string_view message) noexcept {
     return message.contains("user()") ? "; if you have only named an existing codec, set its `schema` to \"\"" : "";
 }
 
+// Whether the migration of this used_note has reached `used` from several collections, such as one for each tenant.
+inline bool is_repeated(const CatalogueEntry& used, const CatalogueDefault& note) noexcept {
+    for (const CatalogueDefault& other : used.defaults)
+        if (other.field == used_note && other.migration == note.migration && other.shape != note.shape) return true;
+    return false;
+}
+
 // One collection in a call of open_declared(). Upgrade, in upgrade.ipp, explains the steps and their invariants.
 class Opener {
 public:
@@ -162,7 +169,7 @@ private:
 
     // Whether the program has the migration of another collection's used_note, or a placeholder for it. It may apply
     // that migration to one tenant's collection after another, as long as `is_last` makes their order irrelevant.
-    bool accounts_for(const CatalogueDefault& note, bool is_last) const {
+    bool accounts_for(const CatalogueDefault& note, bool is_last, bool admits_new_tenants) const {
         const bool is_named = program_->name == note.shape;
         for (const Conversion& migration : program_->conversions)
             if (is_named ? migration.order >= note.migration
@@ -171,7 +178,7 @@ private:
         bool is_tenant = false;
         for (const CatalogueDefault& own : target_.defaults)
             is_tenant |= (own.field == used_note && own.value.empty() && own.migration == note.migration) ||
-                         own.field == placeholder_note;
+                         (own.field == placeholder_note && admits_new_tenants);
         return program_->placeholder_order >= note.migration && (is_named || is_tenant);
     }
 
@@ -195,8 +202,12 @@ private:
         for (const CatalogueDefault& note : stored_.entry.defaults) {
             if (note.field != used_note || note.value.empty()) continue;
             const bool is_last = last_change(all) == note.migration;
+            KVILT_TRY_ASSIGN(user, catalogue_.find(note.shape));
+            const bool admits_new_tenants =
+                is_repeated(stored_.entry, note) || catalogue_.in_use()->was_audited(user.entry.number);
             bool is_kept = false;
-            for (const Opener& other : all) is_kept |= &other != this && other.accounts_for(note, is_last);
+            for (const Opener& other : all)
+                is_kept |= &other != this && other.accounts_for(note, is_last, admits_new_tenants);
             if (is_kept || (!migrates_ && is_guest())) continue;
             const std::string number = std::to_string(note.migration);
             return named({Errc::incompatible, 0, "",

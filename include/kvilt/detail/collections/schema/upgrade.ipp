@@ -46,8 +46,8 @@ public:
             for (const Step& other : steps_) // they may share plain keys
                 if (other.owner != step.owner) KVILT_TRY(check_pair(step, other));
             for (const UsedCollection& used : step.migration->uses) KVILT_TRY(add_use(step, used));
-            if (step.is_noted()) continue;
             KVILT_TRY(check_other_calls(step));
+            KVILT_TRY(check_has_rows(step));
             if (step.is_applied()) step.owner->opener->target_.add_note({step.migration->order, used_note});
         }
         for (Member& member : members_) {
@@ -128,9 +128,9 @@ private:
     // program applies to one set of collections after another.
     Result<void> check_other_calls(const Step& step) {
         CollectionsInUse& known = *step.owner->opener->catalogue_.in_use();
+        if (step.is_noted() && !known.is_ordered(step.migration->order)) known.note_ordered(step.migration->order);
         if (known.is_ordered(step.migration->order) || (step.is_applied() && step.owner->opener->is_guest())) return {};
         for (const char* kind : {"map", "table", ""}) KVILT_TRY(check_other_calls(step, kind)); // "" means dropped
-        known.note_ordered(step.migration->order);
         return {};
     }
     Result<void> check_other_calls(const Step& step, std::string_view kind) {
@@ -148,6 +148,18 @@ private:
                                             " does: pass both collections to the same kvilt::upgrade()");
             }
         }
+        return {};
+    }
+
+    // A new step of a dropped source would find rows only in older stores. A tenant that is created anew is no such
+    // source: its other collections were dropped too, or are shared with other tenants.
+    Result<void> check_has_rows(const Step& step) {
+        if (!step.owner->opener->is_retired() || step.is_applied()) return {};
+        for (const Member& member : members_)
+            for (const CatalogueDefault& note : member.entry.defaults)
+                if (member.opener->exists() && note.field == used_note && !is_repeated(member.entry, note))
+                    return refuse(step, " is new, but its collection was dropped after a move: migrate the rows where "
+                                        "they are now");
         return {};
     }
 
