@@ -28,10 +28,12 @@ template <class S>
 
 /// Atomically renames a map. Open handles to the map remain valid.
 ///
+/// To rename a map in a new release of your program, pass renamed_from() to Map::open() instead.
+///
 /// @retval Errc::not_found The store has no map called `from`.
 /// @retval Errc::exists The store already has a collection called `to`.
-/// @retval Errc::incompatible The store cannot change two keys atomically, like Redis or a leaderless ring, or
-///     a migration that takes a transaction converts or uses either name.
+/// @retval Errc::incompatible The store cannot change two keys atomically, like Redis or a leaderless ring,
+///     `to` is reserved, or a migration that takes a transaction converts or uses either name.
 /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
 /// @retval Errc::closed The store is closed.
 /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
@@ -47,6 +49,8 @@ template <class S>
 /// If the process crashes partway through, the map stays dropped, and the next call to drop_map() or drop_table()
 /// erases the remaining entries. A ring erases the entries one at a time, which takes linear time.
 ///
+/// The name can be used again. To remove a map in a new release of your program, call retire_map() instead.
+///
 /// @return true if the map was dropped; false if there was no map with this name.
 /// @retval Errc::incompatible A migration links the map to other collections, and upgrade() has not opened it yet.
 /// @retval Errc::locked The map is still in use. Destroy all handles to it, and any batches that write to it, first.
@@ -61,6 +65,26 @@ template <class S>
                   "kvilt: drop_map() needs ordered keys to find a map's entries, and this store is unordered. Erase "
                   "them one by one, or use memtable::Art or remote::Etcd.");
     return detail::collections::drop(store, "map", name);
+}
+
+/// Deletes a map that this release of the program no longer has, and reserves its name for good.
+///
+/// Call it at every start, after upgrade(). It works like drop_map(), and writes nothing once it has succeeded. Stores
+/// that have not seen this release still have the old entries, so opening a collection of this name now fails with
+/// Errc::incompatible. A map that had former names needs a call for each, beginning with the newest.
+///
+/// @return true if the map was dropped; false if there was no map with this name.
+/// @retval Errc::incompatible The name belongs to another kind of collection, is a former name of one that is not
+///     retired, or takes part in a migration with a transaction and has not been passed to upgrade() yet.
+/// @retval other The errors of drop_map(): Errc::locked, Errc::invalid_argument, Errc::closed, Errc::read_only,
+///     Errc::full, Errc::io, Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
+template <class S>
+[[nodiscard]] Result<bool> retire_map(S& store, std::string_view name) {
+    static_cast<void>(detail::collections::CanHoldCollections<S>());
+    static_assert(detail::collections::Has<S, Capability::ordered_keys>,
+                  "kvilt: retire_map() needs ordered keys to find a map's entries, and this store is unordered. Erase "
+                  "them one by one, or use memtable::Art or remote::Etcd.");
+    return detail::collections::drop(store, "map", name, true);
 }
 
 } // namespace kvilt::inline KVILT_ABI

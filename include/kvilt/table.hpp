@@ -28,10 +28,12 @@ template <class S>
 
 /// Atomically renames a table. Open handles to the table remain valid.
 ///
+/// To rename a table in a new release of your program, pass renamed_from() to Table::open() instead.
+///
 /// @retval Errc::not_found The store has no table called `from`.
 /// @retval Errc::exists The store already has a collection called `to`.
-/// @retval Errc::incompatible The store cannot change two keys atomically, like Redis or a leaderless ring, or
-///     a migration that takes a transaction converts or uses either name.
+/// @retval Errc::incompatible The store cannot change two keys atomically, like Redis or a leaderless ring,
+///     `to` is reserved, or a migration that takes a transaction converts or uses either name.
 /// @retval Errc::invalid_argument The call was made inside a transaction on `store`.
 /// @retval Errc::closed The store is closed.
 /// @retval other An error of the underlying store (see Writes): Errc::read_only, Errc::full, Errc::io,
@@ -47,6 +49,8 @@ template <class S>
 /// the process crashes partway through, the table stays dropped, and the next call to drop_table() or drop_map() erases
 /// the remaining rows. A ring erases the rows one at a time, which takes linear time.
 ///
+/// The name can be used again. To remove a table in a new release of your program, call retire_table() instead.
+///
 /// @return true if the table was dropped; false if there was no table with this name.
 /// @retval Errc::incompatible A migration links the table to other collections, and upgrade() has not opened it yet.
 /// @retval Errc::locked The table is still in use. Destroy all handles to it, and any batches that write to it, first.
@@ -61,6 +65,26 @@ template <class S>
                   "kvilt: drop_table() needs ordered keys to find a table's rows, and this store is unordered. Erase "
                   "them one by one, or use memtable::Art or remote::Etcd.");
     return detail::collections::drop(store, "table", name);
+}
+
+/// Deletes a table that this release of the program no longer has, and reserves its name for good.
+///
+/// Call it at every start, after upgrade(). It works like drop_table(), and writes nothing once it has succeeded.
+/// Stores that have not seen this release still have the old rows, so opening a collection of this name now fails with
+/// Errc::incompatible. A table that had former names needs a call for each, beginning with the newest.
+///
+/// @return true if the table was dropped; false if there was no table with this name.
+/// @retval Errc::incompatible The name belongs to another kind of collection, is a former name of one that is not
+///     retired, or takes part in a migration with a transaction and has not been passed to upgrade() yet.
+/// @retval other The errors of drop_table(): Errc::locked, Errc::invalid_argument, Errc::closed, Errc::read_only,
+///     Errc::full, Errc::io, Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
+template <class S>
+[[nodiscard]] Result<bool> retire_table(S& store, std::string_view name) {
+    static_cast<void>(detail::collections::CanHoldCollections<S>());
+    static_assert(detail::collections::Has<S, Capability::ordered_keys>,
+                  "kvilt: retire_table() needs ordered keys to find a table's rows, and this store is unordered. Erase "
+                  "them one by one, or use memtable::Art or remote::Etcd.");
+    return detail::collections::drop(store, "table", name, true);
 }
 
 } // namespace kvilt::inline KVILT_ABI

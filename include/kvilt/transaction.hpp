@@ -239,6 +239,18 @@ private:
         return result;
     }
 
+    // Writes calls this after each write, which changed plain keys unless it applied a `batch` of rows.
+    template <class T>
+    Result<T> after_write(Result<T> result, const Batch* batch = nullptr) {
+        if (!result.ok() || !backend_.is_open()) return keep_error(std::move(result));
+        bool& has_plain_writes = state_->has_plain_writes;
+        if (batch == nullptr)
+            has_plain_writes = true;
+        else if (state_->upgrade != nullptr)
+            batch->for_each([&](const auto& record) { has_plain_writes |= !detail::is_row_key(record.key()); });
+        return result;
+    }
+
     detail::BackendRef<Backend> backend_{};
     State* state_ = nullptr; // valid only while backend_ is open
     std::shared_ptr<void> owned_{};

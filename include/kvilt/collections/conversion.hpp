@@ -16,6 +16,12 @@
 
 namespace kvilt::inline KVILT_ABI {
 
+/// An argument of Migration::uses() that lets the migration write the store's own keys, as in `t.put(key, value)`.
+///
+/// Such a migration belongs in the program's first call of upgrade() or `open()`. That call fails with
+/// Errc::incompatible if it lacks one that the store has applied, because older stores would never get those keys.
+inline constexpr detail::collections::PlainKeys plain_keys{};
+
 /// A numbered schema migration for a map or table. Create one with migration().
 template <std::uint32_t number, class Function, class Used = std::nullptr_t>
 struct Migration {
@@ -23,7 +29,7 @@ struct Migration {
 
     /// Returns a copy of this migration that may pass these declarations to `t.in()`.
     ///
-    /// Every migration that takes a Transaction needs this call, without arguments if it uses only plain keys. Declare
+    /// Every migration that takes a Transaction needs this call, with kvilt::plain_keys if it writes any. Declare
     /// each collection with the type and indexes that it has at this migration's number, and also pass its current
     /// declaration to the same upgrade(). If a later change makes the type unsuitable, upgrade() fails with
     /// Errc::incompatible, even in a store that has already applied this migration.
@@ -31,6 +37,8 @@ struct Migration {
     [[nodiscard]] auto uses(const Declarations&... declarations) const {
         static_assert((requires { declarations.as_used(); } && ...),
                       "kvilt: uses() takes declarations, as in uses(Users::declare(\"users\")), not open handles.");
+        static_assert(sizeof...(Declarations) != 0,
+                      "kvilt: a migration that uses no collection must say so with uses(kvilt::plain_keys).");
         using List = std::array<detail::collections::UsedCollection, sizeof...(Declarations)>;
         return Migration<number, Function, List>{function, released_as, List{declarations.as_used()...}};
     }
@@ -61,7 +69,7 @@ struct Migration {
 /// collection.
 ///
 /// To read or write other collections or plain keys, give `function` a second parameter, `Transaction<S>& t`, and list
-/// the collections with Migration::uses(). It sees them after all migrations with lower numbers, and before all others.
+/// them with Migration::uses(). It sees them after all migrations with lower numbers, and before all others.
 /// Its writes commit together with the upgrade. Until then they are kept in memory, and they may total 2 GiB. This form
 /// needs a store that supports upgrade(). Using the store or an open handle instead fails with Errc::invalid_argument.
 ///
@@ -144,15 +152,6 @@ template <std::uint32_t number, class Function, class Used>
 inline constexpr bool takes_transaction<Migration<number, Function, Used>> =
     !std::is_void_v<typename ArgumentOf<Function>::Second>;
 
-// Whether open() can rewrite the rows of a collection in a store of type S.
-template <class S>
-inline constexpr bool rewrites_rows =
-    CommitsRows<BackendOf<S>> && detail::collections::Has<S, Capability::ordered_keys>;
-template <class S>
-inline constexpr bool upgrades_atomically =
-    rewrites_rows<S> && Provides<BackendOf<S>, Capability::transactions> &&
-    !Provides<BackendOf<S>, ext::Trait::remote> && !Provides<BackendOf<S>, ext::Trait::partition_commits>;
-
 template <class Second, class Function, class Old>
 auto call_with(const Function& function, Old& old, [[maybe_unused]] void* transaction) {
     if constexpr (std::is_void_v<Second>)
@@ -196,10 +195,11 @@ Conversion conversion_by(Function function) {
 
 template <class Value, class S, std::uint32_t number, class Function, class Used>
 void add_function(Declaration& program, const Migration<number, Function, Used>& migration) {
-    static_assert(takes_transaction<Migration<number, Function>> != std::is_null_pointer_v<Used>,
-                  "kvilt: a migration that takes a transaction, and no other, must list the collections that it passes "
-                  "to t.in(), as in kvilt::migration<2>(function).uses(Users::declare(\"users\")). Its number is its "
-                  "place among the migrations of all collections.");
+    static_assert(
+        takes_transaction<Migration<number, Function>> != std::is_null_pointer_v<Used>,
+        "kvilt: a migration that takes a transaction, and no other, must list the collections that it passes "
+        "to t.in(), as in kvilt::migration<2>(function).uses(Users::declare(\"users\")), and "
+        "kvilt::plain_keys if it writes any. Its number is its place among the migrations of all collections.");
     Conversion conversion;
     if constexpr (std::is_same_v<Function, std::vector<SchemaEdit>>) {
         static_assert(
@@ -210,7 +210,10 @@ void add_function(Declaration& program, const Migration<number, Function, Used>&
         conversion = collections::conversion_by<Value, S>(migration.function);
     }
     if constexpr (!std::is_null_pointer_v<Used>)
-        for (const UsedCollection& one : migration.used) conversion.uses.push_back(one);
+        for (const UsedCollection& one : migration.used) {
+            conversion.uses_plain_keys |= one.describe == nullptr;
+            if (one.describe != nullptr) conversion.uses.push_back(one);
+        }
     program.add_migration(std::move(conversion), migration.released_as, number);
 }
 
@@ -219,11 +222,21 @@ void add_function(Declaration& program, const DroppedIndex& index) {
     program.dropped_indexes.push_back(index.fields);
 }
 
+template <class Value, class S>
+void add_function(Declaration& program, const RenamedFrom& former) {
+    static_assert(rewrites_rows<S>, "kvilt: renamed_from() needs a store with ordered keys that can write several keys "
+                                    "atomically. Keep the old name in this store.");
+    if (!program.has_name(former.name)) program.former_names.push_back(former.name);
+}
+
+template <class Function>
+inline constexpr bool needs_number = !std::is_same_v<Function, DroppedIndex> && !std::is_same_v<Function, RenamedFrom>;
+
 template <class... Functions>
 consteval bool are_in_order() {
     std::uint32_t numbers[sizeof...(Functions) + 1]{};
     std::size_t count = 0;
-    ((numbers[count] = migration_number<Functions>, count += !std::is_same_v<Functions, DroppedIndex>), ...);
+    ((numbers[count] = migration_number<Functions>, count += needs_number<Functions>), ...);
     for (std::size_t n = 1; n < count; ++n)
         if (numbers[n] <= numbers[n - 1]) return false;
     return true;
@@ -235,7 +248,7 @@ struct NoIndexes {};
 // `erased` may be null unless `may_upgrade` is set.
 template <class Value, class Indexes, bool may_upgrade, class S, class... Functions>
 void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, const Functions&... functions) {
-    static_assert(((migration_number<Functions> != 0 || std::is_same_v<Functions, DroppedIndex>) && ...),
+    static_assert(((migration_number<Functions> != 0 || !needs_number<Functions>) && ...),
                   "kvilt: give the function or edit a number, as in kvilt::migration<1>(function).");
     static_assert(are_in_order<Functions...>(), "kvilt: pass a collection's migrations in the order of their numbers.");
     BackendOf<S>& backend = detail::BackendAccess::backend(store);
@@ -246,7 +259,8 @@ void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, co
     program.has_local_indexes = is_partitioned;
     constexpr Capabilities shared{ext::Trait::remote, ext::Trait::schema_checks};
     program.is_shared = detail::actual_capabilities(backend).has(shared);
-    program.upgrades_jointly = upgrades_atomically<S> && !program.is_shared;
+    program.upgrades_jointly = upgrades_jointly<S>(backend);
+    program.can_rename = rewrites_rows<S>;
     (collections::add_function<Value, S>(program, functions), ...);
     if constexpr (sizeof...(Functions) != 0) complete_migrations(program);
     RowWork& work = opening.work;
@@ -261,6 +275,10 @@ void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, co
         }
         // A row and its staged form would be in different partitions.
         if constexpr (sizeof...(Functions) != 0 && !is_partitioned) work.move_staged = move_staged_rows<>;
+        if constexpr ((std::is_same_v<Functions, RenamedFrom> || ...)) {
+            work.find_renamed = find_renamed<>;
+            work.rename = add_rename<>;
+        }
         if constexpr ((takes_transaction<Functions> || ...)) {
             work.begin = UpgradeTransactionOf<S>::begin;
             work.check_order = check_migration_order<>;

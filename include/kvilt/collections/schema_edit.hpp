@@ -1,4 +1,4 @@
-// Edits to a stored type or its indexes that need no migration function.
+// Edits to a stored type, its indexes or its name that need no migration function.
 // docs/guides/schema_migrations.md
 #pragma once
 
@@ -51,6 +51,23 @@ inline DroppedIndex dropped_index(std::initializer_list<std::string_view> fields
         index.fields.append(index.fields.empty() ? "\"" : ", \"").append(field) += '"';
     return index;
 }
+
+/// An argument of `open()` or `declare()` of a Map or Table. Create one with renamed_from().
+struct RenamedFrom {
+    std::string name{}; ///< The collection's name in earlier releases.
+};
+
+/// Makes `open()` or upgrade() take over the collection that earlier releases of the program called `name`.
+///
+///     Users::open(db, "users", kvilt::renamed_from("people"))
+///
+/// The name changes in the same commit as the other schema changes, and no row is rewritten. The old name is then
+/// reserved, so programs that open it get Errc::incompatible. Later releases must keep this argument, and add another
+/// for each further rename. It may appear anywhere among the migrations.
+///
+/// `open_existing()`, a read-only store and a replica find the collection under either name, and leave it there.
+/// Opening fails with Errc::incompatible if the store has collections under both names, or if `name` was retired.
+inline RenamedFrom renamed_from(std::string_view name) { return {std::string(name)}; }
 
 } // namespace kvilt::inline KVILT_ABI
 

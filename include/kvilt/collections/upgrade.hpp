@@ -5,13 +5,14 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/collections/conversion.hpp>
+#include <kvilt/detail/collections/schema/tenants.hpp>
 #include <kvilt/detail/front/collection_access.hpp>
 
-#include <array>
 #include <string>
 #include <string_view>
 #include <tuple>
 #include <utility>
+#include <vector>
 
 namespace kvilt::inline KVILT_ABI {
 
@@ -42,8 +43,16 @@ public:
     }
 
     template <class S>
-    static auto handle(S& store, detail::collections::Opening& opening) {
-        return Collection::template rebind<S>({detail::BackendAccess::ref(store), std::move(opening.opened)});
+    Result<void> add_to(detail::collections::UpgradeList& list, S& store, detail::AnyBackend& erased) const {
+        KVILT_TRY_ASSIGN(own, opening(store, erased));
+        list.openings.push_back(std::move(own));
+        return {};
+    }
+
+    template <class S>
+    auto result(S& store, detail::collections::UpgradeList& list) const {
+        return Collection::template rebind<S>(
+            {detail::BackendAccess::ref(store), std::move(list.openings[list.returned++].opened)});
     }
 
     detail::collections::UsedCollection as_used() const {
@@ -78,6 +87,29 @@ private:
     std::tuple<std::decay_t<Functions>...> functions_;
 };
 
+/// Declares every collection whose name matches `pattern`, such as one for each tenant, as an argument of upgrade().
+///
+///     kvilt::declare_each("orders/*", [](const std::string& name) { return Orders::declare(name, add_total); })
+///
+/// `pattern` has one `*`, which matches any text. upgrade() calls `declare` for each matching name that the store has
+/// or that a migration uses, unless another argument declares it. That may include the names of dropped collections.
+/// Both arguments are copied.
+///
+/// Use this if the tenants have a migration that uses a shared collection or kvilt::plain_keys. Each migration runs for
+/// all tenants, in the order of their names, before the next one does. Afterwards, `open()` with the same migrations
+/// opens or creates a tenant.
+///
+/// In the result of upgrade(), its element is a `std::vector<std::string>` with the names of the tenants that exist.
+/// upgrade() fails with Errc::invalid_argument if the pattern is malformed, or if `declare` returns another name.
+template <class Function>
+[[nodiscard]] auto declare_each(std::string_view pattern, Function declare) {
+    static_assert(
+        requires(const Function& function, const std::string& name) { function(name).as_used(); },
+        "kvilt: declare_each() takes a function from a name to its declaration, as in "
+        "[](const std::string& name) { return Orders::declare(name); }");
+    return detail::collections::DeclaredEach<Function>{std::string(pattern), std::move(declare)};
+}
+
 /// Opens several maps and tables, and applies all of their schema changes atomically.
 ///
 ///     auto [users, orders] =
@@ -94,12 +126,13 @@ private:
 /// Otherwise it writes each migrated row twice and each new index entry once, in batches of up to 1 MiB. Other threads
 /// can use other collections in the meantime, and wait if they open the same ones.
 ///
-/// If a collection of a migration with a Transaction was dropped, and the store is full or read-only, the call still
-/// succeeds, and the calls on that collection's handle fail with Errc::not_found.
+/// A collection of a migration with a Transaction stays declared after it was retired. The calls on its handle then
+/// fail with Errc::not_found. The same holds if it was dropped, and the store is too full or read-only to create it
+/// again.
 ///
 /// The store must be presets::Mirrored, or a local store with transactions and ordered keys, which may be sharded.
 ///
-/// @return A `std::tuple` with one Map or Table for each declaration, in the same order.
+/// @return A `std::tuple` with one Map or Table for each declaration, in the same order. See also declare_each().
 /// @retval Errc::incompatible A collection cannot be read with its declared type, a newer program has migrated it, a
 ///     store that skips releases would get another result, or `store` is a Database that wraps a remote store.
 /// @retval Errc::exists Rows violate a unique index.
@@ -112,7 +145,7 @@ private:
 ///     Errc::full, Errc::io, Errc::corruption, and on a ring Errc::unavailable and Errc::outcome_unknown.
 template <class S, class... Declarations>
 [[nodiscard]] auto upgrade(S& store, const Declarations&... declarations)
-    -> Result<std::tuple<decltype(Declarations::handle(store, std::declval<detail::collections::Opening&>()))...>> {
+    -> Result<std::tuple<decltype(declarations.result(store, std::declval<detail::collections::UpgradeList&>()))...>> {
     static_assert(detail::collections::upgrades_atomically<S>,
                   "kvilt: upgrade() needs a local store with transactions and ordered keys, or presets::Mirrored. In "
                   "this store, open each map or table with its own open().");
@@ -122,17 +155,15 @@ template <class S, class... Declarations>
         if (erased.actual.has(ext::Trait::remote))
             return failure(Errc::incompatible, "upgrade",
                            "a remote store cannot upgrade collections together: open each with its own open()");
-        std::vector<detail::collections::Opening> openings;
-        for (Result<detail::collections::Opening>& one :
-             std::array<Result<detail::collections::Opening>, sizeof...(Declarations)>{
-                 declarations.opening(store, erased)...}) {
-            if (!one.ok()) return std::unexpected(std::move(one).error());
-            openings.push_back(std::move(*one));
-        }
-        KVILT_TRY(detail::collections::open_declared(catalogue, openings));
-        return [&]<std::size_t... n>(std::index_sequence<n...>) {
-            return std::make_tuple(Declarations::handle(store, openings[n])...);
-        }(std::index_sequence_for<Declarations...>());
+        detail::collections::UpgradeList list;
+        Result<void> added;
+        static_cast<void>(((added = declarations.add_to(list, store, erased)).ok() && ...));
+        KVILT_TRY(std::move(added));
+        if constexpr ((detail::collections::declares_tenants<Declarations> || ...))
+            KVILT_TRY(detail::collections::open_with_tenants(catalogue, list));
+        else
+            KVILT_TRY(detail::collections::open_declared(catalogue, list.openings));
+        return std::tuple<decltype(declarations.result(store, list))...>{declarations.result(store, list)...};
     } else {
         std::unreachable();
     }

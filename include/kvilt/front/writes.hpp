@@ -47,7 +47,7 @@ namespace kvilt::inline KVILT_ABI {
 /// may not be present after the store is reopened.
 ///
 /// @tparam Derived The front end. It defines `PutOptions`, `EraseOptions` and `WriteResult`, and exposes `backend_` and
-///     `check_usable()` to `detail::BackendAccess`. A transaction also defines `keep_error()`.
+///     `check_usable()` to `detail::BackendAccess`. A transaction also defines `after_write()`.
 template <class Derived>
 class Writes {
 public:
@@ -219,7 +219,7 @@ public:
         if constexpr (!commits)
             return {};
         else if constexpr (in_transaction())
-            return self().keep_error(commit(batch, options));
+            return self().after_write(commit(batch, options), &batch);
         else
             return commit(batch, options);
     }
@@ -244,7 +244,7 @@ public:
         if constexpr (!erases)
             return {};
         else if constexpr (in_transaction())
-            return self().keep_error(backend().erase_ranges(detail::range_tombstones(range), options));
+            return self().after_write(backend().erase_ranges(detail::range_tombstones(range), options));
         else
             return backend().erase_ranges(detail::range_tombstones(range), options);
     }
@@ -307,7 +307,7 @@ private:
         if constexpr (!possible)
             return Result<bool>();
         else if constexpr (in_transaction())
-            return self().keep_error(check_and_write(key, value, condition, options));
+            return self().after_write(check_and_write(key, value, condition, options));
         else
             return check_and_write(key, value, condition, options);
     }
@@ -357,7 +357,7 @@ private:
             auto stored = detail::read_value<Expected>(backend(), key);
             if (!stored.ok() && stored.error() == Errc::incompatible) {
                 Result<bool> failed = std::unexpected(std::move(stored).error());
-                if constexpr (in_transaction()) return self().keep_error(std::move(failed));
+                if constexpr (in_transaction()) return self().after_write(std::move(failed));
                 return failed;
             }
         }

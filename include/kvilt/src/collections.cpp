@@ -20,6 +20,7 @@
 #include <kvilt/detail/collections/schema/open.ipp>
 #include <kvilt/detail/collections/schema/rename_and_drop.ipp>
 #include <kvilt/detail/collections/schema/rewrite_rows.ipp>
+#include <kvilt/detail/collections/schema/tenants.ipp>
 #include <kvilt/detail/collections/schema/upgrade.ipp>
 #include <kvilt/detail/collections/schema/upgrade_lease.ipp>
 
@@ -34,6 +35,9 @@ template Result<void> complete_batch<>(const Batch&, const detail::BatchTarget&)
 template Result<void> run_upgrade<>(const Catalogue&, std::span<Opener>);
 template Result<void> check_migration_order<>(std::span<Opener>);
 template Result<void> run_migrations_in_order<>(std::span<Opener>, const RowWork&, UpgradeTransaction*&);
+template Result<void> find_renamed<>(Opener&);
+template void add_rename<>(Opener&, std::vector<Catalogue::Replacement>&);
+template Result<void> open_with_tenants<>(const Catalogue&, UpgradeList&);
 template Result<void> move_staged_rows<>(const RowWork&, const Definition&, bool);
 template Result<void> erase_number<>(const RowWork&, std::uint64_t);
 template Result<const CatalogueIndex*> find_stale_index<>(const RowWork&, const Definition&, const Declaration&);

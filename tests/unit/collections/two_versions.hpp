@@ -64,9 +64,9 @@ auto new_version(S& store, std::function<Result<void>(Transaction<S>&)> at_last_
         if (at_last_user && old.id == user_count - 1) KVILT_TRY(at_last_user(t));
         return User{old.id, old.age, city_id};
     });
-    return upgrade(store, Users::declare("users", split.uses(Cities::declare("cities"), Numbers::declare("balances"))),
-                   Cities::declare("cities"),
-                   Numbers::declare("balances", migration<1>([](int units) { return 100 * units; })));
+    return upgrade(
+        store, Users::declare("users", split.uses(Cities::declare("cities"), Numbers::declare("balances"), plain_keys)),
+        Cities::declare("cities"), Numbers::declare("balances", migration<1>([](int units) { return 100 * units; })));
 }
 
 // Returns false if the old version cannot start.

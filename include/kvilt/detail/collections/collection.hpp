@@ -171,6 +171,7 @@ public:
     const std::string& rows() const noexcept { return rows_; } // the prefix of all row keys
     KVILT_DECL Range all_rows() const;
     std::uint64_t opened_generation() const noexcept { return opened_generation_; } // of the entry, after open()
+    const std::string& opened_name() const noexcept { return opened_name_; }        // likewise; may be a former name
     const detail::LeanVector<CatalogueIndex>& indexes() const noexcept { return indexes_; } // in the program's order
     const std::vector<std::string>& index_prefixes() const noexcept { return index_prefixes_; } // one per index
     const Definition& definition() const noexcept { return *current_.load(std::memory_order_acquire); }
@@ -281,6 +282,7 @@ private:
     std::uint64_t plain_tag_ = ~std::uint64_t{0};
     CollectionUse use_;
     std::uint64_t opened_generation_ = 0;
+    std::string opened_name_{};
     mutable std::atomic<const Definition*> current_{nullptr};
     const std::atomic<std::uint64_t>* newest_ = nullptr; // as in the schema checks
     mutable std::atomic<std::uint64_t> exists_below_{0}; // the collection is readable while *newest_ is lower

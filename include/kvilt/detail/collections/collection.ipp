@@ -137,8 +137,8 @@ KVILT_DECL Collection::Collection(Catalogue catalogue, std::shared_ptr<const Dec
     unrecorded_ = !detail::yields(declare(stored.entry, *program_), stored.entry);
     may_have_predecessor_ = stored.entry.number != derive_number({.name = stored.entry.name}, "rows");
     opened_generation_ = stored.entry.generation;
-    if (!program_->is_draft)
-        catalogue_.in_use()->note_opened(stored.entry.number, catalogue_key(entry_key_prefix, program_->name));
+    opened_name_ = stored.entry.name;
+    if (!program_->is_draft) catalogue_.in_use()->note_opened(stored.entry.number, stored.key);
     newest_ = install(stored, std::move(history))->schema_check.newest;
 }
 

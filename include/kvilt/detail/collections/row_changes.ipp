@@ -52,7 +52,7 @@ inline Result<void> check_outlives(const Collection& collection, const Catalogue
 KVILT_DECL Result<CatalogueEvent> event_of(const Collection& collection, Bytes written, const Batch& commit,
                                            bool is_initial_copy) {
     KVILT_TRY_ASSIGN(entry, decode_entry(written));
-    const std::string& name = collection.program().name;
+    const std::string& name = collection.opened_name();
     const bool has_number = entry.number == collection.definition().entry.number;
     const bool has_name = entry.name == name;
     const bool precedes_handle = entry.generation <= collection.opened_generation();
@@ -76,7 +76,7 @@ KVILT_DECL Result<CatalogueEvent> event_of(const Collection& collection, Bytes w
 KVILT_DECL Result<void> check_named_at_start(const Collection& collection, const std::vector<std::string>& entries) {
     for (const std::string& bytes : entries) {
         KVILT_TRY_ASSIGN(entry, decode_entry(bytes));
-        if (entry.name != collection.program().name || entry.generation <= collection.opened_generation()) continue;
+        if (entry.name != collection.opened_name() || entry.generation <= collection.opened_generation()) continue;
         if (entry.kind.empty() || entry.number != collection.definition().entry.number) return stale_handle(entry.name);
     }
     return {};

@@ -34,6 +34,7 @@ struct TransactionState {
     BackendOwner<Backend> owner{backend}; // destroyed before `backend`, which releases scans and snapshots
     std::optional<Error> error{};         // the first failed write
     void* upgrade = nullptr;              // the collections::Drafts, if this is the transaction of an upgrade
+    bool has_plain_writes = false;        // maintained only for an upgrade
 };
 
 // Destroys the state of an explicit transaction.

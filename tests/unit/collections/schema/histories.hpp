@@ -1,4 +1,4 @@
-// The releases of three programs. Each release upgrades a store, adds rows if it is the first, and prints all rows.
+// The releases of five programs. Each release upgrades a store, adds rows if it is the first, and prints all rows.
 #pragma once
 
 #include <kvilt/database.hpp>
@@ -167,6 +167,84 @@ inline std::vector<Release> releases() {
 }
 
 } // namespace moves
+
+// Like release(), but then retires tables. It prints the last declared table, and the names of all that remain.
+template <class Fill, class... Declarations>
+Release retiring(std::vector<std::string> retired, Fill fill, Declarations... declarations) {
+    return [=](Database& db, bool is_first) {
+        auto kept = std::get<sizeof...(Declarations) - 1>(upgrade(db, declarations...).value());
+        if (is_first) fill(db, kept);
+        for (const std::string& name : retired) retire_table(db, name).value();
+        std::string text = histories::rows_in(kept);
+        const std::vector<std::string> names = table_names(db).value();
+        for (const std::string& name : names) text += name;
+        return text;
+    };
+}
+
+// Both ends of a move are renamed, before and after it. The source is then retired.
+namespace renames {
+
+using namespace moves;
+
+inline std::vector<Release> releases() {
+    const auto fill = [](Database&, auto& table) { table.put({1}).value(); };
+    const auto move = migration<2>(to_place).uses(Keyed<Named>::declare("places"));
+    const auto mark = migration<1>(marked);
+    const auto source = Cities::declare("old", renamed_from("towns"), mark, move, renamed_from("cities"));
+    return {retiring({}, fill, Cities::declare("towns")),
+            retiring({}, fill, Cities::declare("cities", renamed_from("towns"), mark)),
+            retiring({}, fill, Cities::declare("cities", renamed_from("towns"), mark, move), Places::declare("places")),
+            retiring({}, fill, source, Places::declare("sites", renamed_from("places"))),
+            retiring({"old"}, fill, source, Places::declare("sites", renamed_from("places"))),
+            retiring({"old", "towns"}, fill, source,
+                     Places::declare("sites", renamed_from("places"), migration<3>(marked)))};
+}
+
+} // namespace renames
+
+// Each tenant fills a shared table and a new one of its own, which is merged after the shared one has migrated.
+namespace merger {
+
+using namespace moves;
+
+inline const auto log_of = [](const std::string& name) {
+    const auto own = Places::declare(name.substr(0, 1) + "/new");
+    const auto split = [=](const Named& row, Transaction<>& t) {
+        t.in(Cities::declare("all")).insert({0, name}).value();
+        t.in(own).put(row);
+        return row;
+    };
+    return Places::declare(name, migration<1>(split).uses(own, Cities::declare("all")));
+};
+inline const auto merged = [](const std::string& name) {
+    const auto merge = [=](const Named& row, Transaction<>& t) {
+        t.in(Cities::declare("all")).insert({0, name}).value();
+        return row;
+    };
+    return Places::declare(name, migration<3>(merge).uses(Cities::declare("all")));
+};
+
+inline std::vector<Release> releases() {
+    const auto fill_first = [](Database& db, auto&) {
+        for (const char* name : {"b/log", "a/log"}) Places::open(db, name).value().put({1}).value();
+    };
+    const auto fill = [](Database&, auto& table) { table.insert({}).value(); };
+    const auto logs = declare_each("*/log", log_of);
+    const auto unmerged = declare_each("*/new", [](const std::string& name) { return Places::declare(name); });
+    const auto once = Cities::declare("all", migration<2>(marked));
+    const std::vector<std::string> gone{"a/log", "b/log", "a/new", "b/new"};
+    const auto last = [=](Database& db, bool is_first) {
+        const auto shared = Cities::declare("all", migration<2>(marked), migration<4>(marked));
+        const auto [first, second, table] = upgrade(db, logs, declare_each("*/new", merged), shared).value();
+        return retiring(first.empty() && second.empty() ? first : gone, fill, shared)(db, is_first);
+    };
+    return {retiring({}, fill_first, Cities::declare("all")),
+            retiring({}, fill, logs, unmerged, Cities::declare("all")), retiring({}, fill, logs, unmerged, once),
+            retiring({}, fill, logs, declare_each("*/new", merged), once), last};
+}
+
+} // namespace merger
 
 // One table, opened by itself, with reused names, nested defaults, enumerators and a unique index that goes away.
 namespace edits {

@@ -8,11 +8,11 @@
 #include <doctest/doctest.h>
 
 #include "../../../databases/every_store.hpp"
+#include "moves.hpp"
 
 namespace later_edits {
 
-using namespace kvilt;
-using Numbers = Map<int, int>;
+using namespace moves_of_numbers;
 
 struct Old {
     int price = 0;
@@ -44,25 +44,6 @@ auto guests() {
         return id;
     };
     return Numbers::declare("guests", migration<1>(seat).uses(Used::declare("seats")));
-}
-
-inline int scale(int n) { return 100 * n; }
-
-// Adds each value to key 1 of `target`.
-template <std::uint32_t number>
-auto move_to(const char* target) {
-    const auto add = [target](int n, Transaction<>& t) {
-        auto sums = t.in(Numbers::declare(target));
-        sums.put(1, sums.get(1).value().value_or(0) + n);
-        return n;
-    };
-    return migration<number>(add).uses(Numbers::declare(target));
-}
-
-template <class T>
-bool says(const Result<T>& result, std::string_view advice) {
-    if (!result.ok() && !result.error().subject.contains(advice)) MESSAGE(result.error().message());
-    return !result.ok() && result.error() == Errc::incompatible && result.error().subject.contains(advice);
 }
 
 TEST_CASE_ON(disk, "a migration to the current struct stays the same whichever release applied it") {
@@ -188,7 +169,7 @@ TEST_CASE_ON(unreplicated, "a program that drops a linked collection starts on a
     }
 }
 
-TEST_CASE_ON(disk, "neither end of a move can be renamed") {
+TEST_CASE_ON(disk, "neither end of a move can be renamed by a call") {
     Database db = site.open();
     upgrade(db, guests<Seats>(), Seats::declare("seats")).value();
     CHECK(says(rename_map(db, "guests", "people"), "keep the name"));
@@ -198,20 +179,56 @@ TEST_CASE_ON(disk, "neither end of a move can be renamed") {
     CHECK(says(rename_map(db, "people", "guests"), "keep the name"));
 }
 
-TEST_CASE_ON(disk, "tenants can move their rows into one collection until that needs a migration of its own") {
-    const auto later = Numbers::declare("all", migration<2>(scale));
-    for (const bool is_old : {true, false}) {
-        Database db = site.open(is_old ? "old" : "new");
-        for (const int n : {1, 2, 3})
-            if (is_old) Numbers::open(db, std::to_string(n)).value().put(n, 1).value();
-        for (const char* tenant : {"1", "2", "3", "4", "1"})
-            upgrade(db, Numbers::declare(tenant, move_to<1>("all")), Numbers::declare("all")).value();
-        CHECK(Numbers::open(db, "all").value().get(1).value().value_or(0) == (is_old ? 3 : 0));
-        for (const char* tenant : {"1", "3"})
-            CHECK(says(upgrade(db, Numbers::declare(tenant, move_to<1>("all")), later), "kvilt::migration<1>()"));
-        for (const char* tenant : {"1", "3", "5", "5"})
-            CHECK(upgrade(db, Numbers::declare(tenant, migration<1>()), later).ok());
+TEST_CASE_ON(local, "a move cannot be forgotten by passing it under another name") {
+    Database db = site.open();
+    upgrade(db, Numbers::declare("a", move_to<1>("b")), Numbers::declare("b")).value();
+    CHECK(says(upgrade(db, Numbers::declare("z", move_to<1>("b")), Numbers::declare("b")), "of a uses it"));
+    CHECK(says(upgrade(db, Numbers::declare("z", migration<1>()), Numbers::declare("b")), "of a uses it"));
+    CHECK(upgrade(db, Numbers::declare("z", renamed_from("a"), move_to<1>("b")), Numbers::declare("b")).ok());
+}
+
+TEST_CASE_ON(local, "a move to plain keys cannot be forgotten") {
+    const auto move = migration<1>([](int n, Transaction<>& t) { return t.put("key", n), n; }).uses(plain_keys);
+    for (const std::string name : {"applied", "created later"}) {
+        INFO(name);
+        {
+            Database db = site.open(name);
+            if (name == "applied") Numbers::open(db, "a").value().put(1, 1).value();
+            {
+                const auto other = Numbers::open(db, "other").value();
+                CHECK(says(Numbers::open(db, "a", move), "before the program opens"));
+            }
+            Numbers::open(db, "a", move).value();
+            CHECK(db.contains("key").value() == (name == "applied"));
+            CHECK(says(Numbers::open(db, "b", move), "declare_each"));
+            retire_map(db, "a").value();
+        }
+        Database db = site.open(name);
+        CHECK(Numbers::open_existing(db, "other").ok());
+        CHECK(says(Numbers::open(db, "other"), "migration 1 of a writes plain keys"));
+        CHECK(upgrade(db, Numbers::declare("a", migration<1>())).ok());
+        CHECK(Numbers::open(db, "other").ok());
+        CHECK(map_names(db).value() == Names{"other"});
     }
+}
+
+TEST_CASE_ON(local, "a migration must declare every kind of write to plain keys") {
+    Database db = site.open();
+    Numbers::open(db, "a").value().put(1, 1).value();
+    db.put("key", 1).value();
+    const auto run = [&](std::function<void(Transaction<>&)> action) {
+        const auto b = Numbers::declare("b");
+        const auto step = migration<1>([=](int n, Transaction<>& t) { return action(t), n; });
+        const auto done = upgrade(db, Numbers::declare("a", step.uses(b)), b);
+        return done.ok() ? std::string() : done.error().subject;
+    };
+    Batch batch;
+    batch.put("key", 2);
+    CHECK(run([](Transaction<>& t) { t.erase("key"); }).contains("kvilt::plain_keys"));
+    CHECK(run([](Transaction<>& t) { t.compare_and_set("key", 1, 2).value(); }).contains("kvilt::plain_keys"));
+    CHECK(run([](Transaction<>& t) { t.erase_range(all()).value(); }).contains("kvilt::plain_keys"));
+    CHECK(run([&](Transaction<>& t) { t.apply(batch).value(); }).contains("kvilt::plain_keys"));
+    CHECK(run([](Transaction<>& t) { CHECK(t.get<int>("key").required() == 1); }).empty());
 }
 
 TEST_CASE_ON(disk, "a dropped tenant can be created again by a release with a new move") {

@@ -23,15 +23,19 @@ inline std::string check_paths(databases::Site& site, const std::vector<Release>
             if ((path & ~all) != 0 || (path >> first & 1) == 0) continue;
             if (site.kind() != databases::disk && path != all && path != (last | 1U << first)) continue;
             MemoryWorld world;
-            Database db = site.kind() == databases::postgres ? site.open(std::to_string(path)) : site.open_in(world);
+            const auto start = [&](const Release& release, bool is_first) {
+                Database db =
+                    site.kind() == databases::postgres ? site.open(std::to_string(path)) : site.open_in(world);
+                return release(db, is_first);
+            };
             for (std::size_t n = first; n < count; ++n) {
                 if ((path >> n & 1) == 0) continue;
                 INFO("path ", path, ", release ", n);
-                const std::string rows = releases[n](db, n == first);
+                const std::string rows = start(releases[n], n == first);
                 if (path == all) stepwise[n] = rows;
                 CHECK(rows == stepwise[n]);
             }
-            CHECK(releases.back()(db, false) == stepwise.back());
+            CHECK(start(releases.back(), false) == stepwise.back());
         }
     }
     return stepwise.back();
@@ -60,9 +64,17 @@ TEST_CASE_ON(every_store, "reused names and defaults and enumerators give the sa
     CHECK(check_paths(site, edits::releases()) == "1 4711 3 -1 2  ; | ");
 }
 
+TEST_CASE_ON(local, "renamed and retired tables give the same rows on every path") {
+    CHECK(check_paths(site, renames::releases()) == "10 rome!! ; | sites");
+}
+
+TEST_CASE_ON(local, "tenants that share a table give the same rows on every path") {
+    CHECK(check_paths(site, merger::releases()) == "1 a/log!! ; 2 b/log!! ; 3 a/new! ; 4 b/new! ; | all");
+}
+
 TEST_CASE_ON(disk, "a crash while skipping releases leaves the first or the last one") {
     using namespace kvilt::testing;
-    for (const auto& releases : {shop::releases(), moves::releases()}) {
+    for (const auto& releases : {shop::releases(), moves::releases(), renames::releases(), merger::releases()}) {
         MemoryWorld world;
         Database db = site.open_in(world, "store", {.sync_every_write = true});
         const std::string before = releases.front()(db, true);
@@ -75,8 +87,9 @@ TEST_CASE_ON(disk, "a crash while skipping releases leaves the first or the last
         for (const auto& image : images) {
             Database crashed = site.open_in(*image);
             const auto catalogue = detail::collections::catalogue_of(crashed).value();
-            const bool is_old =
-                catalogue.find("orders").value().entry.stage() == catalogue.find("users").value().entry.stage();
+            bool is_old = true;
+            const std::vector<std::string> names = table_names(crashed).value();
+            for (const std::string& name : names) is_old &= catalogue.find(name).value().entry.stage().first == 0;
             if (is_old) CHECK(releases.front()(crashed, false) == before);
             CHECK(releases.back()(crashed, false) == after);
         }
@@ -126,7 +139,7 @@ TEST_CASE_ON(disk, "numbers and calls that would make the order depend on the pa
     CHECK(is_refused(upgrade(db, a), "the same kvilt::upgrade()"));
     CHECK(is_refused(upgrade(db, b), "the same kvilt::upgrade()"));
     Numbers::open(db, "c").value();
-    CHECK(is_refused(Numbers::open(db, "c", migration<6>(plus_a).uses()), "the same kvilt::upgrade()"));
+    CHECK(is_refused(Numbers::open(db, "c", migration<6>(plus_a).uses(plain_keys)), "the same kvilt::upgrade()"));
     CHECK(Numbers::open_existing(db, "b", add).value().get(1).value() == 2);
     CHECK(upgrade(db, Numbers::declare("a", migration<6>(twice)), Numbers::declare("b", migration<5>())));
 }

@@ -102,7 +102,7 @@ TEST_CASE("a failed upgrade of Mirrored changes none of its collections") {
             return number + t.in(Numbers::declare("first")).get(1).value().value();
         });
         const auto opened = upgrade(store, Numbers::declare("first", migration<1>([](int n) { return 100 * n; })),
-                                    Numbers::declare("second", add.uses(Numbers::declare("first"))));
+                                    Numbers::declare("second", add.uses(Numbers::declare("first"), plain_keys)));
         REQUIRE(opened.has_value() != fails);
         CHECK(store.contains("migrated").value() != fails);
         if (fails)

@@ -117,8 +117,10 @@ KVILT_DECL Result<StoredEntry> Catalogue::find_again(const CatalogueEntry& known
         KVILT_TRY_ASSIGN(other, find(name));
         if (is_it(other)) return other;
     }
-    return failure(Errc::not_found, "use collection",
-                   "the " + known.kind + " " + known.name + " was dropped: reopen it if the name is in use again");
+    const char* const fate = same.entry.find_note(reserved_note) != nullptr
+                                 ? " is gone for good: give a new collection another name"
+                                 : " was dropped: reopen it if the name is in use again";
+    return failure(Errc::not_found, "use collection", "the " + known.kind + " " + known.name + fate);
 }
 
 KVILT_DECL Result<bool> Catalogue::replace(StoredEntry& stored, CatalogueEntry next) const {

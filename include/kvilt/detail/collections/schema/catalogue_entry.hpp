@@ -2,6 +2,7 @@
 // docs/formats/maps.md
 #pragma once
 
+#include <kvilt/core/result.hpp>
 #include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/erase.hpp>
 #include <kvilt/detail/core/row_key.hpp>
@@ -91,6 +92,11 @@ inline constexpr const char* used_note = "#used";
 inline constexpr const char* draft_note = "#draft";
 inline constexpr const char* unique_note = "#unique";
 inline constexpr const char* sequence_note = "#sequence";
+inline constexpr const char* renamed_note = "#renamed";
+inline constexpr const char* reserved_note = "#reserved";
+
+// The name of an entry that is no collection. It holds the used_note of each migration that writes plain keys.
+inline constexpr const char* plain_keys_name = "\xffkvilt:plain keys";
 
 struct CatalogueEntry {
     std::string name{};
@@ -124,6 +130,8 @@ struct CatalogueEntry {
     // Does nothing if the entry already has this note.
     KVILT_DECL void add_note(const CatalogueDefault& note);
     KVILT_DECL bool builds_unique_index() const noexcept;
+    // Fails with Errc::incompatible if no collection may take this name again.
+    KVILT_DECL Result<void> check_not_reserved(const char* operation) const;
     // Rolls back an upgrade that has not been published.
     KVILT_DECL void cancel_upgrade();
     bool operator==(const CatalogueEntry&) const = default;
@@ -142,6 +150,9 @@ struct CatalogueRoot {
 
 // Salvage adds this to all generations, so that they exceed any that were lost.
 inline constexpr std::uint64_t salvage_leap = std::uint64_t{1} << 32;
+
+// Returns the entry of a vacant name once it is reserved. `successor` is the new name of its collection, if any.
+KVILT_DECL CatalogueEntry reserved(CatalogueEntry vacant, const std::string* successor);
 
 // ---- keys
 

@@ -51,11 +51,25 @@ KVILT_DECL bool CatalogueEntry::builds_unique_index() const noexcept {
     return false;
 }
 
+KVILT_DECL Result<void> CatalogueEntry::check_not_reserved(const char* operation) const {
+    const CatalogueDefault* const note = find_note(reserved_note);
+    if (note == nullptr) return {};
+    std::string why = name;
+    why.append(note->value.empty() ? " was retired" : " was renamed to ").append(note->shape);
+    why += ", and older stores still have it: use the release that did so, or give a new collection another name";
+    return failure(Errc::incompatible, operation, why);
+}
+
 KVILT_DECL void CatalogueEntry::cancel_upgrade() {
     if (std::exchange(upgrader, {}).empty()) return;
     discard_indexes([](const CatalogueIndex& index) { return index.state == IndexState::building; });
     erase_where(defaults, [](const CatalogueDefault& one) { return one.pending; });
     if (staging != 0) garbage.push_back(std::exchange(staging, 0));
+}
+
+KVILT_DECL CatalogueEntry reserved(CatalogueEntry vacant, const std::string* successor) {
+    vacant.add_note({0, reserved_note, successor != nullptr ? *successor : "", successor != nullptr ? "renamed" : ""});
+    return vacant;
 }
 
 KVILT_DECL std::string row_prefix(std::uint64_t number, Bytes marker) {

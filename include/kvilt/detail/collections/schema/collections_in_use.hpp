@@ -28,6 +28,14 @@ struct UpgradePace {
     std::size_t batch_rows_max = 128; // also the most work that an interruption can lose
 };
 
+// Whether `name` matches a pattern of declare_each(), which has one `*`. A pattern also matches the text of every
+// narrower pattern. An empty one matches nothing.
+inline bool matches_pattern(std::string_view pattern, std::string_view name) noexcept {
+    const std::size_t star = pattern.find('*');
+    return star != pattern.npos && name.size() >= pattern.size() - 1 && name.starts_with(pattern.substr(0, star)) &&
+           name.ends_with(pattern.substr(star + 1));
+}
+
 // Thread-safe. Never calls into the store or into user code.
 class CollectionsInUse {
 public:
@@ -72,6 +80,13 @@ public:
     KVILT_DECL bool is_ordered(std::uint32_t migration);
     KVILT_DECL void note_ordered(std::uint32_t migration);
 
+    // Whether this program has shown that it keeps all migrations that write plain keys.
+    std::atomic<bool>& plain_keys_were_audited() noexcept { return plain_keys_were_audited_; }
+
+    // Whether upgrade() has succeeded with a declare_each() whose pattern matches this name or pattern.
+    KVILT_DECL bool is_upgraded_tenant(std::string_view name);
+    KVILT_DECL void note_upgraded_tenants(const std::string& pattern);
+
     // Returns the number of uses.
     KVILT_DECL std::size_t count(std::uint64_t number);
 
@@ -105,6 +120,8 @@ private:
     // Elements are never removed, because a slow open() may still be working with an old catalogue entry.
     std::map<std::uint64_t, State> collections_{};
     std::vector<std::uint64_t> ordered_{};
+    std::vector<std::string> patterns_{};
+    std::atomic<bool> plain_keys_were_audited_{false};
     detail::HookDeferringMutex<std::mutex> ring_mutex_{};
     CatalogueCopy copy_{};
     UpgradePace pace_{};

@@ -78,6 +78,19 @@ KVILT_DECL void CollectionsInUse::note_ordered(std::uint32_t migration) {
     ordered_.push_back(migration);
 }
 
+KVILT_DECL bool CollectionsInUse::is_upgraded_tenant(std::string_view name) {
+    const std::lock_guard lock(mutex_);
+    for (const std::string& pattern : patterns_)
+        if (matches_pattern(pattern, name)) return true;
+    return false;
+}
+
+KVILT_DECL void CollectionsInUse::note_upgraded_tenants(const std::string& pattern) {
+    if (is_upgraded_tenant(pattern)) return;
+    const std::lock_guard lock(mutex_);
+    patterns_.push_back(pattern);
+}
+
 KVILT_DECL std::vector<std::string> CollectionsInUse::opened_keys() {
     const std::lock_guard lock(mutex_);
     std::vector<std::string> keys;

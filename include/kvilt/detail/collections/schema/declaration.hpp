@@ -25,11 +25,16 @@ using Describe = Result<Declaration> (*)(std::string_view name);
 using EntriesOf = Result<void> (*)(Bytes row, Bytes row_key, const std::string* prefixes,
                                    std::vector<IndexEntry>* entries);
 
-// An argument of Migration::uses().
+// An argument of Migration::uses(). It stands for the plain keys if `describe` is null.
 struct UsedCollection {
     std::string name{};
     Describe describe = nullptr;
     EntriesOf entries_of = nullptr;
+};
+
+// The type of kvilt::plain_keys.
+struct PlainKeys {
+    static UsedCollection as_used() { return {}; }
 };
 
 // A migration, which converts an older type to a newer one.
@@ -45,7 +50,8 @@ struct Conversion {
     std::vector<SchemaEdit> edits{}; // if there are any, derive_edited_types() sets `from`, `to` and `convert`
     std::uint32_t number = 0;        // identifies it in the catalogue and in the tags of rows
     std::uint32_t order = 0;         // its place among all migrations; differs from `number` after formerly()
-    detail::LeanVector<UsedCollection> uses{};
+    detail::LeanVector<UsedCollection> uses{}; // without the plain keys
+    bool uses_plain_keys = false;
     // If set, this only stands for the type with which migration `order` of that collection uses this one. `number` is
     // then the preceding migration's number. See MigrationOrder.
     std::string user{};
@@ -85,11 +91,14 @@ struct Declaration {
     detail::LeanVector<Conversion> conversions; // the migrations after the placeholder
     detail::LeanVector<KeyEnums> key_enums;
     std::vector<std::string> dropped_indexes; // see DroppedIndex::fields
+    std::vector<std::string> former_names;    // see renamed_from()
+    std::string pattern;                      // of the declare_each() that produced this declaration, if any
     bool maintains_indexes = false;           // the store can commit a row together with index entries
     bool has_local_indexes = false;           // it can do so only within a partition key
     bool has_sequence = false;                // the table has AutoIncrement
     bool is_shared = false;                   // other processes may change the catalogue
     bool upgrades_jointly = false;            // the store supports upgrade()
+    bool can_rename = false;                  // the store supports renamed_from()
     bool is_draft = false;                    // it is an earlier version of a checked declaration
     const void* store = nullptr;              // see identity_of()
     // Set only if the program declares migrations, so that other programs do not link the code that checks them.
@@ -104,6 +113,11 @@ struct Declaration {
 
     // Returns the number of the last migration that rows of `schema` have passed.
     KVILT_DECL std::uint32_t applied_to(const CatalogueEntry& entry, const CatalogueSchema& schema) const;
+
+    // Whether this is the collection's name or one of its former names.
+    KVILT_DECL bool has_name(std::string_view wanted) const noexcept;
+    // Whether this is the collection, or one of the tenants, whose migration left this used_note in another entry.
+    KVILT_DECL bool is_user_in(const CatalogueDefault& note) const noexcept;
 
     KVILT_DECL bool declares(const CatalogueIndex& index) const;
     // Whether computing the entries of `index` takes a function or codec that only another program has.

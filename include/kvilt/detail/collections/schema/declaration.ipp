@@ -1,6 +1,7 @@
 // Implements Declaration and schema tags.
 #pragma once
 
+#include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/declaration.hpp>
 #include <kvilt/detail/collections/schema/row_fields.hpp>
 #include <kvilt/detail/core/containers/lean_vector.hpp>
@@ -66,6 +67,16 @@ KVILT_DECL std::uint32_t Declaration::applied_to(const CatalogueEntry& entry, co
         applied = conversion.number;
     }
     return applied;
+}
+
+KVILT_DECL bool Declaration::has_name(std::string_view wanted) const noexcept {
+    for (const std::string& former : former_names)
+        if (former == wanted) return true;
+    return name == wanted;
+}
+
+KVILT_DECL bool Declaration::is_user_in(const CatalogueDefault& note) const noexcept {
+    return has_name(note.shape) || matches_pattern(pattern, note.shape);
 }
 
 KVILT_DECL bool Declaration::declares(const CatalogueIndex& index) const {

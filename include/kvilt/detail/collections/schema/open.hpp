@@ -16,6 +16,20 @@ class Drafts;
 class Opener;
 class UpgradeTransaction;
 
+// Whether open() can rewrite the rows of a collection in a store of type S.
+template <class S>
+inline constexpr bool rewrites_rows = CommitsRows<BackendOf<S>> && Has<S, Capability::ordered_keys>;
+template <class S>
+inline constexpr bool upgrades_atomically =
+    rewrites_rows<S> && Provides<BackendOf<S>, Capability::transactions> &&
+    !Provides<BackendOf<S>, ext::Trait::remote> && !Provides<BackendOf<S>, ext::Trait::partition_commits>;
+
+// Like upgrades_atomically, but also looks at the store behind a Database.
+template <class S>
+bool upgrades_jointly(BackendOf<S>& backend) {
+    return upgrades_atomically<S> && !detail::actual_capabilities(backend).has(ext::Trait::remote);
+}
+
 // The upgrade steps that visit rows, implemented in upgrade.hpp and rewrite_rows.hpp. A step is null if the store does
 // not support it, or if the program can never need it and so should not pay for its code.
 struct RowWork {
@@ -30,13 +44,17 @@ struct RowWork {
     Result<void> (*check_order)(std::span<Opener>) = nullptr;
     Result<void> (*run_in_order)(std::span<Opener>, const RowWork&, UpgradeTransaction*& begun) = nullptr;
     void* store = nullptr;
+    // Set if the collection has former names: see Renaming.
+    Result<void> (*find_renamed)(Opener&) = nullptr;
+    void (*rename)(Opener&, std::vector<Catalogue::Replacement>& changes) = nullptr;
 };
 
 // The arguments and the result of open_declared() for one collection.
 struct Opening {
     Declaration program;
-    bool creates = true;   // otherwise, a missing collection is Errc::not_found
-    bool is_joint = false; // it is an argument of upgrade()
+    bool creates = true;        // otherwise, a missing collection is Errc::not_found
+    bool is_joint = false;      // it is an argument of upgrade()
+    bool stays_dropped = false; // it is only checked, unless it exists; open_declared() sets whether that was the case
     RowWork work{};
     std::shared_ptr<const Collection> opened{};
 };

@@ -47,27 +47,21 @@ inline const char* codec_advice(std::string_view message) noexcept {
     return message.contains("user()") ? "; if you have only named an existing codec, set its `schema` to \"\"" : "";
 }
 
-// Whether the migration of this used_note has reached `used` from several collections, such as one for each tenant.
-inline bool is_repeated(const CatalogueEntry& used, const CatalogueDefault& note) noexcept {
-    for (const CatalogueDefault& other : used.defaults)
-        if (other.field == used_note && other.migration == note.migration && other.shape != note.shape) return true;
-    return false;
-}
-
 // One collection in a call of open_declared(). Upgrade, in upgrade.ipp, explains the steps and their invariants.
 class Opener {
 public:
     Opener(Catalogue catalogue, Opening& opening)
         : catalogue_(std::move(catalogue)), program_(std::make_shared<const Declaration>(std::move(opening.program))),
           signature_(program_->signature()), work_(opening.work), creates_(opening.creates),
-          is_joint_(opening.is_joint) {}
+          is_joint_(opening.is_joint), stays_dropped_(opening.stays_dropped) {}
 
-    // Each round validates all collections, and then makes one change.
+    // Each round validates all collections, and then cleans up or makes one change.
     [[KVILT_COLD]] friend Result<void> open_all(std::span<Opener> all) {
         for (const Opener& one : all) KVILT_TRY(one.check_declaration(all));
+        KVILT_TRY(all.front().check_plain_keys(all));
         // Each round makes progress, unless programs keep cancelling each other.
         for (std::size_t rounds = 0; rounds < 10'000 * all.size(); ++rounds) {
-            for (Opener& one : all) KVILT_TRY(one.load());
+            for (Opener& one : all) KVILT_TRY(one.load(all));
             for (const Opener& one : all)
                 if (rounds == 0) KVILT_TRY(one.check_computed_entries());
             if (lock_all(all)) continue;
@@ -77,17 +71,19 @@ public:
             if (!done.value_or(true)) continue;
             if (done.ok()) return {};
             for (Opener& one : all)
-                if (!one.load() || !one.opens_despite(done.error())) return std::unexpected(done.error());
+                if (!one.load(all) || !one.opens_despite(done.error())) return std::unexpected(done.error());
             return {};
         }
         return all.front().named({Errc::locked, 0, "", "other programs keep changing its definition: try again later"});
     }
 
-    std::shared_ptr<const Collection> collection() const {
-        if (is_retired()) return dropped_collection();
-        KVILT_ASSERT(exists() && has_indexes_ && use_ != nullptr);
+    void hand_over(Opening& opening) const {
         if (creates_) catalogue_.in_use()->was_audited(stored_.entry.number) = true;
-        return std::make_shared<const Collection>(catalogue_, program_, stored_, history_, use_);
+        if (creates_) catalogue_.in_use()->plain_keys_were_audited() = true;
+        opening.stays_dropped = !exists();
+        KVILT_ASSERT(exists() ? has_indexes_ && use_ != nullptr : is_joint_);
+        opening.opened = exists() ? std::make_shared<const Collection>(catalogue_, program_, stored_, history_, use_)
+                                  : dropped_collection();
     }
 
 private:
@@ -95,6 +91,8 @@ private:
     friend class Upgrade;
     template <class Backend>
     friend class MigrationOrder;
+    template <class Backend>
+    friend class Renaming;
 
     // Returns the steps of a collection with a migration that takes a transaction, if there is one.
     friend const RowWork* ordered_work(std::span<Opener> all) noexcept {
@@ -108,11 +106,15 @@ private:
 
     bool exists() const noexcept { return !stored_.entry.kind.empty(); }
     // Whether the collection was dropped, but its entry has kept its history: see vacated().
-    bool is_retired() const noexcept { return !exists() && !stored_.entry.schemas.empty(); }
+    bool was_dropped() const noexcept { return !exists() && !stored_.entry.schemas.empty(); }
+    bool is_reserved() const noexcept { return stored_.entry.find_note(reserved_note) != nullptr; }
+    // Whether the declaration is only checked for the sake of older stores. Nothing is written for it.
+    bool is_absent() const noexcept { return !exists() && (stays_dropped_ || is_reserved()); }
     bool must_build() const noexcept { return migrates_ || !has_indexes_; }
+    bool must_change() const { return !is_absent() && (must_build() || renames_ || target_ != stored_.entry); }
 
-    // Stands in for a retired collection that the store cannot create again. Its definition predates the drop, so all
-    // calls report that.
+    // Stands in for a dropped collection that is not created again. Its definition predates the drop, so all calls
+    // report that.
     std::shared_ptr<const Collection> dropped_collection() const {
         StoredEntry stale{target_, stored_.key};
         stale.entry.number = stored_.entry.number;
@@ -139,10 +141,11 @@ private:
     // Whether the collection can be used although the store refuses the remaining work. If the entry has to change
     // before the program may write, Collection::writable() tries again.
     bool opens_despite(const Error& error) const noexcept {
+        if (is_absent()) return error == Errc::full || error == Errc::read_only;
         if (stored_.required.to_write != 0) return exists() && !must_build();
         if (error != Errc::full && error != Errc::read_only) return false;
-        if (!exists() || !has_indexes_) return is_retired() && is_joint_;
-        if (drops_indexes_ && error == Errc::full) return false;
+        if (!exists() || !has_indexes_) return was_dropped() && is_joint_;
+        if ((drops_indexes_ || stored_.entry.name != program_->name) && error == Errc::full) return false;
         if (!migrates_ && target_.stage() == stored_.entry.stage()) return true;
         return error == Errc::read_only && !has_begun_ && !needs_transaction(); // rows are migrated as they are read
     }
@@ -150,16 +153,21 @@ private:
     const char* operation() const noexcept { return program_->kind == "map" ? "open map" : "open table"; }
     std::unexpected<Error> named(const Error& error) const {
         const char* const history =
-            is_retired() ? "; it was dropped, but older stores still have it, so a new collection needs another name"
-                         : "";
+            was_dropped() ? "; it was dropped, but older stores still have it, so a new collection needs another name"
+                          : "";
         return failure(error.code, operation(),
                        program_->name + ": " + error.subject + codec_advice(error.subject) + history);
     }
 
     Result<void> check_declaration(std::span<const Opener> all) const {
-        for (const Opener& other : all)
-            if (&other != this && other.program_->name == program_->name)
-                return named({Errc::invalid_argument, 0, "", "it is declared twice: pass each collection once"});
+        bool is_repeated = false;
+        for (const Opener& other : all) {
+            is_repeated |= &other != this && other.program_->has_name(program_->name);
+            for (const std::string& former : program_->former_names)
+                is_repeated |= &other != this && other.program_->has_name(former);
+        }
+        if (is_repeated)
+            return named({Errc::invalid_argument, 0, "", "it is declared twice: pass each collection once"});
         if (work_.begin != nullptr && program_->is_shared)
             return named({Errc::incompatible, 0, "",
                           "a migration cannot take a transaction in a remote store: write to the other collections "
@@ -167,56 +175,62 @@ private:
         return check_computed_keys();
     }
 
-    // Whether the program has the migration of another collection's used_note, or a placeholder for it. It may apply
-    // that migration to one tenant's collection after another, as long as `is_last` makes their order irrelevant.
-    bool accounts_for(const CatalogueDefault& note, bool is_last, bool admits_new_tenants) const {
-        const bool is_named = program_->name == note.shape;
+    // Whether the program has the migration of another entry's used_note, or a placeholder for it. An existing
+    // collection's own history shows whether a higher number is that migration's new one.
+    bool accounts_for(const CatalogueDefault& note) const {
+        if (!program_->is_user_in(note)) return false;
         for (const Conversion& migration : program_->conversions)
-            if (is_named ? migration.order >= note.migration
-                         : migration.order == note.migration && migration.takes_transaction && is_last)
+            if (stays_dropped_ ? migration.order == note.migration || migration.number == note.migration
+                               : migration.order >= note.migration)
                 return true;
-        bool is_tenant = false;
-        for (const CatalogueDefault& own : target_.defaults)
-            is_tenant |= (own.field == used_note && own.value.empty() && own.migration == note.migration) ||
-                         (own.field == placeholder_note && admits_new_tenants);
-        return program_->placeholder_order >= note.migration && (is_named || is_tenant);
+        return program_->placeholder_order >= note.migration;
     }
 
-    // Returns the highest store-wide number of a migration that converts or uses this collection.
-    std::uint32_t last_change(std::span<const Opener> all) const {
-        std::uint32_t last = 0;
-        for (const Opener& other : all)
-            for (const Conversion& migration : other.program_->conversions) {
-                bool touches = &other == this;
-                for (const UsedCollection& used : migration.uses) touches |= used.name == program_->name;
-                if (touches) last = std::max(last, migration.order);
-            }
-        return last;
-    }
-
-    // A store that has skipped releases must run the migrations that use this collection before its later ones, and
-    // before the program reads the rows that they move here.
-    Result<void> check_users(std::span<const Opener> all) const {
-        if (!program_->upgrades_jointly) return {}; // the notes were copied from another kind of store
-        if (!is_joint_ && !migrates_ && catalogue_.in_use()->was_audited(stored_.entry.number)) return {};
-        for (const CatalogueDefault& note : stored_.entry.defaults) {
+    // A store that has skipped releases must run the migrations that use `used` before its later ones, and before the
+    // program reads what they move there.
+    Result<void> check_users_of(const CatalogueEntry& used, std::span<const Opener> all, const char* verb) const {
+        for (const CatalogueDefault& note : used.defaults) {
             if (note.field != used_note || note.value.empty()) continue;
-            const bool is_last = last_change(all) == note.migration;
-            KVILT_TRY_ASSIGN(user, catalogue_.find(note.shape));
-            const bool admits_new_tenants =
-                is_repeated(stored_.entry, note) || catalogue_.in_use()->was_audited(user.entry.number);
-            bool is_kept = false;
-            for (const Opener& other : all)
-                is_kept |= &other != this && other.accounts_for(note, is_last, admits_new_tenants);
+            bool is_kept = catalogue_.in_use()->is_upgraded_tenant(note.shape);
+            for (const Opener& other : all) is_kept = is_kept || other.accounts_for(note);
             if (is_kept || (!migrates_ && is_guest())) continue;
             const std::string number = std::to_string(note.migration);
             return named({Errc::incompatible, 0, "",
-                          "migration " + number + " of " + note.shape +
-                              " uses it, and older stores have yet to run it: pass both to the same kvilt::upgrade(), "
-                              "with that migration or with kvilt::migration<" +
-                              number + ">() in its place, before any open(); a tool can call open_existing()"});
+                          "migration " + number + " of " + note.shape + verb +
+                              ", and older stores have yet to run it: pass both to the same kvilt::upgrade(), with "
+                              "that migration or with kvilt::migration<" +
+                              number +
+                              ">() in its place, before any open(); pass tenants with kvilt::declare_each(); a tool "
+                              "can call open_existing()"});
         }
         return {};
+    }
+
+    Result<void> check_users(std::span<const Opener> all) const {
+        if (!program_->upgrades_jointly) return {}; // the notes were copied from another kind of store
+        if (!is_joint_ && !migrates_ && catalogue_.in_use()->was_audited(stored_.entry.number)) return {};
+        return check_users_of(stored_.entry, all, " uses it");
+    }
+
+    // Plain keys are never opened, so the program's first collections answer for them.
+    Result<void> check_plain_keys(std::span<const Opener> all) const {
+        if (!program_->upgrades_jointly || catalogue_.in_use()->plain_keys_were_audited()) return {};
+        KVILT_TRY_ASSIGN(keys, catalogue_.find(plain_keys_name));
+        return check_users_of(keys.entry, all, " writes plain keys");
+    }
+
+    // A retired collection stays declared if older stores may need it for a migration that takes a transaction.
+    Result<void> check_name(std::span<const Opener> all) const {
+        for (const CatalogueDefault& note : stored_.entry.defaults)
+            if (note.field == renamed_note && !program_->has_name(note.shape) && program_->can_rename && !is_guest())
+                return named({Errc::incompatible, 0, "",
+                              "older stores have it under another name: pass kvilt::renamed_from(\"" + note.shape +
+                                  "\"); a tool can call open_existing()"});
+        const CatalogueDefault* const note = stored_.entry.find_note(reserved_note);
+        if (note != nullptr && note->value.empty() && is_joint_)
+            for (const Opener& one : all)
+                if (stays_dropped_ || one.work_.begin != nullptr || one.program_->placeholder != 0) return {};
+        return creates_ ? stored_.entry.check_not_reserved(operation()) : Result<void>();
     }
 
     // The catalogue knows a function only by its name and version, so two such indexes would mix their entries.
@@ -272,13 +286,15 @@ private:
     }
 
     // Reads the entry, and works out what has to be done. Writes nothing.
-    Result<void> load() {
+    Result<void> load(std::span<const Opener> all) {
         const Declaration& program = *program_;
         const std::uint64_t number = stored_.entry.number;
         const std::uint64_t newest = catalogue_.in_use()->observe(number, 0).load();
         KVILT_TRY_ASSIGN(stored, catalogue_.find(program.name));
-        if (stored.entry.number == number) stored.newest = newest;
         stored_ = std::move(stored);
+        if (work_.find_renamed != nullptr) KVILT_TRY(work_.find_renamed(*this));
+        if (stored_.entry.number == number) stored_.newest = newest;
+        KVILT_TRY(check_name(all));
         for (CatalogueSchema& schema : stored_.entry.schemas)
             if (!exists() && schema.stage() < std::max(stored_.entry.stage(), Stage{program.migration, 0}))
                 schema.state = SchemaState::retired;
@@ -287,7 +303,7 @@ private:
             KVILT_TRY(check_kind_and_key());
             KVILT_TRY(use(false));
         } else if (creates_) {
-            if (is_retired() && base.key != program.key)
+            if (was_dropped() && base.key != program.key)
                 return named({Errc::incompatible, 0, "", "its keys had the type " + base.key});
             base.kind = program.kind;
             base.number = derive_number(base, "rows");
@@ -310,6 +326,7 @@ private:
         joins_ = !base.upgrader.empty() && must_build() && lists_indexes && migrates_ == (base.staging != 0);
         stands_by_ = program.is_shared && !stored_.entry.upgrader.empty() && !must_build() && target_ == base;
         if (!stands_by_) return {};
+        renames_ = false; // the next open() does it
         target_ = stored_.entry;
         KVILT_TRY_ASSIGN(history, SchemaHistory::open(target_, program_)); // with the defaults that the upgrade pinned
         history_ = std::move(history);
@@ -361,20 +378,23 @@ private:
     // Returns true if nothing is left to do.
     friend Result<bool> advance_all(std::span<Opener> all) {
         bool changes = false;
-        for (const Opener& one : all) changes |= one.must_build() || one.target_ != one.stored_.entry;
+        for (const Opener& one : all) changes |= one.must_change();
         for (const Opener& one : all)
             if (changes) KVILT_TRY(one.stored_.required.check_write(one.program_->name));
+        bool were_clean = true;
         for (Opener& one : all) {
             KVILT_TRY_ASSIGN(was_clean, one.clean_up());
-            if (!was_clean) return false;
-            if (one.drops_indexes_) KVILT_TRY(one.use(true));
+            were_clean &= was_clean;
         }
-        for (Opener& one : all)
-            if (!changes && !record_notes(one.catalogue_, one.stored_, *one.program_)) return false;
+        if (!were_clean) return false;
+        for (Opener& one : all) {
+            if (one.drops_indexes_) KVILT_TRY(one.use(true));
+            if (!changes && one.exists() && !record_notes(one.catalogue_, one.stored_, *one.program_)) return false;
+        }
         Opener& first = all.front();
         if (!changes) // sync anyway, because another thread may have just written an entry
             KVILT_TRY(first.catalogue_.make_durable());
-        else if (all.size() == 1 && (!first.exists() || !first.must_build()))
+        else if (all.size() == 1 && !first.renames_ && (!first.exists() || !first.must_build()))
             KVILT_TRY(first.record());
         else
             KVILT_TRY(first.work_.upgrade(first.catalogue_, all));
@@ -462,7 +482,7 @@ private:
     bool make_room(const std::vector<std::uint64_t>& garbage) {
         if (program_->is_shared || work_.erase == nullptr) return false;
         KVILT_ASSERT(lock_.owns_lock());
-        const auto current = catalogue_.find(program_->name);
+        const auto current = catalogue_.find(stored_.entry.name);
         if (!current || current->bytes != stored_.bytes) return false;
         for (const std::uint64_t number : garbage)
             if (!work_.erase(work_, number) || !catalogue_.make_durable()) return false;
@@ -490,6 +510,7 @@ private:
     RowWork work_;
     bool creates_;
     bool is_joint_;
+    bool stays_dropped_;
 
     // The results of load().
     StoredEntry stored_{};
@@ -498,8 +519,10 @@ private:
     bool has_indexes_ = false;
     bool migrates_ = false;
     bool drops_indexes_ = false;
-    bool joins_ = false;     // the same upgrade has already begun
-    bool stands_by_ = false; // another upgrade has begun, and this program needs no change
+    bool renames_ = false;                          // its names have yet to be recorded
+    detail::LeanVector<StoredEntry> other_names_{}; // see Renaming
+    bool joins_ = false;                            // the same upgrade has already begun
+    bool stands_by_ = false;                        // another upgrade has begun, and this program needs no change
 
     std::unique_lock<detail::ReentrantMutex> lock_{};
     std::uint64_t locked_number_ = 0;
@@ -517,7 +540,7 @@ KVILT_DECL Result<void> open_declared(const Catalogue& catalogue, std::span<Open
     detail::LeanVector<Opener> openers;
     for (Opening& one : openings) openers.emplace_back(catalogue, one);
     KVILT_TRY(open_all(std::span(openers)));
-    for (std::size_t n = 0; n < openers.size(); ++n) openings[n].opened = openers[n].collection();
+    for (std::size_t n = 0; n < openers.size(); ++n) openers[n].hand_over(openings[n]);
     return {};
 }
 

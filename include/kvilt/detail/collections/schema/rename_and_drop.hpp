@@ -30,9 +30,14 @@ Result<void> rename(S& store, std::string_view kind, std::string_view from, std:
     }
 }
 
+struct DropMode {
+    bool reserves_name = false;
+    bool upgrades_jointly = false; // see Declaration
+};
+
 // Removes the collection's name and then erases its rows. Returns whether a collection of this kind and name existed.
 KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, std::string_view name,
-                             const RowWork& work);
+                             const RowWork& work, DropMode mode);
 
 // The counterpart of erase_number() for a ring, which has no range tombstones.
 template <class Ring>
@@ -43,7 +48,7 @@ Result<void> erase_number_on_ring(const RowWork& work, std::uint64_t number) {
 }
 
 template <class S>
-Result<bool> drop(S& store, std::string_view kind, std::string_view name) {
+Result<bool> drop(S& store, std::string_view kind, std::string_view name, bool reserves_name = false) {
     static_cast<void>(CanHoldCollections<S>());
     constexpr bool is_ring = Provides<BackendOf<S>, Capability::replicated, Trait::embedded> &&
                              !Provides<BackendOf<S>, Capability::range_erase>;
@@ -52,12 +57,13 @@ Result<bool> drop(S& store, std::string_view kind, std::string_view name) {
                   "kvilt: a DualStore cannot drop a map or table, so drop it in both of its stores.");
     KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
     auto& backend = detail::BackendAccess::backend(store);
+    const DropMode mode{reserves_name, upgrades_jointly<S>(backend)};
     if constexpr (is_ring) {
         KVILT_TRY(backend.bulk().read_barrier("drop")); // before the name is removed
-        return drop(catalogue, kind, name, {.erase = erase_number_on_ring<BackendOf<S>>, .store = &backend});
+        return drop(catalogue, kind, name, {.erase = erase_number_on_ring<BackendOf<S>>, .store = &backend}, mode);
     } else {
         auto&& erased = collections::erase_type(backend);
-        return drop(catalogue, kind, name, {.backend = &erased, .erase = erase_number<>});
+        return drop(catalogue, kind, name, {.backend = &erased, .erase = erase_number<>}, mode);
     }
 }
 

@@ -3,12 +3,14 @@
 
 #include <kvilt/detail/codec/schema_tree.hpp>
 #include <kvilt/detail/collections/row_commit.hpp>
+#include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/rename_and_drop.hpp>
 #include <kvilt/detail/collections/schema/upgrade_lease.hpp>
 #include <kvilt/detail/core/containers/lean_vector.hpp>
 
 #include <algorithm>
+#include <set>
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
@@ -40,18 +42,20 @@ Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased
         if (!target.entry.kind.empty())
             return failure(Errc::exists, "rename",
                            "the store already has a " + target.entry.kind + " " + target.entry.name);
+        KVILT_TRY(target.entry.check_not_reserved("rename"));
         for (const CatalogueEntry* linked : {&source.entry, &target.entry})
             if (linked->find_note(used_note) != nullptr)
                 return failure(
                     Errc::incompatible, "rename",
                     "older stores need " + linked->name +
-                        " under this name for a migration that takes a transaction: keep the name, or copy the "
-                        "rows in a new migration");
+                        " under this name for a migration that takes a transaction: keep the name, or declare "
+                        "the new one with kvilt::renamed_from()");
         KVILT_TRY(catalogue.prepare(source));
         KVILT_TRY(catalogue.prepare(target));
         KVILT_TRY(catalogue.make_durable());
         CatalogueEntry moved = source.entry;
         moved.name = to;
+        erase_where(moved.defaults, [](const CatalogueDefault& note) { return note.field == renamed_note; });
         moved.generation = catalogue.next_generation(std::max(moved.generation, target.entry.generation), moved.number);
         CatalogueEntry left = vacated(moved);
         left.name = from;
@@ -88,30 +92,72 @@ inline Result<void> finish_drops(const Catalogue& catalogue, std::string_view na
     });
 }
 
+inline Result<void> check_was_upgraded(const Catalogue& catalogue, const CatalogueEntry& entry, DropMode mode) {
+    if (!mode.upgrades_jointly || entry.find_note(used_note) == nullptr ||
+        catalogue.in_use()->was_audited(entry.number))
+        return {};
+    return failure(Errc::incompatible, "drop",
+                   "a store that skips releases still needs " + entry.name +
+                       " for a migration: pass it to kvilt::upgrade() first, and drop it afterwards");
+}
+
+// Fails if the same call would destroy rows in an older store, which has the collection of this vacant name.
+inline Result<void> check_may_retire(const Catalogue& catalogue, const CatalogueEntry& vacant, DropMode mode) {
+    CatalogueEntry last = vacant;
+    for (std::set<std::string> seen; seen.insert(last.name).second;) {
+        const CatalogueDefault* const note = last.find_note(reserved_note);
+        if (note == nullptr && seen.size() > 1)
+            return failure(Errc::incompatible, "retire",
+                           vacant.name + " is the name of " + last.name +
+                               " in older stores: remove this call, or retire the new name first");
+        if (note == nullptr || note->value.empty()) return check_was_upgraded(catalogue, last, mode);
+        KVILT_TRY_ASSIGN(successor, catalogue.find(note->shape));
+        last = std::move(successor.entry);
+    }
+    return damaged_catalogue();
+}
+
+// Reserves a name that no collection of the caller's kind has. Returns false if the entry has changed.
+inline Result<bool> reserve_vacant(const Catalogue& catalogue, StoredEntry& stored, DropMode mode) {
+    const CatalogueEntry& entry = stored.entry;
+    if (!entry.kind.empty())
+        return failure(Errc::incompatible, "retire",
+                       entry.name + " is a " + entry.kind + ": call kvilt::retire_" + entry.kind + "()");
+    KVILT_TRY(check_may_retire(catalogue, entry, mode));
+    if (entry.find_note(reserved_note) != nullptr) return true;
+    CatalogueEntry next = reserved(entry, nullptr);
+    if (next.schemas.empty())
+        next.number = derive_number(next, "reserved"); // a renamed collection may have the old one
+    Result<bool> replaced = catalogue.replace(stored, std::move(next));
+    if (replaced.ok() || (replaced.error() != Errc::read_only && replaced.error() != Errc::full)) return replaced;
+    return true; // there are no rows to drop, and the next call tries again
+}
+
+// Moves the collection's keys to the garbage. Returns false if the entry has changed.
+inline Result<bool> vacate(const Catalogue& catalogue, StoredEntry& stored, DropMode mode) {
+    const CatalogueEntry& entry = stored.entry;
+    if (catalogue.in_use()->count(entry.number) != 0)
+        return failure(Errc::locked, "drop",
+                       entry.name + " is open in this process: first destroy the other handles to this map or "
+                                    "table, and any batches that use them");
+    KVILT_TRY(check_was_upgraded(catalogue, entry, mode));
+    KVILT_TRY(stored.required.check_write(entry.name));
+    KVILT_TRY(catalogue.change_root([&](CatalogueRoot& root) { root.dropping.push_back(entry.name); }));
+    CatalogueEntry left = mode.reserves_name ? reserved(vacated(entry), nullptr) : vacated(entry);
+    left.garbage.push_back(entry.number);
+    if (entry.staging != 0) left.garbage.push_back(entry.staging);
+    for (const CatalogueIndex& index : entry.indexes) left.garbage.push_back(index.number);
+    return catalogue.replace(stored, std::move(left));
+}
+
 KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, std::string_view name,
-                             const RowWork& work) {
+                             const RowWork& work, DropMode mode) {
     for (;;) {
         KVILT_TRY_ASSIGN(stored, catalogue.find(name));
-        const CatalogueEntry& entry = stored.entry;
-        const bool found = entry.kind == kind;
-        if (found) {
-            if (catalogue.in_use()->count(entry.number) != 0)
-                return failure(Errc::locked, "drop",
-                               entry.name + " is open in this process: first destroy the other handles to this map or "
-                                            "table, and any batches that use them");
-            if (entry.find_note(used_note) != nullptr && !catalogue.in_use()->was_audited(entry.number))
-                return failure(Errc::incompatible, "drop",
-                               "a store that skips releases still needs " + entry.name +
-                                   " for a migration: pass it to kvilt::upgrade() first (on a server, open it), and "
-                                   "drop it afterwards");
-            KVILT_TRY(stored.required.check_write(name));
-            KVILT_TRY(catalogue.change_root([&](CatalogueRoot& root) { root.dropping.push_back(entry.name); }));
-            CatalogueEntry left = vacated(entry);
-            left.garbage.push_back(entry.number);
-            if (entry.staging != 0) left.garbage.push_back(entry.staging);
-            for (const CatalogueIndex& index : entry.indexes) left.garbage.push_back(index.number);
-            KVILT_TRY_ASSIGN(replaced, catalogue.replace(stored, std::move(left)));
-            if (!replaced) continue;
+        const bool found = stored.entry.kind == kind;
+        if (found || mode.reserves_name) {
+            KVILT_TRY_ASSIGN(is_done, (found ? vacate : reserve_vacant)(catalogue, stored, mode));
+            if (!is_done) continue;
         }
         KVILT_TRY(finish_drops(catalogue, name, work));
         return found;

@@ -26,6 +26,8 @@ public:
     virtual ~UpgradeTransaction() = default;
     virtual void* handle() noexcept = 0; // a Transaction<S>
     virtual detail::AnyBackend& backend() noexcept = 0;
+    // Whether a function has written plain keys since the last call.
+    virtual bool take_plain_writes() noexcept = 0;
     // Commits the transaction together with `entries`. Returns false if `condition` does not hold.
     virtual Result<bool> commit(const Batch& entries, const AllEqual& condition) = 0;
 };
@@ -40,6 +42,7 @@ public:
 
     void* handle() noexcept override { return &transaction_; }
     detail::AnyBackend& backend() noexcept override { return erased_; }
+    bool take_plain_writes() noexcept override { return std::exchange(state_.has_plain_writes, false); }
 
     Result<bool> commit(const Batch& entries, const AllEqual& condition) override {
         KVILT_TRY_ASSIGN(unchanged, state_.backend.commit(entries, condition, {}));
@@ -71,6 +74,12 @@ template <class Backend = RowBackend>
 Result<void> check_migration_order(std::span<Opener> collections);
 template <class Backend = RowBackend>
 Result<void> run_migrations_in_order(std::span<Opener> collections, const RowWork& work, UpgradeTransaction*& begun);
+
+// Implement RowWork::find_renamed and RowWork::rename.
+template <class Backend = RowBackend>
+Result<void> find_renamed(Opener& collection);
+template <class Backend = RowBackend>
+void add_rename(Opener& collection, std::vector<Catalogue::Replacement>& changes);
 
 } // namespace kvilt::inline KVILT_ABI::detail::collections
 

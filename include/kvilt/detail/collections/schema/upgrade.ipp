@@ -27,6 +27,8 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 //      nothing, so that check_history() proves that the type fits its place.
 //   5. Every applied step is noted in its collections, so that it cannot be forgotten. check() adds the notes if kvilt
 //      0.22 applied the step, or if the store was created after it.
+//   6. Steps have the same number only if they belong to the tenants of one declare_each(). No other steps with one
+//      number use the same collection, so a step is never pending for one user after that collection has moved on.
 template <class Backend>
 class MigrationOrder final : Drafts {
 public:
@@ -36,19 +38,24 @@ public:
             for (const Conversion& migration : member.opener->program_->conversions) {
                 if (!migration.takes_transaction) continue;
                 steps_.push_back({&member, &migration});
-                for (std::size_t n = steps_.size() - 1; n > 0 && steps_[n - 1].migration->order > migration.order; --n)
+                for (std::size_t n = steps_.size() - 1; n > 0 && steps_[n].precedes(steps_[n - 1]); --n)
                     std::swap(steps_[n - 1], steps_[n]);
             }
     }
 
     Result<void> check() {
+        bool has_pending = false;
+        for (const Step& step : steps_) has_pending |= step.is_pending();
         for (const Step& step : steps_) {
+            Opener& owner = *step.owner->opener;
+            if (step.is_applied()) owner.target_.add_note({step.migration->order, used_note});
+            if (!has_pending && step.pattern().empty() && known().is_upgraded_tenant(owner.program_->name)) continue;
             for (const Step& other : steps_) // they may share plain keys
                 if (other.owner != step.owner) KVILT_TRY(check_pair(step, other));
             for (const UsedCollection& used : step.migration->uses) KVILT_TRY(add_use(step, used));
+            if (step.migration->uses_plain_keys) KVILT_TRY(add_plain_keys(step));
             KVILT_TRY(check_other_calls(step));
             KVILT_TRY(check_has_rows(step));
-            if (step.is_applied()) step.owner->opener->target_.add_note({step.migration->order, used_note});
         }
         for (Member& member : members_) {
             const Opener& one = *member.opener;
@@ -56,6 +63,9 @@ public:
             const Result<void> fits = steps_[0].owner->chain.check_inputs(member.entry, member.chain, true);
             if (!fits) return one.named(fits.error());
         }
+        // These notes only serve to check later releases, so after an error it is enough that the next start adds them.
+        if (!has_pending && plain_keys_ != stored_plain_keys_.entry && !members_[0].opener->is_guest())
+            static_cast<void>(catalogue().replace(stored_plain_keys_, plain_keys_));
         return {};
     }
 
@@ -69,6 +79,9 @@ public:
             Declaration result = *owner.opener->program_;
             result.type = step.migration->to;
             KVILT_TRY(advance(owner, as_of(std::move(result), owner, step.migration->order)));
+            if (transaction_->take_plain_writes() && !step.migration->uses_plain_keys)
+                return failure(Errc::invalid_argument, "upgrade",
+                               step.name() + " writes plain keys: add kvilt::plain_keys to its uses()");
             owner.entry.add_note({step.migration->order, used_note});
             for (Member& member : members_) member.draft = nullptr;
         }
@@ -92,6 +105,15 @@ private:
 
         bool is_applied() const noexcept { return migration->number <= owner->opener->stored_.entry.stage().first; }
         bool is_pending() const noexcept { return owner->opener->exists() && !is_applied(); }
+        // Whether the step will never run for this owner, but still has to in older stores.
+        bool is_past() const noexcept { return is_applied() || owner->opener->is_absent(); }
+        const std::string& pattern() const noexcept { return owner->chain.pattern; }
+        const std::string& user() const noexcept { return pattern().empty() ? owner->chain.name : pattern(); }
+        // Tenants go by name, because it depends on the path which of them exist when the upgrade begins.
+        bool precedes(const Step& other) const noexcept {
+            if (migration->order != other.migration->order) return migration->order < other.migration->order;
+            return owner->chain.name < other.owner->chain.name;
+        }
         bool is_noted() const noexcept {
             for (const CatalogueDefault& note : owner->opener->stored_.entry.defaults)
                 if (note.field == used_note && note.migration == migration->order) return true;
@@ -103,13 +125,16 @@ private:
     };
     using Program = std::shared_ptr<const Declaration>;
 
+    const Catalogue& catalogue() const noexcept { return members_[0].opener->catalogue_; }
+    CollectionsInUse& known() const noexcept { return *catalogue().in_use(); }
+
     std::unexpected<Error> refuse(const Step& step, const std::string& why) {
         return failure(Errc::incompatible, "upgrade", step.name() + why);
     }
 
     Member* member_named(std::string_view name) {
         for (Member& member : members_)
-            if (member.chain.name == name) return &member;
+            if (member.chain.has_name(name)) return &member;
         return nullptr;
     }
 
@@ -117,8 +142,9 @@ private:
 
     Result<void> check_pair(const Step& a, const Step& b) {
         if (a.migration->order > b.migration->order) return check_pair(b, a);
-        const std::string cure = ": number the migrations of all collections in the order of their release, and append "
+        const char* const cure = ": number the migrations of all collections in the order of their release, and append "
                                  ".formerly(old number) to any that stores have applied under another number";
+        if (a.migration->order == b.migration->order && !a.pattern().empty() && a.pattern() == b.pattern()) return {};
         if (a.migration->order == b.migration->order) return refuse(a, " has the same number as " + b.name() + cure);
         if (a.is_pending() && b.is_applied()) return refuse(a, " is new, but " + b.name() + " has been applied" + cure);
         return {};
@@ -127,18 +153,19 @@ private:
     // The steps of two calls would run in the order of the calls. Equal numbers are taken for the same step, which a
     // program applies to one set of collections after another.
     Result<void> check_other_calls(const Step& step) {
-        CollectionsInUse& known = *step.owner->opener->catalogue_.in_use();
-        if (step.is_noted() && !known.is_ordered(step.migration->order)) known.note_ordered(step.migration->order);
-        if (known.is_ordered(step.migration->order) || (step.is_applied() && step.owner->opener->is_guest())) return {};
+        const std::uint32_t order = step.migration->order;
+        if (step.is_noted() && !known().is_ordered(order)) known().note_ordered(order);
+        if (known().is_ordered(order) || (step.is_applied() && step.owner->opener->is_guest()) ||
+            std::exchange(has_compared_calls_, true))
+            return {};
         for (const char* kind : {"map", "table", ""}) KVILT_TRY(check_other_calls(step, kind)); // "" means dropped
         return {};
     }
     Result<void> check_other_calls(const Step& step, std::string_view kind) {
-        const Catalogue& catalogue = step.owner->opener->catalogue_;
-        KVILT_TRY_ASSIGN(names, catalogue.names(kind));
+        KVILT_TRY_ASSIGN(names, catalogue().names(kind));
         for (const std::string& name : names) {
             if (member_named(name) != nullptr) continue;
-            KVILT_TRY_ASSIGN(other, catalogue.find(name));
+            KVILT_TRY_ASSIGN(other, catalogue().find(name));
             for (const CatalogueDefault& note : other.entry.defaults) {
                 bool is_foreign = note.field == used_note && note.value.empty();
                 for (const Step& own : steps_) is_foreign &= own.migration->order != note.migration;
@@ -151,15 +178,54 @@ private:
         return {};
     }
 
-    // A new step of a dropped source would find rows only in older stores. A tenant that is created anew is no such
-    // source: its other collections were dropped too, or are shared with other tenants.
+    // A new step of a dropped source would find rows only in older stores. A tenant that was dropped at run time is no
+    // such source: it comes from declare_each(), or its other collections were dropped too.
     Result<void> check_has_rows(const Step& step) {
-        if (!step.owner->opener->is_retired() || step.is_applied()) return {};
+        const Opener& owner = *step.owner->opener;
+        if (step.is_applied()) return {};
+        if (owner.is_reserved())
+            return refuse(step, " is new, but its collection was retired: declare that without the migration, and "
+                                "migrate the rows where they are now");
+        if (!owner.was_dropped() || !step.pattern().empty()) return {};
         for (const Member& member : members_)
-            for (const CatalogueDefault& note : member.entry.defaults)
-                if (member.opener->exists() && note.field == used_note && !is_repeated(member.entry, note))
-                    return refuse(step, " is new, but its collection was dropped after a move: migrate the rows where "
-                                        "they are now");
+            if (member.opener->exists() && member.entry.find_note(used_note) != nullptr)
+                return refuse(step, " is new, but its collection was dropped after a move: migrate the rows where they "
+                                    "are now");
+        return {};
+    }
+
+    // See invariant 6.
+    Result<void> check_only_user(const Step& step, const CatalogueEntry& used, const std::string& name) {
+        for (const CatalogueDefault& note : used.defaults)
+            if (note.field == used_note && note.migration == step.migration->order && !note.value.empty() &&
+                !step.owner->chain.is_user_in(note) && !(step.is_applied() && step.owner->opener->is_guest()))
+                return refuse(step, " uses " + name + ", as that of " + note.shape +
+                                        " does: pass all tenants to one kvilt::upgrade(), with a kvilt::declare_each() "
+                                        "that matches their names");
+        return {};
+    }
+
+    Result<void> add_plain_keys(const Step& step) {
+        if (stored_plain_keys_.key.empty()) {
+            KVILT_TRY_ASSIGN(stored, catalogue().find(plain_keys_name));
+            stored.entry.number = derive_number({.name = plain_keys_name}, "notes");
+            plain_keys_ = stored.entry;
+            stored_plain_keys_ = std::move(stored);
+            if (plain_keys_.defaults.empty()) KVILT_TRY(check_comes_first(step));
+        }
+        if (step.is_past()) plain_keys_.add_note({step.migration->order, used_note, step.user(), std::string(1, '\0')});
+        return check_only_user(step, plain_keys_, "plain keys");
+    }
+
+    // Reports before the upgrade what Opener::check_plain_keys() would report at the next start.
+    Result<void> check_comes_first(const Step& step) {
+        if (step.is_applied() || !known().plain_keys_were_audited()) return {};
+        for (const std::string& key : known().opened_keys()) {
+            bool is_member = false;
+            for (const Member& member : members_) is_member |= member.opener->stored_.key == key;
+            if (!is_member)
+                return refuse(step, " writes plain keys: run it before the program opens any other collection");
+        }
         return {};
     }
 
@@ -172,10 +238,13 @@ private:
             return refuse(step, " uses " + used.name +
                                     ": pass both to the same kvilt::upgrade(), or call open_existing() after it");
         for (const CatalogueDefault& note : member->entry.defaults)
-            if (note.field == used_note && note.value.empty() && member->opener->is_retired() && step.is_pending())
+            if (note.field == used_note && note.value.empty() && member->opener->was_dropped() && step.is_pending())
                 return refuse(step, " uses " + used.name +
                                         ", which was dropped after a move but still has rows in older stores: use "
                                         "another collection");
+        if (member->opener->is_absent() && !step.is_past())
+            return refuse(step, " uses " + used.name + ", which was retired: use another collection");
+        KVILT_TRY(check_only_user(step, member->entry, used.name));
         Declaration& chain = member->chain;
         KVILT_TRY_ASSIGN(wanted, used.describe(used.name));
         if (wanted.kind != chain.kind || wanted.key != chain.key ||
@@ -185,18 +254,30 @@ private:
             return refuse(step, " uses " + used.name + " before its placeholder: make it a placeholder too");
         for (const Conversion& other : member->opener->program_->conversions)
             KVILT_TRY(check_pair(step, {member, &other}));
-        for (const Conversion& other : chain.conversions)
-            if (other.order == order) return refuse(step, " lists " + used.name + " twice");
+        for (const UsedCollection& other : step.migration->uses)
+            if (&other != &used && chain.has_name(other.name)) return refuse(step, " lists " + used.name + " twice");
+        KVILT_TRY(add_to_chain(chain, step, wanted));
+        if (step.is_pending()) note_use(member->entry, step, wanted, member->opener->stored_.entry.schemas.size());
+        if (step.is_past()) note_use(member->opener->target_, step, wanted, 0);
+        return check_constraints(*member, step, wanted);
+    }
 
+    Result<void> add_to_chain(Declaration& chain, const Step& step, const Declaration& wanted) {
+        const std::uint32_t order = step.migration->order;
         detail::LeanVector<Conversion>& all = chain.conversions;
+        for (const Conversion& other : all) {
+            if (other.order != order) continue;
+            if (other.user == step.user() && other.from.text == wanted.type.text) return {}; // another tenant
+            return refuse(step, " uses " + wanted.name +
+                                    ", which is one of its tenants or has another type for them: "
+                                    "pass its own declaration to kvilt::upgrade(), and use it with one type");
+        }
         std::size_t n = all.size();
-        all.push_back({.from = wanted.type, .to = wanted.type, .order = order, .user = step.owner->chain.name});
+        all.push_back({.from = wanted.type, .to = wanted.type, .order = order, .user = step.user()});
         for (; n > 0 && all[n - 1].order > order; --n) std::swap(all[n - 1], all[n]);
         all[n].number = n == 0 ? chain.placeholder : all[n - 1].number;
         for (; n > 0 && !all[n - 1].edits.empty(); --n) derive_edited_type(all[n - 1], all[n].from);
-        if (step.is_pending()) note_use(member->entry, step, wanted, member->opener->stored_.entry.schemas.size());
-        if (step.is_applied()) note_use(member->opener->target_, step, wanted, 0);
-        return check_constraints(*member, step, wanted);
+        return {};
     }
 
     // The rows may satisfy a unique index that came after the step only thanks to a later migration. Any edit is
@@ -222,17 +303,14 @@ private:
         return members;
     }
 
-    // Only the collection's first `schemas` schemas can reach the step. If the step is applied to many tenants, two
-    // notes are enough to show Opener::check_users() that one call never has them all.
+    // Only the collection's first `schemas` schemas can reach the step.
     void note_use(CatalogueEntry& used, const Step& step, const Declaration& wanted, std::size_t schemas) {
-        CatalogueDefault note{step.migration->order, used_note, step.owner->chain.name};
+        CatalogueDefault note{step.migration->order, used_note, step.user()};
         coding::append_varint(note.value, schemas);
         note.value += unique_indexes(wanted);
-        std::size_t owners = 0;
         for (const CatalogueDefault& other : used.defaults)
-            if (other.field == used_note && other.migration == note.migration && ++owners == 1)
-                note.value = other.value;
-        if (owners < 2) used.add_note(note);
+            if (other.field == used_note && other.migration == note.migration) note.value = other.value;
+        used.add_note(note);
     }
 
     // ---- running
@@ -363,7 +441,90 @@ private:
 
     detail::LeanVector<Member> members_{};
     detail::LeanVector<Step> steps_{};
+    StoredEntry stored_plain_keys_{}; // read when the first step needs it
+    CatalogueEntry plain_keys_{};
+    bool has_compared_calls_ = false;
     UpgradeTransaction* transaction_ = nullptr;
+};
+
+// Declared renames
+//
+// An Opener works on the entry that holds the collection, whichever of the declared names that entry has. The commit
+// that publishes the upgrade also moves it, so the previous release finds its collection after any failure.
+//
+// Invariants:
+//   1. That commit reserves every former name, even in a store that never used it. A name therefore means the same
+//      collection in all stores, and a rename needs no place in the order of the migrations.
+//   2. It notes the former names in the collection, so that a later release cannot forget them.
+//   3. Only the entry that held the collection shares its number and generation, which is how the change feed
+//      recognizes a rename.
+//   4. A guest renames nothing, and uses the collection under the name that it has.
+template <class Backend>
+class Renaming {
+public:
+    explicit Renaming(Opener& collection) : one_(collection) {}
+
+    // Replaces `stored_`, the entry of the current name, with the entry that holds the collection.
+    Result<void> find() {
+        const Declaration& program = *one_.program_;
+        one_.other_names_.clear();
+        for (const std::string& name : program.former_names) {
+            KVILT_TRY_ASSIGN(former, one_.catalogue_.find(name));
+            one_.other_names_.push_back(std::move(former));
+        }
+        KVILT_TRY_ASSIGN(current, one_.catalogue_.find(program.name));
+        if (std::exchange(one_.stored_, current).bytes != current.bytes) return find(); // a concurrent rename
+        one_.renames_ = false;
+        if (one_.is_reserved()) return {};
+        for (StoredEntry& other : one_.other_names_) {
+            if (const CatalogueDefault* const note = other.entry.find_note(reserved_note)) {
+                if (note->value.empty() || !program.has_name(note->shape))
+                    return other.entry.check_not_reserved(one_.operation());
+                continue;
+            }
+            one_.renames_ = true;
+            if (other.entry.schemas.empty()) continue;
+            if (!one_.stored_.entry.schemas.empty())
+                return one_.named({Errc::incompatible, 0, "",
+                                   "the store has both " + other.entry.name + " and " + one_.stored_.entry.name +
+                                       ": rename the collection to a name that no release has used"});
+            std::swap(other, one_.stored_);
+        }
+        one_.renames_ |= with_former_names(one_.stored_.entry) != one_.stored_.entry;
+        if (one_.renames_ && (one_.is_absent() || one_.is_guest())) one_.renames_ = false;
+        return {};
+    }
+
+    // Adds the entries of all names to the commit that publishes `target_`.
+    void publish(std::vector<Catalogue::Replacement>& changes) {
+        const std::string& name = one_.program_->name;
+        CatalogueEntry moved = with_former_names(one_.target_);
+        StoredEntry* place = &one_.stored_;
+        for (StoredEntry& other : one_.other_names_) {
+            if (other.entry.name == name) {
+                place = &other;
+            } else if (other.entry.find_note(reserved_note) == nullptr) {
+                changes.push_back({&other, reserved(other.entry, &name)});
+                changes.back().next.number = derive_number(other.entry, "reserved");
+            }
+        }
+        if (place != &one_.stored_) {
+            place->entry.generation = one_.stored_.entry.generation =
+                std::max(place->entry.generation, one_.stored_.entry.generation);
+            changes.push_back({&one_.stored_, reserved({.name = moved.name, .number = moved.number}, &name)});
+            moved.name = name;
+            for (const std::uint64_t number : place->entry.garbage) moved.garbage.push_back(number);
+        }
+        changes.push_back({place, std::move(moved)});
+    }
+
+private:
+    CatalogueEntry with_former_names(CatalogueEntry entry) const {
+        for (const std::string& name : one_.program_->former_names) entry.add_note({0, renamed_note, name});
+        return entry;
+    }
+
+    Opener& one_;
 };
 
 // Migrations and index builds
@@ -396,7 +557,8 @@ class Upgrade {
 public:
     Upgrade(const Catalogue& catalogue, std::span<Opener> collections)
         : catalogue_(catalogue), all_(collections), backend_(*collections.front().work_.backend) {
-        for (Opener& one : collections) members_.push_back({one});
+        for (Opener& one : collections)
+            if (!one.is_absent()) members_.push_back({one});
     }
     Upgrade(const Upgrade&) = delete;
     Upgrade& operator=(const Upgrade&) = delete;
@@ -520,7 +682,9 @@ private:
         std::vector<Catalogue::Replacement> changes;
         for (Member& member : members_) {
             KVILT_ASSERT(member.opener.target_.upgrader.empty());
-            if (member.opener.target_ != member.opener.stored_.entry)
+            if (member.opener.renames_)
+                member.opener.work_.rename(member.opener, changes);
+            else if (member.opener.target_ != member.opener.stored_.entry)
                 changes.push_back({&member.opener.stored_, member.opener.target_});
         }
         KVILT_TRY(catalogue_.replace_all(changes, [&](Batch entries, const AllEqual& unchanged) {
@@ -562,6 +726,16 @@ Result<void> check_migration_order(std::span<Opener> collections) {
 template <class Backend>
 Result<void> run_migrations_in_order(std::span<Opener> collections, const RowWork& work, UpgradeTransaction*& begun) {
     return MigrationOrder<Backend>(collections).run(work, begun);
+}
+
+template <class Backend>
+Result<void> find_renamed(Opener& collection) {
+    return Renaming<Backend>(collection).find();
+}
+
+template <class Backend>
+void add_rename(Opener& collection, std::vector<Catalogue::Replacement>& changes) {
+    Renaming<Backend>(collection).publish(changes);
 }
 
 } // namespace kvilt::inline KVILT_ABI::detail::collections
