@@ -73,11 +73,12 @@ template <class S>
 /// that have not seen this release still have the old entries, so opening a collection of this name now fails with
 /// Errc::incompatible. A map that had former names needs a call for each, beginning with the newest.
 ///
-/// @return true if the map was dropped; false if there was no map with this name.
+/// @return true if the map was dropped; false if there was no map with this name, or if the store is
+///     read-only or too full, which leaves the work to the next start.
 /// @retval Errc::incompatible The name belongs to another kind of collection, is a former name of one that is not
 ///     retired, or takes part in a migration with a transaction and has not been passed to upgrade() yet.
-/// @retval other The errors of drop_map(): Errc::locked, Errc::invalid_argument, Errc::closed, Errc::read_only,
-///     Errc::full, Errc::io, Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
+/// @retval other The errors of drop_map(): Errc::locked, Errc::invalid_argument, Errc::closed, Errc::io,
+///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
 template <class S>
 [[nodiscard]] Result<bool> retire_map(S& store, std::string_view name) {
     static_cast<void>(detail::collections::CanHoldCollections<S>());

@@ -79,7 +79,9 @@ void use_maps(Memory& store, Checker check) {
     }
     check(map_names(store));
     check(rename_map(store, "nodes", "trees"));
-    check(drop_map(store, "trees"));
+    check(Map<int, Node>::open(store, "woods", renamed_from("trees")));
+    check(drop_map(store, "woods"));
+    for (const char* name : {"woods", "trees"}) check(retire_map(store, name));
 }
 
 void use_tables(Memory& store, Checker check) {

@@ -62,8 +62,8 @@ struct RenamedFrom {
 ///     Users::open(db, "users", kvilt::renamed_from("people"))
 ///
 /// The name changes in the same commit as the other schema changes, and no row is rewritten. The old name is then
-/// reserved, so programs that open it get Errc::incompatible. Later releases must keep this argument, and add another
-/// for each further rename. It may appear anywhere among the migrations.
+/// reserved, so programs that open it get Errc::incompatible. Later releases must keep this argument, and append
+/// another for each further rename. It may appear anywhere among the migrations.
 ///
 /// `open_existing()`, a read-only store and a replica find the collection under either name, and leave it there.
 /// Opening fails with Errc::incompatible if the store has collections under both names, or if `name` was retired.

@@ -34,13 +34,12 @@ TEST_CASE_ON(local, "a failed upgrade of several collections changes none of the
     Numbers::open(db, "log").value();
     db.close().value();
     db = site.open();
-    std::optional<Numbers> log = Numbers::open_existing(db, "log").value();
+    auto log = Numbers::open_existing(db, "log").value();
     const auto error_after = [&](std::function<Result<void>(Transaction<>&)> action) {
         return new_version(db, std::move(action)).error();
     };
     CHECK(error_after([&](Transaction<>& t) { return t.put("log", 1), failure(Errc::full, "m"); }) == Errc::full);
-    CHECK(error_after([&](Transaction<>&) { return log->put(1, 1); }).subject.contains("migration"));
-    log.reset();
+    CHECK(error_after([&](Transaction<>&) { return log.put(1, 1); }).subject.contains("migration"));
     CHECK(error_after([&](Transaction<>& t) { return t.commit(); }) == Errc::invalid_argument);
     CHECK(error_after([&](Transaction<>&) { return db.close(); }) == Errc::invalid_argument);
     CHECK(error_after([&](Transaction<>& t) {

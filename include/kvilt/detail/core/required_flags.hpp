@@ -9,7 +9,7 @@
 
 namespace kvilt::inline KVILT_ABI::detail {
 
-// Each bit stands for one feature. None is defined yet, so any bit is unknown.
+// Each bit stands for one feature. The reader of a format clears the bits that it knows.
 struct RequiredFlags {
     std::uint64_t to_read = 0;
     std::uint64_t to_write = 0;

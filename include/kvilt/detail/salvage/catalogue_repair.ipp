@@ -110,7 +110,7 @@ KVILT_DECL std::map<std::string, std::string> CatalogueRepair::repair(SalvageRep
         entry.cancel_upgrade();
         entry.generation += leap;
         root.names.push_back(name);
-        pairs.emplace(key, ValueBytes<collections::CatalogueEntry>(entry));
+        pairs.emplace(key, collections::encode_entry(entry));
     }
     pairs.emplace(map_catalogue_key, ValueBytes<collections::CatalogueRoot>(root));
     return pairs;

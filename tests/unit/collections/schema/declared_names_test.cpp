@@ -1,5 +1,4 @@
 // Tests renamed_from(), retire_map() and retire_table().
-#include <kvilt/change_feed.hpp>
 #include <kvilt/copy.hpp>
 
 #include <doctest/doctest.h>
@@ -43,6 +42,7 @@ TEST_CASE_ON(every_store, "no later release can forget a rename or use the old n
         Numbers::open(db, "b", renamed_from("a")).value().put(1, 1).value();
         CHECK(says(Numbers::open(db, "b"), R"(renamed_from("a"))"));
         CHECK(says(Numbers::open(db, "c", renamed_from("b")), R"(renamed_from("a"))"));
+        CHECK(says(Numbers::open(db, "c", renamed_from("b"), renamed_from("a")), "oldest name first"));
         CHECK(says(Numbers::open(db, "a"), "renamed to b"));
         CHECK(says(Numbers::open(db, "a", renamed_from("b")), "renamed to b"));
         CHECK(says(Numbers::open(db, "c", renamed_from("a")), "renamed to b"));
@@ -88,7 +88,10 @@ TEST_CASE_ON(every_store, "a retired name stays reserved even in a store that ne
         if (history == "dropped") drop_table(db, "old").value();
         CHECK(retire_table(db, "old").value() == (history == "used"));
         CHECK(!retire_table(db, "old").value());
+        CHECK(says(retire_map(db, "old"), "retire_table"));
         CHECK(!drop_table(db, "old").value());
+        const auto stored = detail::collections::catalogue_of(db).value().find("old").value();
+        CHECK(stored.bytes->starts_with(Bytes("flag\0\0\0\0\0\0\0\0\1", 13))); // kvilt 0.23 cannot take the name
         Database copied = Database::open_in_memory().value();
         kvilt::copy(db, copied).value();
         for (Database* store : {&db, &copied}) {
@@ -98,7 +101,9 @@ TEST_CASE_ON(every_store, "a retired name stays reserved even in a store that ne
             CHECK(Users::open_existing(*store, "old").error() == Errc::not_found);
             CHECK(table_names(*store).value().empty());
         }
-        CHECK(says(upgrade(copied, Users::declare("old")), "was retired"));
+        CHECK(
+            says(upgrade(copied, Users::declare("old"), Numbers::declare("a", move_to<1>("b")), Numbers::declare("b")),
+                 "was retired"));
     }
 }
 
@@ -129,7 +134,23 @@ TEST_CASE_ON(unreplicated, "a release with new names starts on a read-only store
     }
     Database db = site.open("store", {.read_only = true});
     CHECK(Numbers::open(db, "b", renamed_from("a"), migration<1>(scale)).value().get(1).required() == 500);
-    CHECK(!retire_map(db, "unused").value());
+    for (const char* name : {"a", "unused"}) CHECK(!retire_map(db, name).value());
+}
+
+TEST_CASE_ON(disk, "one of two releases starts however full the disk is") {
+    for (std::uint64_t capacity = 4096; capacity < 64_MiB; capacity *= 2) {
+        kvilt::testing::MemoryWorld world;
+        {
+            Database db = site.open_in(world);
+            for (const char* name : {"a", "old"}) Numbers::open(db, name).value().put(1, 5).value();
+        }
+        world.set_capacity(capacity);
+        Database db = site.open_in(world);
+        const auto renamed = Numbers::open(db, "b", renamed_from("a"));
+        CHECK((renamed.ok() ? *renamed : Numbers::open(db, "a").value()).get(1).required() == 5);
+        const bool is_gone = retire_map(db, "old").value();
+        CHECK(Numbers::open_existing(db, "old").ok() != is_gone);
+    }
 }
 
 } // namespace declared_names

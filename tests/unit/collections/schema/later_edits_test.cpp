@@ -194,10 +194,11 @@ TEST_CASE_ON(local, "a move to plain keys cannot be forgotten") {
         {
             Database db = site.open(name);
             if (name == "applied") Numbers::open(db, "a").value().put(1, 1).value();
-            {
-                const auto other = Numbers::open(db, "other").value();
-                CHECK(says(Numbers::open(db, "a", move), "before the program opens"));
-            }
+            Numbers::open(db, "other").value();
+            CHECK(says(Numbers::open(db, "a", move), "before the program opens"));
+        }
+        {
+            Database db = site.open(name);
             Numbers::open(db, "a", move).value();
             CHECK(db.contains("key").value() == (name == "applied"));
             CHECK(says(Numbers::open(db, "b", move), "declare_each"));

@@ -18,7 +18,7 @@ inline int scale(int n) { return 100 * n; }
 
 // Adds each value to key 1 of `target`.
 template <std::uint32_t number>
-auto move_to(const char* target) {
+auto move_to(const std::string& target) {
     const auto add = [target](int n, Transaction<>& t) {
         auto sums = t.in(Numbers::declare(target));
         sums.put(1, sums.get(1).value().value_or(0) + n);

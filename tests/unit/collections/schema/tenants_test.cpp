@@ -41,7 +41,8 @@ TEST_CASE_ON(local, "tenants come and go after the upgrade") {
         Numbers::open(db, "t/" + std::to_string(start), move).value().put(1, 1).value();
         upgrade(db, Numbers::declare("t/guest", move), Numbers::declare("all")).value();
         CHECK(drop_map(db, "t/guest").value());
-        if (start != 0) CHECK(says(upgrade(db, Numbers::declare("x", move), Numbers::declare("all")), "matches"));
+        CHECK(says(Numbers::open(db, "t/unmigrated"), "the same type and migrations"));
+        CHECK(says(upgrade(db, Numbers::declare("x", move), Numbers::declare("all")), "matches"));
         CHECK(sums.count().value() == 0);
     }
 }
@@ -63,6 +64,66 @@ TEST_CASE_ON(disk, "the move of tenants cannot be forgotten when they are all go
     CHECK(says(upgrade(db, each_with(), sums), "applied migration 1"));
     CHECK(says(upgrade(db, each_with(move, move_to<2>("all")), sums), "was retired"));
     CHECK(std::get<0>(upgrade(db, each_with(migration<1>()), sums).value()).empty());
+}
+
+TEST_CASE_ON(disk, "a store without tenants checks their migrations") {
+    const auto move = move_to<1>("all");
+    for (const bool is_first : {true, false}) {
+        Database db = site.open();
+        CHECK(says(upgrade(db, each_with(move), Numbers::declare("all", migration<1>(scale))), "the same number"));
+        if (!is_first) CHECK(!upgrade(db, each_with(), Numbers::declare("all")).ok());
+        upgrade(db, each_with(move), Numbers::declare("all")).value();
+        CHECK(retire_map(db, "all").value() == is_first);
+    }
+}
+
+TEST_CASE_ON(disk, "a retired tenant matters only to a release that retires it") {
+    const auto moved = each_with(move_to<1>("all"));
+    Database db = site.open();
+    add_tenants(db);
+    for (const char* name : {"t/2", "t/unused"}) retire_map(db, name).value();
+    CHECK(std::get<1>(upgrade(db, moved, Numbers::declare("all")).value()).get(1).required() == 4);
+    CHECK(retire_map(db, "t/unused").ok());
+    CHECK(says(retire_map(db, "t/2"), "its last declaration"));
+    upgrade(db, moved, Numbers::declare("all"), Numbers::declare("t/2")).value();
+    CHECK(retire_map(db, "t/2").ok());
+
+    Map<std::string, int>::open(db, "u/settings").value();
+    retire_map(db, "u/settings").value();
+    const auto others = declare_each("u/*", [](const std::string& name) { return Numbers::declare(name); });
+    CHECK(says(upgrade(db, others), "its keys had the type"));
+}
+
+TEST_CASE_ON(disk, "a single collection becomes a tenant and keeps its place in the order") {
+    const auto sums = Numbers::declare("all");
+    const auto first = move_to<1>("all");
+    const auto last_wins = migration<2>([=](int n, Transaction<>& t) { return t.in(sums).put(2, n), n; }).uses(sums);
+    const auto start = [&](Database& db, const auto&... migrations) {
+        const auto single = Numbers::declare("t/9", renamed_from("a"), migrations...);
+        return std::get<2>(upgrade(db, single, each_with(migrations...), sums).value());
+    };
+    {
+        Database db = site.open();
+        std::get<0>(upgrade(db, Numbers::declare("a", first), sums).value()).put(1, 9).value();
+        start(db, first);
+        std::get<0>(upgrade(db, Numbers::declare("t/5", first), sums).value()).put(1, 5).value();
+    }
+    Database db = site.open();
+    CHECK(start(db, first, last_wins).get(2).required() == 5);
+    CHECK(Numbers::open(db, "t/9", first, last_wins).value().get(1).required() == 9);
+}
+
+TEST_CASE_ON(disk, "tenants that share nothing can be at different stages") {
+    const auto source = [](const std::string& name) {
+        const std::string own = "sum/" + name;
+        return Numbers::declare(name, move_to<1>(own), move_to<2>(own));
+    };
+    const auto target = [](const std::string& name) { return Numbers::declare(name); };
+    Database db = site.open();
+    add_tenants(db);
+    upgrade(db, source("t/1"), target("sum/t/1")).value();
+    upgrade(db, declare_each("t/*", source), declare_each("sum/*", target)).value();
+    for (const int n : {1, 2, 3}) CHECK(Numbers::open(db, "sum/t/" + std::to_string(n)).value().get(1) == 2 * n);
 }
 
 TEST_CASE_ON(disk, "a malformed declaration of tenants changes nothing") {

@@ -129,7 +129,7 @@ KVILT_DECL Result<bool> Catalogue::replace(StoredEntry& stored, CatalogueEntry n
     const std::uint64_t number = next.number;
     next.generation = next_generation(stored.entry.generation, number);
     if (describes_rows(stored.entry, next)) KVILT_TRY(calls_.settle(backend_));
-    std::string bytes(ValueBytes<CatalogueEntry>{next});
+    std::string bytes = encode_entry(next);
     KVILT_TRY_ASSIGN(replaced, calls_.swap(backend_, stored.key, stored.bytes, bytes));
     if (!replaced) return false;
     in_use_->observe(number, next.generation);
@@ -149,15 +149,14 @@ Catalogue::replace_all(std::span<Replacement> changes,
         KVILT_TRY(prepare(*stored));
         next.generation = next_generation(stored->entry.generation, next.number);
         expected.push_back({stored->key, stored->bytes});
-        entries.add({.key = stored->key, .cell = {.value = ValueBytes<CatalogueEntry>(next)}});
+        entries.add({.key = stored->key, .cell = {.value = encode_entry(next)}});
     }
     KVILT_TRY(settle());
     KVILT_TRY_ASSIGN(replaced, commit(entries, AllEqual{expected}));
     if (!replaced) return false;
     for (const Replacement& one : changes) in_use_->observe(one.next.number, one.next.generation);
     KVILT_TRY(make_durable());
-    for (const auto& [stored, next] : changes)
-        protect(StoredEntry{next, stored->key, std::string(ValueBytes<CatalogueEntry>{next})});
+    for (const auto& [stored, next] : changes) protect(StoredEntry{next, stored->key, encode_entry(next)});
     return true;
 }
 
@@ -284,7 +283,10 @@ Result<Catalogue::Value> merge_all(const std::vector<std::string>& siblings, Res
         KVILT_TRY_ASSIGN(other, decode(siblings[n]));
         merge_into(merged, std::move(other));
     }
-    return std::string(ValueBytes<T>{merged});
+    if constexpr (std::is_same_v<T, CatalogueEntry>)
+        return encode_entry(merged);
+    else
+        return std::string(ValueBytes<T>{merged});
 }
 
 KVILT_DECL Result<Catalogue::Value> Catalogue::merge_siblings(Bytes key, std::vector<std::string> siblings) {

@@ -151,8 +151,9 @@ struct CatalogueRoot {
 // Salvage adds this to all generations, so that they exceed any that were lost.
 inline constexpr std::uint64_t salvage_leap = std::uint64_t{1} << 32;
 
-// Returns the entry of a vacant name once it is reserved. `successor` is the new name of its collection, if any.
-KVILT_DECL CatalogueEntry reserved(CatalogueEntry vacant, const std::string* successor);
+// Returns the entry of a vacant name once it is reserved. `retired_kind` is empty if the collection was renamed.
+KVILT_DECL CatalogueEntry reserved(CatalogueEntry vacant, std::string_view retired_kind,
+                                   std::string_view new_name = {});
 
 // ---- keys
 

@@ -55,7 +55,7 @@ KVILT_DECL Result<void> CatalogueEntry::check_not_reserved(const char* operation
     const CatalogueDefault* const note = find_note(reserved_note);
     if (note == nullptr) return {};
     std::string why = name;
-    why.append(note->value.empty() ? " was retired" : " was renamed to ").append(note->shape);
+    why.append(note->value.empty() ? " was renamed to " : " was retired").append(note->shape);
     why += ", and older stores still have it: use the release that did so, or give a new collection another name";
     return failure(Errc::incompatible, operation, why);
 }
@@ -67,8 +67,8 @@ KVILT_DECL void CatalogueEntry::cancel_upgrade() {
     if (staging != 0) garbage.push_back(std::exchange(staging, 0));
 }
 
-KVILT_DECL CatalogueEntry reserved(CatalogueEntry vacant, const std::string* successor) {
-    vacant.add_note({0, reserved_note, successor != nullptr ? *successor : "", successor != nullptr ? "renamed" : ""});
+KVILT_DECL CatalogueEntry reserved(CatalogueEntry vacant, std::string_view retired_kind, std::string_view new_name) {
+    vacant.add_note({0, reserved_note, std::string(new_name), std::string(retired_kind)});
     return vacant;
 }
 

@@ -4,6 +4,7 @@
 
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/required_flags.hpp>
 
 #include <algorithm>
@@ -17,11 +18,12 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 // An entry or the root, without the envelope in which a later release may have added flags and extensions.
 struct FlaggedRecord {
     static constexpr std::uint32_t envelope_tag = 0x67616c66;
+    static constexpr std::uint64_t reserved_flag = 1; // required to write an entry with a reserved_note
 
     explicit FlaggedRecord(Bytes stored) noexcept : body(stored) {
         coding::Reader from(stored);
         if (from.fixed<std::uint32_t>() != envelope_tag) return;
-        required = {from.fixed<std::uint64_t>(), from.fixed<std::uint64_t>()};
+        required = {from.fixed<std::uint64_t>(), from.fixed<std::uint64_t>() & ~reserved_flag};
         body = from.length_prefixed();
     }
 
@@ -52,7 +54,8 @@ inline bool has_zero(const std::vector<std::uint64_t>& numbers) {
 inline Result<CatalogueEntry> checked(CatalogueEntry entry) {
     bool valid = entry.generation < std::uint64_t{1} << 63 && !has_zero(entry.garbage);
     if (!entry.kind.empty())
-        valid &= (entry.kind == "map" || entry.kind == "table") && entry.number != 0 && !entry.schemas.empty();
+        valid &= (entry.kind == "map" || entry.kind == "table") && entry.number != 0 && !entry.schemas.empty() &&
+                 entry.find_note(reserved_note) == nullptr;
     for (const CatalogueSchema& schema : entry.schemas) valid &= schema.state <= SchemaState::retired;
     for (const CatalogueIndex& index : entry.indexes)
         valid &= index.state <= IndexState::disabled && index.number != 0 && entry.kind == "table";
@@ -65,6 +68,19 @@ inline Result<CatalogueEntry> decode_entry(Bytes bytes) {
     KVILT_TRY(record.required.check_read("a map or table"));
     KVILT_TRY_ASSIGN(entry, ValueCodec<CatalogueEntry>::decode(record.body));
     return checked(std::move(entry));
+}
+
+// A reserved entry gets a flag, because earlier releases of kvilt would create an empty collection under its name.
+inline std::string encode_entry(const CatalogueEntry& entry) {
+    std::string body(ValueBytes<CatalogueEntry>{entry});
+    if (entry.find_note(reserved_note) == nullptr) return body;
+    KVILT_ASSERT(entry.kind.empty());
+    std::string record;
+    coding::append(record, FlaggedRecord::envelope_tag);
+    coding::append(record, std::uint64_t{0});
+    coding::append(record, FlaggedRecord::reserved_flag);
+    coding::append_length_prefixed(record, body);
+    return record;
 }
 
 inline Result<CatalogueRoot> decode_root(Bytes bytes) {

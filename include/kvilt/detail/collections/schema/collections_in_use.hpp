@@ -75,6 +75,7 @@ public:
 
     // Whether open() or upgrade() has found that the program can upgrade this collection in older stores too.
     KVILT_DECL std::atomic<bool>& was_audited(std::uint64_t number);
+    KVILT_DECL std::size_t audited_count();
 
     // Whether this program's migration with this store-wide number has been compared with all collections.
     KVILT_DECL bool is_ordered(std::uint32_t migration);
@@ -84,8 +85,10 @@ public:
     std::atomic<bool>& plain_keys_were_audited() noexcept { return plain_keys_were_audited_; }
 
     // Whether upgrade() has succeeded with a declare_each() whose pattern matches this name or pattern.
-    KVILT_DECL bool is_upgraded_tenant(std::string_view name);
-    KVILT_DECL void note_upgraded_tenants(const std::string& pattern);
+    bool is_upgraded_tenant(std::string_view name) { return !tenant_outline(name).empty(); }
+    // Returns the Declaration::outline() of the first such pattern, or an empty string.
+    KVILT_DECL std::string tenant_outline(std::string_view name);
+    KVILT_DECL void note_upgraded_tenants(const std::string& pattern, const std::string& outline);
 
     // Returns the number of uses.
     KVILT_DECL std::size_t count(std::uint64_t number);
@@ -121,6 +124,7 @@ private:
     std::map<std::uint64_t, State> collections_{};
     std::vector<std::uint64_t> ordered_{};
     std::vector<std::string> patterns_{};
+    std::vector<std::string> outlines_{}; // one for each pattern
     std::atomic<bool> plain_keys_were_audited_{false};
     detail::HookDeferringMutex<std::mutex> ring_mutex_{};
     CatalogueCopy copy_{};

@@ -78,17 +78,27 @@ KVILT_DECL void CollectionsInUse::note_ordered(std::uint32_t migration) {
     ordered_.push_back(migration);
 }
 
-KVILT_DECL bool CollectionsInUse::is_upgraded_tenant(std::string_view name) {
+KVILT_DECL std::size_t CollectionsInUse::audited_count() {
     const std::lock_guard lock(mutex_);
-    for (const std::string& pattern : patterns_)
-        if (matches_pattern(pattern, name)) return true;
-    return false;
+    std::size_t count = 0;
+    for (const auto& [number, collection] : collections_) count += collection.was_audited.load();
+    return count;
 }
 
-KVILT_DECL void CollectionsInUse::note_upgraded_tenants(const std::string& pattern) {
-    if (is_upgraded_tenant(pattern)) return;
+KVILT_DECL std::string CollectionsInUse::tenant_outline(std::string_view name) {
     const std::lock_guard lock(mutex_);
-    patterns_.push_back(pattern);
+    for (std::size_t n = 0; n < patterns_.size(); ++n)
+        if (matches_pattern(patterns_[n], name)) return outlines_[n];
+    return {};
+}
+
+KVILT_DECL void CollectionsInUse::note_upgraded_tenants(const std::string& pattern, const std::string& outline) {
+    const std::lock_guard lock(mutex_);
+    std::size_t n = 0;
+    while (n < patterns_.size() && patterns_[n] != pattern) ++n;
+    if (n == outlines_.size()) outlines_.push_back(outline);
+    if (n == patterns_.size()) patterns_.push_back(pattern);
+    outlines_[n] = outline;
 }
 
 KVILT_DECL std::vector<std::string> CollectionsInUse::opened_keys() {

@@ -108,6 +108,9 @@ struct Declaration {
     // Returns a string that is identical for programs that write the same rows and index entries.
     KVILT_DECL std::string signature() const;
 
+    // Describes the kind, the key and the last migration, in which all tenants of a declare_each() must agree.
+    KVILT_DECL std::string outline() const;
+
     // Returns the path of a field after the migrations that follow `applied`. It is empty if they erase the field.
     KVILT_DECL std::string edited_path(std::string path, std::uint32_t applied) const;
 

@@ -41,6 +41,10 @@ KVILT_DECL std::string Declaration::signature() const {
     return text;
 }
 
+KVILT_DECL std::string Declaration::outline() const {
+    return kind + " with keys of type " + key + " and migrations up to " + std::to_string(migration);
+}
+
 KVILT_DECL std::string Declaration::edited_path(std::string path, std::uint32_t applied) const {
     for (const Conversion& conversion : conversions) {
         if (conversion.number <= applied) continue;

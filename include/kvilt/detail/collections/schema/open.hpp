@@ -54,7 +54,7 @@ struct Opening {
     Declaration program;
     bool creates = true;        // otherwise, a missing collection is Errc::not_found
     bool is_joint = false;      // it is an argument of upgrade()
-    bool stays_dropped = false; // it is only checked, unless it exists; open_declared() sets whether that was the case
+    bool stays_dropped = false; // it is a tenant that is only checked, and not opened
     RowWork work{};
     std::shared_ptr<const Collection> opened{};
 };

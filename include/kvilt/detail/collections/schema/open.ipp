@@ -78,9 +78,9 @@ public:
     }
 
     void hand_over(Opening& opening) const {
-        if (creates_) catalogue_.in_use()->was_audited(stored_.entry.number) = true;
+        if (creates_ && stored_.bytes) catalogue_.in_use()->was_audited(stored_.entry.number) = !misses_step_;
         if (creates_) catalogue_.in_use()->plain_keys_were_audited() = true;
-        opening.stays_dropped = !exists();
+        if (stays_dropped_ && !exists()) return;
         KVILT_ASSERT(exists() ? has_indexes_ && use_ != nullptr : is_joint_);
         opening.opened = exists() ? std::make_shared<const Collection>(catalogue_, program_, stored_, history_, use_)
                                   : dropped_collection();
@@ -153,8 +153,9 @@ private:
     const char* operation() const noexcept { return program_->kind == "map" ? "open map" : "open table"; }
     std::unexpected<Error> named(const Error& error) const {
         const char* const history =
-            was_dropped() ? "; it was dropped, but older stores still have it, so a new collection needs another name"
-                          : "";
+            was_dropped() && !is_absent()
+                ? "; it was dropped, but older stores still have it: declare it as before, or choose another name"
+                : "";
         return failure(error.code, operation(),
                        program_->name + ": " + error.subject + codec_advice(error.subject) + history);
     }
@@ -191,13 +192,18 @@ private:
     Result<void> check_users_of(const CatalogueEntry& used, std::span<const Opener> all, const char* verb) const {
         for (const CatalogueDefault& note : used.defaults) {
             if (note.field != used_note || note.value.empty()) continue;
-            bool is_kept = catalogue_.in_use()->is_upgraded_tenant(note.shape);
+            bool is_kept = false;
+            for (const CatalogueDefault& same : used.defaults) // the user may have become a tenant
+                is_kept |= same.field == used_note && same.migration == note.migration && same.shape.contains('*') &&
+                           catalogue_.in_use()->is_upgraded_tenant(same.shape);
+            is_kept |= catalogue_.in_use()->is_upgraded_tenant(note.shape);
             for (const Opener& other : all) is_kept = is_kept || other.accounts_for(note);
             if (is_kept || (!migrates_ && is_guest())) continue;
             const std::string number = std::to_string(note.migration);
             return named({Errc::incompatible, 0, "",
                           "migration " + number + " of " + note.shape + verb +
-                              ", and older stores have yet to run it: pass both to the same kvilt::upgrade(), with "
+                              ", and this call lacks it: use the release that has it, or pass both to the same "
+                              "kvilt::upgrade(), with "
                               "that migration or with kvilt::migration<" +
                               number +
                               ">() in its place, before any open(); pass tenants with kvilt::declare_each(); a tool "
@@ -219,18 +225,43 @@ private:
         return check_users_of(keys.entry, all, " writes plain keys");
     }
 
-    // A retired collection stays declared if older stores may need it for a migration that takes a transaction.
-    Result<void> check_name(std::span<const Opener> all) const {
-        for (const CatalogueDefault& note : stored_.entry.defaults)
-            if (note.field == renamed_note && !program_->has_name(note.shape) && program_->can_rename && !is_guest())
-                return named({Errc::incompatible, 0, "",
-                              "older stores have it under another name: pass kvilt::renamed_from(\"" + note.shape +
-                                  "\"); a tool can call open_existing()"});
+    // The oldest name comes first, because it determines the order of tenants.
+    Result<void> check_former_names() const {
+        std::size_t n = 0;
+        for (const CatalogueDefault& note : stored_.entry.defaults) {
+            if (note.field != renamed_note) continue;
+            const std::vector<std::string>& names = program_->former_names;
+            if (n++ == 0 ? !names.empty() && names[0] == note.shape : program_->has_name(note.shape)) continue;
+            if (!program_->can_rename || is_guest() ||
+                (!is_joint_ && catalogue_.in_use()->is_upgraded_tenant(program_->name)))
+                break;
+            return named({Errc::incompatible, 0, "",
+                          "older stores have it under another name: pass kvilt::renamed_from(\"" + note.shape +
+                              "\"), with the oldest name first; a tool can call open_existing()"});
+        }
+        return {};
+    }
+
+    // A retired collection stays declared if older stores may need it for a migration that takes a transaction, or
+    // would take it for a tenant. A placeholder does not show which collections its migration used.
+    Result<void> check_vacant_name(std::span<const Opener> all) const {
+        bool is_covered = false;
+        bool is_linked = work_.begin != nullptr;
+        for (const Opener& one : all) {
+            is_covered = matches_pattern(one.program_->pattern, program_->name);
+            if (is_covered) break;
+            is_linked |= one.program_->placeholder != 0;
+            for (const Conversion& migration : one.program_->conversions)
+                for (const UsedCollection& used : migration.uses) is_linked |= program_->has_name(used.name);
+        }
         const CatalogueDefault* const note = stored_.entry.find_note(reserved_note);
-        if (note != nullptr && note->value.empty() && is_joint_)
-            for (const Opener& one : all)
-                if (stays_dropped_ || one.work_.begin != nullptr || one.program_->placeholder != 0) return {};
-        return creates_ ? stored_.entry.check_not_reserved(operation()) : Result<void>();
+        if (note != nullptr && !note->value.empty() && is_joint_ && (is_covered || is_linked)) return {};
+        KVILT_TRY(stored_.entry.check_not_reserved(operation()));
+        const std::string tenant = catalogue_.in_use()->tenant_outline(program_->name);
+        if (is_covered || tenant.empty() || tenant == program_->outline()) return {};
+        return named({Errc::incompatible, 0, "",
+                      "the next kvilt::declare_each() would take it for a " + tenant +
+                          ": create it with the same type and migrations, or choose another name"});
     }
 
     // The catalogue knows a function only by its name and version, so two such indexes would mix their entries.
@@ -294,7 +325,8 @@ private:
         stored_ = std::move(stored);
         if (work_.find_renamed != nullptr) KVILT_TRY(work_.find_renamed(*this));
         if (stored_.entry.number == number) stored_.newest = newest;
-        KVILT_TRY(check_name(all));
+        if (!exists() && creates_) KVILT_TRY(check_vacant_name(all));
+        KVILT_TRY(check_former_names());
         for (CatalogueSchema& schema : stored_.entry.schemas)
             if (!exists() && schema.stage() < std::max(stored_.entry.stage(), Stage{program.migration, 0}))
                 schema.state = SchemaState::retired;
@@ -529,8 +561,9 @@ private:
     CollectionUse use_{};
     CollectionUse exclusive_{};
     bool has_begun_ = false;
-    Stage staged_{};       // the stage to which MigrationOrder has brought the rows
-    bool is_used_ = false; // the transaction of the upgrade may have changed them
+    bool misses_step_ = false; // it is a retired tenant, which only older stores would migrate
+    Stage staged_{};           // the stage to which MigrationOrder has brought the rows
+    bool is_used_ = false;     // the transaction of the upgrade may have changed them
     std::uint64_t lease_us_ = catalogue_.in_use()->pace().lease_us;
     std::uint64_t erased_ = 0; // the last garbage number that this call has tried to erase
 };

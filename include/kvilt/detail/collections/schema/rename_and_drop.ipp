@@ -14,10 +14,10 @@
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
-// The entry that remains under the name of a dropped or renamed collection. If a migration links it to others, its rows
-// still matter in older stores, so the entry keeps the history against which later releases are checked.
+// The entry that remains under the name of a dropped or renamed collection. If a migration links it to others, or it
+// is retired, its rows still matter in older stores. The entry then keeps the history to check later releases against.
 inline CatalogueEntry vacated(CatalogueEntry entry) {
-    if (entry.find_note(used_note) == nullptr)
+    if (entry.find_note(used_note) == nullptr && entry.find_note(reserved_note) == nullptr)
         return {.name = entry.name, .number = entry.number, .generation = entry.generation, .garbage = entry.garbage};
     const std::vector<std::uint64_t> garbage = entry.garbage;
     entry.cancel_upgrade();
@@ -64,8 +64,8 @@ Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased
         KVILT_TRY(commit.read());
         if (commit.stored() != *source.bytes) return false;
         commit.expect(target.key, target.bytes);
-        commit.put(source.key, ValueBytes<CatalogueEntry>(left));
-        commit.put(target.key, ValueBytes<CatalogueEntry>(moved));
+        commit.put(source.key, encode_entry(left));
+        commit.put(target.key, encode_entry(moved));
         KVILT_TRY_ASSIGN(done, commit.commit({}));
         KVILT_TRY(catalogue.make_durable());
         for (const std::string_view name : {to, from}) static_cast<void>(catalogue.find(name)); // for the CatalogueCopy
@@ -101,8 +101,21 @@ inline Result<void> check_was_upgraded(const Catalogue& catalogue, const Catalog
                        " for a migration: pass it to kvilt::upgrade() first, and drop it afterwards");
 }
 
-// Fails if the same call would destroy rows in an older store, which has the collection of this vacant name.
-inline Result<void> check_may_retire(const Catalogue& catalogue, const CatalogueEntry& vacant, DropMode mode) {
+inline std::unexpected<Error> other_kind(const CatalogueEntry& entry, const std::string& kind) {
+    return failure(Errc::incompatible, "retire",
+                   entry.name + " names a " + kind + ": call kvilt::retire_" + kind + "()");
+}
+
+// Fails if the same call would go wrong in an older store, which still has a collection under this name.
+inline Result<void> check_may_retire(const Catalogue& catalogue, const CatalogueEntry& vacant, std::string_view kind,
+                                     DropMode mode) {
+    if (!vacant.kind.empty()) return other_kind(vacant, vacant.kind);
+    CollectionsInUse& known = *catalogue.in_use();
+    if (!vacant.schemas.empty() && known.is_upgraded_tenant(vacant.name) && !known.was_audited(vacant.number))
+        return failure(Errc::incompatible, "retire",
+                       "older stores would first give " + vacant.name +
+                           " the newer migrations of its declare_each(): "
+                           "also pass its last declaration to kvilt::upgrade()");
     CatalogueEntry last = vacant;
     for (std::set<std::string> seen; seen.insert(last.name).second;) {
         const CatalogueDefault* const note = last.find_note(reserved_note);
@@ -110,7 +123,8 @@ inline Result<void> check_may_retire(const Catalogue& catalogue, const Catalogue
             return failure(Errc::incompatible, "retire",
                            vacant.name + " is the name of " + last.name +
                                " in older stores: remove this call, or retire the new name first");
-        if (note == nullptr || note->value.empty()) return check_was_upgraded(catalogue, last, mode);
+        if (note != nullptr && !note->value.empty() && note->value != kind) return other_kind(vacant, note->value);
+        if (note == nullptr || !note->value.empty()) return check_was_upgraded(catalogue, last, mode);
         KVILT_TRY_ASSIGN(successor, catalogue.find(note->shape));
         last = std::move(successor.entry);
     }
@@ -118,19 +132,13 @@ inline Result<void> check_may_retire(const Catalogue& catalogue, const Catalogue
 }
 
 // Reserves a name that no collection of the caller's kind has. Returns false if the entry has changed.
-inline Result<bool> reserve_vacant(const Catalogue& catalogue, StoredEntry& stored, DropMode mode) {
-    const CatalogueEntry& entry = stored.entry;
-    if (!entry.kind.empty())
-        return failure(Errc::incompatible, "retire",
-                       entry.name + " is a " + entry.kind + ": call kvilt::retire_" + entry.kind + "()");
-    KVILT_TRY(check_may_retire(catalogue, entry, mode));
-    if (entry.find_note(reserved_note) != nullptr) return true;
-    CatalogueEntry next = reserved(entry, nullptr);
-    if (next.schemas.empty())
-        next.number = derive_number(next, "reserved"); // a renamed collection may have the old one
-    Result<bool> replaced = catalogue.replace(stored, std::move(next));
-    if (replaced.ok() || (replaced.error() != Errc::read_only && replaced.error() != Errc::full)) return replaced;
-    return true; // there are no rows to drop, and the next call tries again
+inline Result<bool> reserve_vacant(const Catalogue& catalogue, StoredEntry& stored, std::string_view kind,
+                                   DropMode mode) {
+    KVILT_TRY(check_may_retire(catalogue, stored.entry, kind, mode));
+    if (stored.entry.find_note(reserved_note) != nullptr) return true;
+    CatalogueEntry next = reserved(stored.entry, kind);
+    if (next.schemas.empty()) next.number = derive_number(next, "reserved"); // a renamed collection has the old one
+    return catalogue.replace(stored, std::move(next));
 }
 
 // Moves the collection's keys to the garbage. Returns false if the entry has changed.
@@ -143,7 +151,7 @@ inline Result<bool> vacate(const Catalogue& catalogue, StoredEntry& stored, Drop
     KVILT_TRY(check_was_upgraded(catalogue, entry, mode));
     KVILT_TRY(stored.required.check_write(entry.name));
     KVILT_TRY(catalogue.change_root([&](CatalogueRoot& root) { root.dropping.push_back(entry.name); }));
-    CatalogueEntry left = mode.reserves_name ? reserved(vacated(entry), nullptr) : vacated(entry);
+    CatalogueEntry left = vacated(mode.reserves_name ? reserved(entry, entry.kind) : entry);
     left.garbage.push_back(entry.number);
     if (entry.staging != 0) left.garbage.push_back(entry.staging);
     for (const CatalogueIndex& index : entry.indexes) left.garbage.push_back(index.number);
@@ -152,14 +160,20 @@ inline Result<bool> vacate(const Catalogue& catalogue, StoredEntry& stored, Drop
 
 KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, std::string_view name,
                              const RowWork& work, DropMode mode) {
+    // A program retires a collection at every start, and its upgrade may just have filled the disk.
+    const auto can_wait = [&](const Error& error) {
+        return mode.reserves_name && (error == Errc::full || error == Errc::read_only);
+    };
     for (;;) {
         KVILT_TRY_ASSIGN(stored, catalogue.find(name));
         const bool found = stored.entry.kind == kind;
         if (found || mode.reserves_name) {
-            KVILT_TRY_ASSIGN(is_done, (found ? vacate : reserve_vacant)(catalogue, stored, mode));
-            if (!is_done) continue;
+            Result<bool> done = found ? vacate(catalogue, stored, mode) : reserve_vacant(catalogue, stored, kind, mode);
+            if (!done.ok()) return can_wait(done.error()) ? Result<bool>(false) : done;
+            if (!*done) continue;
         }
-        KVILT_TRY(finish_drops(catalogue, name, work));
+        if (const auto erased = finish_drops(catalogue, name, work); !erased && !can_wait(erased.error()))
+            return std::unexpected(erased.error());
         return found;
     }
 }

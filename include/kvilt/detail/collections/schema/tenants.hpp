@@ -4,9 +4,9 @@
 
 #include <kvilt/detail/collections/schema/open.hpp>
 
-#include <algorithm>
 #include <functional>
 #include <string>
+#include <utility>
 #include <vector>
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
@@ -14,6 +14,7 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 struct TenantPattern {
     std::string text;
     std::function<Result<Opening>(const std::string& name)> declare;
+    std::vector<std::string> names{}; // set by open_with_tenants()
 };
 
 // The arguments of upgrade(). The openings begin with the single declarations, in their order.
@@ -35,12 +36,9 @@ struct DeclaredEach {
 
     template <class S>
     std::vector<std::string> result(S&, const UpgradeList& list) const {
-        std::vector<std::string> names;
-        for (const Opening& one : list.openings)
-            if (one.opened != nullptr && !one.stays_dropped && one.opened->program().pattern == pattern)
-                names.push_back(one.opened->program().name);
-        std::sort(names.begin(), names.end());
-        return names;
+        for (const TenantPattern& one : list.patterns)
+            if (one.text == pattern) return one.names;
+        std::unreachable();
     }
 
     std::string pattern;

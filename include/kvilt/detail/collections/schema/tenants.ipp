@@ -4,39 +4,47 @@
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/tenants.hpp>
 
+#include <algorithm>
 #include <set>
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Invariants:
-//   1. A name belongs to the declaration that states it, or else to the first pattern that matches it.
-//   2. A dropped tenant is added if the catalogue has kept its history, so that a store whose tenants are all gone
-//   still
-//      checks their migrations. It is created again only if a collection that exists uses it.
+//   1. A name belongs to the declaration that states it, or else to the first pattern that matches it. A single
+//      declaration also counts as a tenant if it has a matching name and one of the tenants' steps.
+//   2. Each pattern has a probe: a tenant that is named like the pattern, and is never created. A store without tenants
+//      therefore checks and records their steps like any other.
+//   3. A dropped tenant is added if the catalogue has kept its history, which later releases must still fit. It is
+//      created again only if a collection that exists uses it.
 template <class Openings>
 class Tenants {
 public:
-    Tenants(std::span<const TenantPattern> patterns, Openings& openings) : patterns_(patterns), openings_(openings) {}
+    Tenants(std::span<TenantPattern> patterns, Openings& openings) : patterns_(patterns), openings_(openings) {}
 
     // Appends the tenants to the openings, and opens them all.
     Result<void> open(const Catalogue& catalogue) {
-        for (const TenantPattern& pattern : patterns_)
+        for (const auto& one : openings_) take_names(one.program);
+        Openings probes;
+        std::vector<std::string> outlines;
+        for (const TenantPattern& pattern : patterns_) {
             if (!pattern.text.contains('*') || pattern.text.find('*') != pattern.text.rfind('*'))
                 return refuse(pattern, "the pattern needs exactly one *, as in \"orders/*\"");
-        for (const auto& one : openings_) take_names(one.program);
+            KVILT_TRY(add_to(probes, pattern, pattern.text, true));
+            for (auto& one : openings_) adopt(one.program, probes.back().program);
+            outlines.push_back(probes.back().program.outline());
+        }
         for (const std::string_view kind : {"map", "table"}) {
             KVILT_TRY_ASSIGN(names, catalogue.names(kind));
             for (const std::string& name : names) KVILT_TRY(add(name, false));
         }
         KVILT_TRY(add_used());
-        KVILT_TRY_ASSIGN(dropped, catalogue.names(""));
-        for (const std::string& name : dropped) {
-            KVILT_TRY_ASSIGN(stored, catalogue.find(name));
-            if (!stored.entry.schemas.empty() || stored.entry.find_note(reserved_note)) KVILT_TRY(add(name, true));
-        }
-        KVILT_TRY(add_used());
+        for (auto& probe : probes) openings_.push_back(std::move(probe));
+        KVILT_TRY(add_dropped(catalogue));
         KVILT_TRY(open_declared(catalogue, openings_));
-        for (const TenantPattern& pattern : patterns_) catalogue.in_use()->note_upgraded_tenants(pattern.text);
+        for (std::size_t n = 0; n < patterns_.size(); ++n) {
+            catalogue.in_use()->note_upgraded_tenants(patterns_[n].text, outlines[n]);
+            collect_names(patterns_[n]);
+        }
         return {};
     }
 
@@ -50,22 +58,54 @@ private:
         for (const std::string& name : program.former_names) taken_.insert(name);
     }
 
-    Result<void> add(const std::string& name, bool stays_dropped) {
-        for (const TenantPattern& pattern : patterns_) {
-            if (taken_.contains(name) || !matches_pattern(pattern.text, name)) continue;
-            KVILT_TRY_ASSIGN(tenant, pattern.declare(name));
-            Declaration& program = tenant.program;
-            if (!program.has_name(name))
-                return refuse(pattern, "the function was given the name " + name + ", but declared " + program.name);
-            bool matches = matches_pattern(pattern.text, program.name);
-            for (const std::string& former : program.former_names) matches &= matches_pattern(pattern.text, former);
-            if (!matches) return refuse(pattern, "the pattern must match all old and new names of " + program.name);
-            program.pattern = pattern.text;
-            tenant.stays_dropped = stays_dropped;
-            take_names(program);
-            openings_.push_back(std::move(tenant));
-        }
+    void adopt(Declaration& single, const Declaration& probe) {
+        if (!single.pattern.empty() || !matches_pattern(probe.pattern, single.name)) return;
+        for (const Conversion& own : single.conversions)
+            for (const Conversion& step : probe.conversions)
+                if (own.takes_transaction && step.takes_transaction && own.order == step.order)
+                    single.pattern = probe.pattern;
+    }
+
+    Result<void> add_to(Openings& openings, const TenantPattern& pattern, const std::string& name, bool stays_dropped) {
+        KVILT_TRY_ASSIGN(tenant, pattern.declare(name));
+        Declaration& program = tenant.program;
+        if (!program.has_name(name))
+            return refuse(pattern, "the function was given the name " + name + ", but declared " + program.name);
+        bool matches = matches_pattern(pattern.text, program.name);
+        for (const std::string& former : program.former_names) matches &= matches_pattern(pattern.text, former);
+        if (!matches)
+            return refuse(pattern, "it must match the old and new names of " + program.name +
+                                       ": widen it, or declare that collection by itself");
+        program.pattern = pattern.text;
+        tenant.stays_dropped = stays_dropped;
+        take_names(program);
+        openings.push_back(std::move(tenant));
         return {};
+    }
+
+    Result<void> add(const std::string& name, bool stays_dropped) {
+        for (const TenantPattern& pattern : patterns_)
+            if (!taken_.contains(name) && matches_pattern(pattern.text, name))
+                return add_to(openings_, pattern, name, stays_dropped);
+        return {};
+    }
+
+    Result<void> add_dropped(const Catalogue& catalogue) {
+        KVILT_TRY_ASSIGN(names, catalogue.names(""));
+        for (const std::string& name : names) {
+            KVILT_TRY_ASSIGN(stored, catalogue.find(name));
+            if (!stored.entry.schemas.empty() || stored.entry.find_note(reserved_note)) KVILT_TRY(add(name, true));
+        }
+        return add_used();
+    }
+
+    // The single declarations get handles instead.
+    void collect_names(TenantPattern& pattern) {
+        for (std::size_t n = singles_; n < openings_.size(); ++n)
+            if (const auto& one = openings_[n].opened;
+                one && one->program().pattern == pattern.text && one->check_exists())
+                pattern.names.push_back(one->program().name);
+        std::sort(pattern.names.begin(), pattern.names.end());
     }
 
     // A migration may fill a collection of its tenant that does not exist yet.
@@ -79,8 +119,9 @@ private:
         return {};
     }
 
-    std::span<const TenantPattern> patterns_;
+    std::span<TenantPattern> patterns_;
     Openings& openings_;
+    std::size_t singles_ = openings_.size();
     std::set<std::string> taken_{};
     std::size_t visited_ = 0; // by add_used()
 };

@@ -63,9 +63,7 @@ public:
             const Result<void> fits = steps_[0].owner->chain.check_inputs(member.entry, member.chain, true);
             if (!fits) return one.named(fits.error());
         }
-        // These notes only serve to check later releases, so after an error it is enough that the next start adds them.
-        if (!has_pending && plain_keys_ != stored_plain_keys_.entry && !members_[0].opener->is_guest())
-            static_cast<void>(catalogue().replace(stored_plain_keys_, plain_keys_));
+        record_plain_keys();
         return {};
     }
 
@@ -109,10 +107,13 @@ private:
         bool is_past() const noexcept { return is_applied() || owner->opener->is_absent(); }
         const std::string& pattern() const noexcept { return owner->chain.pattern; }
         const std::string& user() const noexcept { return pattern().empty() ? owner->chain.name : pattern(); }
-        // Tenants go by name, because it depends on the path which of them exist when the upgrade begins.
+        // Tenants go by their oldest names, which are the same on every path.
         bool precedes(const Step& other) const noexcept {
             if (migration->order != other.migration->order) return migration->order < other.migration->order;
-            return owner->chain.name < other.owner->chain.name;
+            return oldest_name() < other.oldest_name();
+        }
+        const std::string& oldest_name() const noexcept {
+            return owner->chain.former_names.empty() ? owner->chain.name : owner->chain.former_names[0];
         }
         bool is_noted() const noexcept {
             for (const CatalogueDefault& note : owner->opener->stored_.entry.defaults)
@@ -140,13 +141,26 @@ private:
 
     // ---- checking
 
+    // Tenants that share nothing may have been upgraded one at a time, and so be at different stages.
+    bool are_independent(const Step& a, const Step& b) {
+        bool shares =
+            a.pattern().empty() || b.pattern().empty() || a.migration->uses_plain_keys || b.migration->uses_plain_keys;
+        for (const UsedCollection& used : a.migration->uses) shares |= b.owner->chain.has_name(used.name);
+        for (const UsedCollection& used : b.migration->uses) {
+            shares |= a.owner->chain.has_name(used.name);
+            for (const UsedCollection& other : a.migration->uses) shares |= other.name == used.name;
+        }
+        return !shares;
+    }
+
     Result<void> check_pair(const Step& a, const Step& b) {
         if (a.migration->order > b.migration->order) return check_pair(b, a);
         const char* const cure = ": number the migrations of all collections in the order of their release, and append "
                                  ".formerly(old number) to any that stores have applied under another number";
         if (a.migration->order == b.migration->order && !a.pattern().empty() && a.pattern() == b.pattern()) return {};
         if (a.migration->order == b.migration->order) return refuse(a, " has the same number as " + b.name() + cure);
-        if (a.is_pending() && b.is_applied()) return refuse(a, " is new, but " + b.name() + " has been applied" + cure);
+        if (a.is_pending() && b.is_applied() && !are_independent(a, b))
+            return refuse(a, " is new, but " + b.name() + " has been applied" + cure);
         return {};
     }
 
@@ -181,11 +195,11 @@ private:
     // A new step of a dropped source would find rows only in older stores. A tenant that was dropped at run time is no
     // such source: it comes from declare_each(), or its other collections were dropped too.
     Result<void> check_has_rows(const Step& step) {
-        const Opener& owner = *step.owner->opener;
+        Opener& owner = *step.owner->opener;
         if (step.is_applied()) return {};
-        if (owner.is_reserved())
-            return refuse(step, " is new, but its collection was retired: declare that without the migration, and "
-                                "migrate the rows where they are now");
+        if (owner.is_reserved() && (!owner.stays_dropped_ || were_all_retired(step)))
+            return refuse(step, " is new, but its collection was retired: migrate the rows where they are now");
+        owner.misses_step_ = owner.is_reserved(); // an error if the program retires it again: see check_may_retire()
         if (!owner.was_dropped() || !step.pattern().empty()) return {};
         for (const Member& member : members_)
             if (member.opener->exists() && member.entry.find_note(used_note) != nullptr)
@@ -194,11 +208,26 @@ private:
         return {};
     }
 
+    // Whether this retired tenant had moved its rows, and no other one is left.
+    bool were_all_retired(const Step& step) {
+        for (const Member& member : members_)
+            if (member.chain.pattern == step.pattern() && member.opener->exists()) return false;
+        return step.owner->entry.find_note(used_note) != nullptr;
+    }
+
+    bool is_same_user(const Step& step, const CatalogueDefault& note) {
+        if (step.owner->chain.is_user_in(note)) return true;
+        for (const Member& member : members_)
+            if (!step.pattern().empty() && member.chain.pattern == step.pattern() && member.chain.is_user_in(note))
+                return true;
+        return false;
+    }
+
     // See invariant 6.
     Result<void> check_only_user(const Step& step, const CatalogueEntry& used, const std::string& name) {
         for (const CatalogueDefault& note : used.defaults)
             if (note.field == used_note && note.migration == step.migration->order && !note.value.empty() &&
-                !step.owner->chain.is_user_in(note) && !(step.is_applied() && step.owner->opener->is_guest()))
+                !is_same_user(step, note) && !(step.is_applied() && step.owner->opener->is_guest()))
                 return refuse(step, " uses " + name + ", as that of " + note.shape +
                                         " does: pass all tenants to one kvilt::upgrade(), with a kvilt::declare_each() "
                                         "that matches their names");
@@ -217,16 +246,26 @@ private:
         return check_only_user(step, plain_keys_, "plain keys");
     }
 
-    // Reports before the upgrade what Opener::check_plain_keys() would report at the next start.
+    // Reports before the upgrade what Opener::check_plain_keys() would report at the next start. A test may have filled
+    // this call's own collections.
     Result<void> check_comes_first(const Step& step) {
-        if (step.is_applied() || !known().plain_keys_were_audited()) return {};
-        for (const std::string& key : known().opened_keys()) {
-            bool is_member = false;
-            for (const Member& member : members_) is_member |= member.opener->stored_.key == key;
-            if (!is_member)
-                return refuse(step, " writes plain keys: run it before the program opens any other collection");
-        }
+        std::atomic<bool>& came_first = known().was_audited(plain_keys_.number);
+        const std::size_t opened = known().audited_count();
+        std::size_t own = 0;
+        for (const Member& member : members_) own += known().was_audited(member.entry.number).load();
+        if (opened > own && !came_first && !step.owner->opener->is_guest())
+            return refuse(step, " writes plain keys: run it before the program opens any other collection");
+        came_first = true;
         return {};
+    }
+
+    // The notes lock the previous release out, so they follow the upgrade. They only serve to check later releases, so
+    // after an error it is enough that the next start adds them.
+    void record_plain_keys() {
+        if (plain_keys_ == stored_plain_keys_.entry) return;
+        for (const Member& member : members_)
+            if (member.opener->must_change()) return;
+        if (!members_[0].opener->is_guest()) static_cast<void>(catalogue().replace(stored_plain_keys_, plain_keys_));
     }
 
     Result<void> add_use(const Step& step, const UsedCollection& used) {
@@ -478,7 +517,7 @@ public:
         if (one_.is_reserved()) return {};
         for (StoredEntry& other : one_.other_names_) {
             if (const CatalogueDefault* const note = other.entry.find_note(reserved_note)) {
-                if (note->value.empty() || !program.has_name(note->shape))
+                if (!note->value.empty() || !program.has_name(note->shape))
                     return other.entry.check_not_reserved(one_.operation());
                 continue;
             }
@@ -504,14 +543,14 @@ public:
             if (other.entry.name == name) {
                 place = &other;
             } else if (other.entry.find_note(reserved_note) == nullptr) {
-                changes.push_back({&other, reserved(other.entry, &name)});
+                changes.push_back({&other, reserved(other.entry, "", name)});
                 changes.back().next.number = derive_number(other.entry, "reserved");
             }
         }
         if (place != &one_.stored_) {
             place->entry.generation = one_.stored_.entry.generation =
                 std::max(place->entry.generation, one_.stored_.entry.generation);
-            changes.push_back({&one_.stored_, reserved({.name = moved.name, .number = moved.number}, &name)});
+            changes.push_back({&one_.stored_, reserved({.name = moved.name, .number = moved.number}, "", name)});
             moved.name = name;
             for (const std::uint64_t number : place->entry.garbage) moved.garbage.push_back(number);
         }
