@@ -15,6 +15,7 @@ const std::string from_0_6_0 = "v22"; // "v6/maps", after 0.22.0 has created and
 const std::string by_0_9_0 = "v9";    // groups of 16 entries
 const std::string by_0_10_0 = "v10";  // groups of varying lengths
 const std::string by_0_14_0 = "v14";  // no notes in the catalogue, and no copy of it
+const std::string by_0_23_0 = "v23";  // other numbers for indexes
 const std::string by_today = "present";
 
 Pairs expected(const std::string& store) {
@@ -165,7 +166,10 @@ TEST_CASE("the golden map with two schema versions is readable with a third") {
 }
 
 TEST_CASE("the golden table is readable: each sensor's rows are in one shard") {
-    const auto world = copy_of(by_today, "tables");
+    std::string writer = by_today;
+    SUBCASE("as written today") {}
+    SUBCASE("as written by 0.23.0") { writer = by_0_23_0; }
+    const auto world = copy_of(writer, "tables");
     auto store =
         golden::Shards::open("tables", {.partition = {.shards = golden::shards}}, world->environment()).value();
     const auto table = golden::Readings::open(store, "readings").value();

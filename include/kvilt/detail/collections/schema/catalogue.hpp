@@ -74,6 +74,9 @@ public:
 
     KVILT_DECL std::uint64_t next_generation(std::uint64_t stored, std::uint64_t number) const;
 
+    // Returns the number for the rows of a new collection with the name of this entry.
+    [[KVILT_COLD]] KVILT_DECL Result<std::uint64_t> number_for(const CatalogueEntry& vacant) const;
+
     // Returns the sorted names of all collections of this kind.
     KVILT_DECL Result<std::vector<std::string>> names(std::string_view kind) const;
 
@@ -141,6 +144,9 @@ private:
 
     KVILT_DECL Catalogue(void* backend, const Calls& calls, std::shared_ptr<void>& in_use,
                          const detail::CataloguePlace& place);
+
+    // Returns every name that has had an entry, in any order and possibly repeated.
+    KVILT_DECL Result<std::vector<std::string>> listed_names() const;
 
     // Records an entry, and the id sequence of its table, in the CatalogueCopy.
     [[KVILT_COLD]] KVILT_DECL void protect(const StoredEntry& stored) const;

@@ -54,6 +54,7 @@ KVILT_DECL void Catalogue::protect_key(const std::string& key) const {
 }
 
 KVILT_DECL void Catalogue::protect(const Batch& written) const {
+    in_use_->knows_numbers() = false;
     CatalogueCopy& copy = in_use_->copy();
     written.for_each([&](const LogRecord& record) {
         const Bytes key = record.key();
@@ -170,9 +171,8 @@ KVILT_DECL std::uint64_t Catalogue::next_generation(std::uint64_t stored, std::u
     return std::max(stored, in_use_->observe(number, 0).load()) + 1;
 }
 
-KVILT_DECL Result<std::vector<std::string>> Catalogue::names(std::string_view kind) const {
+KVILT_DECL Result<std::vector<std::string>> Catalogue::listed_names() const {
     KVILT_TRY_ASSIGN(root, read_root());
-    std::vector<std::string> found;
     std::vector<std::string>& candidates = root.root.names;
     for (std::uint64_t page = 0; page < root.root.pages; ++page) {
         KVILT_TRY_ASSIGN(bytes, calls_.read(backend_, page_key(page)));
@@ -180,6 +180,34 @@ KVILT_DECL Result<std::vector<std::string>> Catalogue::names(std::string_view ki
         KVILT_TRY_ASSIGN(more, ValueCodec<std::vector<std::string>>::decode(*bytes));
         for (const std::string& name : more) candidates.push_back(name);
     }
+    return std::move(candidates);
+}
+
+// Up to kvilt 0.23, a collection that was created again could get the first number of another short name of the same
+// length. No such numbers arise any more, so a process looks for them only once.
+KVILT_DECL Result<std::uint64_t> Catalogue::number_for(const CatalogueEntry& vacant) const {
+    constexpr std::size_t short_input_max = 16; // of XXH3
+    const std::uint64_t number = derive_number(vacant, "rows");
+    if (vacant.generation != 0 || vacant.name.size() > short_input_max) return number;
+    if (!in_use_->knows_numbers()) {
+        const auto names = listed_names();
+        if (!names && names.error() != Errc::corruption) return std::unexpected(names.error());
+        if (!names) return number; // Redis has evicted a page
+        for (const std::string& name : *names) {
+            KVILT_TRY_ASSIGN(bytes, read(catalogue_key(entry_key_prefix, name)));
+            const Result<CatalogueEntry> entry = decode_entry(bytes.value_or(""));
+            if (!entry) continue;
+            if (entry->number != derive_number({.name = name}, "rows")) in_use_->is_taken(entry->number) = true;
+            for (const std::uint64_t garbage : entry->garbage) in_use_->is_taken(garbage) = true;
+        }
+        in_use_->knows_numbers() = true;
+    }
+    return in_use_->is_taken(number) ? derive_number(vacant, "other rows") : number;
+}
+
+KVILT_DECL Result<std::vector<std::string>> Catalogue::names(std::string_view kind) const {
+    KVILT_TRY_ASSIGN(candidates, listed_names());
+    std::vector<std::string> found;
     for (const std::string& name : candidates) {
         KVILT_TRY_ASSIGN(stored, find(name));
         if (stored.entry.kind == kind) found.push_back(name);

@@ -3,6 +3,7 @@
 
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
+#include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/erase.hpp>
 
 #include <algorithm>
@@ -104,7 +105,10 @@ KVILT_DECL std::vector<std::string> prefixes_of_number(std::uint64_t number) {
 }
 
 KVILT_DECL std::uint64_t derive_number(const CatalogueEntry& entry, std::string_view purpose) {
-    return checksum64(purpose, checksum64(entry.name, entry.generation)) | std::uint64_t{1} << 63;
+    // XXH3 XORs its seed into a short input, so the generation as a seed would cancel a difference between two names.
+    std::string input(purpose);
+    if (entry.generation != 0 || purpose != "rows") coding::append(input, entry.generation);
+    return checksum64(input, checksum64(entry.name, 0)) | std::uint64_t{1} << 63;
 }
 
 KVILT_DECL std::string catalogue_key(Bytes prefix, std::string_view name) {

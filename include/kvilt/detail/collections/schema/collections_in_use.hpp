@@ -81,6 +81,10 @@ public:
     KVILT_DECL bool is_ordered(std::uint32_t migration);
     KVILT_DECL void note_ordered(std::uint32_t migration);
 
+    // The cache of Catalogue::number_for(): whether it is filled, and whether a new name must avoid this number.
+    std::atomic<bool>& knows_numbers() noexcept { return knows_numbers_; }
+    KVILT_DECL std::atomic<bool>& is_taken(std::uint64_t number);
+
     // Whether this program has shown that it keeps all migrations that write plain keys.
     std::atomic<bool>& plain_keys_were_audited() noexcept { return plain_keys_were_audited_; }
 
@@ -115,6 +119,7 @@ private:
         detail::LeanVector<std::weak_ptr<const Use>> uses{};
         std::vector<std::string> opened_keys{};
         std::atomic<bool> was_audited{false};
+        std::atomic<bool> is_taken{false};
         detail::ReentrantMutex upgrading{};
         ReservedIds reserved_ids{};
     };
@@ -129,6 +134,7 @@ private:
     detail::HookDeferringMutex<std::mutex> ring_mutex_{};
     CatalogueCopy copy_{};
     UpgradePace pace_{};
+    std::atomic<bool> knows_numbers_{false};
     std::atomic<bool> is_being_filled_{false};
 };
 

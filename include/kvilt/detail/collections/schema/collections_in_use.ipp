@@ -16,6 +16,7 @@ KVILT_DECL const std::atomic<std::uint64_t>& CollectionsInUse::observe(std::uint
 }
 
 KVILT_DECL void CollectionsInUse::invalidate() {
+    knows_numbers_ = false;
     const std::lock_guard lock(mutex_);
     for (auto& [number, collection] : collections_) {
         collection.generation.fetch_add(1);
@@ -64,6 +65,11 @@ KVILT_DECL void CollectionsInUse::note_opened(std::uint64_t number, const std::s
 KVILT_DECL std::atomic<bool>& CollectionsInUse::was_audited(std::uint64_t number) {
     const std::lock_guard lock(mutex_);
     return collections_[number].was_audited;
+}
+
+KVILT_DECL std::atomic<bool>& CollectionsInUse::is_taken(std::uint64_t number) {
+    const std::lock_guard lock(mutex_);
+    return collections_[number].is_taken;
 }
 
 KVILT_DECL bool CollectionsInUse::is_ordered(std::uint32_t migration) {

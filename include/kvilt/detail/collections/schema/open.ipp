@@ -338,7 +338,8 @@ private:
             if (was_dropped() && base.key != program.key)
                 return named({Errc::incompatible, 0, "", "its keys had the type " + base.key});
             base.kind = program.kind;
-            base.number = derive_number(base, "rows");
+            KVILT_TRY_ASSIGN(rows, catalogue_.number_for(base));
+            base.number = rows;
             base.key = program.key;
         } else {
             return failure(Errc::not_found, operation(), "the store has no " + program.kind + " " + program.name);

@@ -1,0 +1,53 @@
+// Tests that no two collections, indexes or staging areas get the same key prefix.
+#include <doctest/doctest.h>
+
+#include "../../../databases/every_store.hpp"
+#include "moves.hpp"
+#include <set>
+
+namespace collection_numbers {
+
+using namespace moves_of_numbers;
+using kvilt::detail::collections::derive_number;
+
+TEST_CASE("similar names of any length have distinct numbers in all generations") {
+    for (std::size_t length = 0; length < 20; ++length) {
+        std::set<std::uint64_t> seen;
+        for (int n = 10; n < 60; ++n)
+            for (std::uint64_t generation = 0; generation < 20; ++generation)
+                for (const char* purpose : {"rows", "staging"}) {
+                    const std::string name = std::string(length, 'x').insert(length / 2, std::to_string(n));
+                    seen.insert(derive_number({.name = name, .generation = generation}, purpose));
+                }
+        CHECK(seen.size() == 50 * 20 * 2);
+    }
+}
+
+TEST_CASE_ON(every_store, "a collection that is created again leaves its neighbours alone") {
+    Database db = site.open();
+    for (int n = 1; n < 10; ++n) Numbers::open(db, "db" + std::to_string(n)).value().put(1, n).value();
+    for (int round = 0; round < 5; ++round) {
+        CHECK(Numbers::open(db, "db0").value().count().value() == 0);
+        drop_map(db, "db0").value();
+    }
+    for (int n = 1; n < 10; ++n) CHECK(Numbers::open(db, "db" + std::to_string(n)).value().get(1) == n);
+}
+
+TEST_CASE_ON(every_store, "a new name avoids the number that kvilt 0.23 gave to another collection") {
+    {
+        Database db = site.open();
+        Numbers::open(db, "db0").value();
+        const auto catalogue = kvilt::detail::collections::catalogue_of(db).value();
+        auto stored = catalogue.find("db0").value();
+        auto entry = stored.entry;
+        entry.number = ext::checksum64("rows", ext::checksum64("db0", 3)) | std::uint64_t{1} << 63;
+        REQUIRE(entry.number == derive_number({.name = "db5"}, "rows"));
+        catalogue.replace(stored, entry).value();
+        rename_map(db, "db0", "archive").value();
+    }
+    Database db = site.open();
+    Numbers::open(db, "db5").value().put(1, 5).value();
+    CHECK(Numbers::open(db, "archive").value().count().value() == 0);
+}
+
+} // namespace collection_numbers
