@@ -73,10 +73,14 @@ template <class S>
 /// Stores that have not seen this release still have the old rows, so opening a collection of this name now fails with
 /// Errc::incompatible. A table that had former names needs a call for each, beginning with the newest.
 ///
+/// If `name` is the pattern of a declare_each() in that upgrade(), all of its tenants are dropped, and no new ones can
+/// be created. A single tenant is deleted with drop_table().
+///
 /// @return true if the table was dropped; false if there was no table with this name, or if the store is
 ///     read-only or too full, which leaves the work to the next start.
-/// @retval Errc::incompatible The name belongs to another kind of collection, is a former name of one that is not
-///     retired, or takes part in a migration with a transaction and has not been passed to upgrade() yet.
+/// @retval Errc::incompatible The name belongs to another kind of collection or to a single tenant, is a former name of
+///     a collection that is not retired, or takes part in a migration with a transaction and has not been passed to
+///     upgrade() yet.
 /// @retval other The errors of drop_table(): Errc::locked, Errc::invalid_argument, Errc::closed, Errc::io,
 ///     Errc::corruption, Errc::unavailable, Errc::outcome_unknown.
 template <class S>

@@ -92,8 +92,8 @@ private:
 ///     kvilt::declare_each("orders/*", [](const std::string& name) { return Orders::declare(name, add_total); })
 ///
 /// `pattern` has one `*`, which matches any text. upgrade() calls `declare` for each matching name that the store has
-/// or that a migration uses, unless another argument declares it. That may include the names of dropped collections.
-/// It also passes the pattern itself, to check the migrations in a store without tenants. Both arguments are copied.
+/// or that a migration uses, unless another argument declares it. It also passes the pattern itself, to check the
+/// migrations in a store without tenants. Both arguments are copied.
 ///
 /// Use this if the tenants have a migration that uses a shared collection or kvilt::plain_keys. Each migration runs for
 /// all tenants, in the order of their names, before the next one does. Afterwards, `open()` with the same migrations

@@ -42,7 +42,7 @@ TEST_CASE_ON(every_store, "no later release can forget a rename or use the old n
         Numbers::open(db, "b", renamed_from("a")).value().put(1, 1).value();
         CHECK(says(Numbers::open(db, "b"), R"(renamed_from("a"))"));
         CHECK(says(Numbers::open(db, "c", renamed_from("b")), R"(renamed_from("a"))"));
-        CHECK(says(Numbers::open(db, "c", renamed_from("b"), renamed_from("a")), "oldest name first"));
+        CHECK(says(Numbers::open(db, "c", renamed_from("b"), renamed_from("a")), "after older ones"));
         CHECK(says(Numbers::open(db, "a"), "renamed to b"));
         CHECK(says(Numbers::open(db, "a", renamed_from("b")), "renamed to b"));
         CHECK(says(Numbers::open(db, "c", renamed_from("a")), "renamed to b"));
@@ -131,10 +131,11 @@ TEST_CASE_ON(unreplicated, "a release with new names starts on a read-only store
     {
         Database db = site.open();
         Numbers::open(db, "a").value().put(1, 5).value();
+        Numbers::open(db, "y", renamed_from("x")).value();
     }
     Database db = site.open("store", {.read_only = true});
     CHECK(Numbers::open(db, "b", renamed_from("a"), migration<1>(scale)).value().get(1).required() == 500);
-    for (const char* name : {"a", "unused"}) CHECK(!retire_map(db, name).value());
+    for (const char* name : {"y", "x", "unused"}) CHECK(!retire_map(db, name).value());
 }
 
 TEST_CASE_ON(disk, "one of two releases starts however full the disk is") {

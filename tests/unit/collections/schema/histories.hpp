@@ -233,12 +233,8 @@ inline std::vector<Release> releases() {
     const auto logs = declare_each("*/log", log_of);
     const auto unmerged = declare_each("*/new", [](const std::string& name) { return Places::declare(name); });
     const auto once = Cities::declare("all", migration<2>(marked));
-    const std::vector<std::string> gone{"a/log", "b/log", "a/new", "b/new"};
-    const auto last = [=](Database& db, bool is_first) {
-        const auto shared = Cities::declare("all", migration<2>(marked), migration<4>(marked));
-        const auto [first, second, table] = upgrade(db, logs, declare_each("*/new", merged), shared).value();
-        return retiring(first.empty() && second.empty() ? first : gone, fill, shared)(db, is_first);
-    };
+    const auto last = retiring({"*/log", "*/new"}, fill, logs, declare_each("*/new", merged),
+                               Cities::declare("all", migration<2>(marked), migration<4>(marked)));
     return {retiring({}, fill_first, Cities::declare("all")),
             retiring({}, fill, logs, unmerged, Cities::declare("all")), retiring({}, fill, logs, unmerged, once),
             retiring({}, fill, logs, declare_each("*/new", merged), once), last};

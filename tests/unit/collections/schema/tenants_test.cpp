@@ -42,6 +42,9 @@ TEST_CASE_ON(local, "tenants come and go after the upgrade") {
         upgrade(db, Numbers::declare("t/guest", move), Numbers::declare("all")).value();
         CHECK(drop_map(db, "t/guest").value());
         CHECK(says(Numbers::open(db, "t/unmigrated"), "the same type and migrations"));
+        CHECK(says(Numbers::open(db, "t/*", move), "another name"));
+        Numbers::open(db, "scratch").value();
+        CHECK(says(rename_map(db, "scratch", "t/unmigrated"), "the same type and migrations"));
         CHECK(says(upgrade(db, Numbers::declare("x", move), Numbers::declare("all")), "matches"));
         CHECK(sums.count().value() == 0);
     }
@@ -53,8 +56,12 @@ TEST_CASE_ON(disk, "the move of tenants cannot be forgotten when they are all go
     {
         Database db = site.open();
         add_tenants(db);
-        const Names names = std::get<0>(upgrade(db, each_with(move), sums).value());
-        for (const std::string& name : names) retire_map(db, name).value();
+        upgrade(db, each_with(move), sums, Numbers::declare("t/kept")).value();
+        CHECK(says(retire_table(db, "t/*"), "retire_map"));
+        CHECK(retire_map(db, "t/*").value());
+        CHECK(map_names(db).value() == Names{"all", "t/kept"});
+        CHECK(says(Numbers::open(db, "t/4", move), "was retired"));
+        drop_map(db, "t/kept").value();
     }
     Database db = site.open();
     const auto narrower = declare_each("t/1*", [=](const std::string& name) { return Numbers::declare(name, move); });
@@ -67,31 +74,34 @@ TEST_CASE_ON(disk, "the move of tenants cannot be forgotten when they are all go
 }
 
 TEST_CASE_ON(disk, "a store without tenants checks their migrations") {
-    const auto move = move_to<1>("all");
+    const auto move = move_to<2>("all");
     for (const bool is_first : {true, false}) {
         Database db = site.open();
-        CHECK(says(upgrade(db, each_with(move), Numbers::declare("all", migration<1>(scale))), "the same number"));
+        CHECK(says(upgrade(db, each_with(move), Numbers::declare("all", migration<2>(scale))), "the same number"));
         if (!is_first) CHECK(!upgrade(db, each_with(), Numbers::declare("all")).ok());
         upgrade(db, each_with(move), Numbers::declare("all")).value();
+        CHECK(says(upgrade(db, each_with(migration<1>(scale), move), Numbers::declare("all")), "is new"));
         CHECK(retire_map(db, "all").value() == is_first);
+        CHECK(says(upgrade(db, each_with(move, move_to<3>("all")), Numbers::declare("all")), "was retired"));
     }
 }
 
-TEST_CASE_ON(disk, "a retired tenant matters only to a release that retires it") {
+TEST_CASE_ON(disk, "a release that has retired one tenant must keep it out of the pattern") {
     const auto moved = each_with(move_to<1>("all"));
-    Database db = site.open();
-    add_tenants(db);
-    for (const char* name : {"t/2", "t/unused"}) retire_map(db, name).value();
-    CHECK(std::get<1>(upgrade(db, moved, Numbers::declare("all")).value()).get(1).required() == 4);
-    CHECK(retire_map(db, "t/unused").ok());
-    CHECK(says(retire_map(db, "t/2"), "its last declaration"));
-    upgrade(db, moved, Numbers::declare("all"), Numbers::declare("t/2")).value();
-    CHECK(retire_map(db, "t/2").ok());
-
-    Map<std::string, int>::open(db, "u/settings").value();
-    retire_map(db, "u/settings").value();
-    const auto others = declare_each("u/*", [](const std::string& name) { return Numbers::declare(name); });
-    CHECK(says(upgrade(db, others), "its keys had the type"));
+    const auto sums = Numbers::declare("all");
+    {
+        Database db = site.open();
+        add_tenants(db);
+        retire_map(db, "t/2").value();
+    }
+    for (const bool retires_first : {true, false}) {
+        Database db = site.open();
+        CHECK(says(upgrade(db, moved, sums), "take it for a tenant"));
+        if (!retires_first) upgrade(db, moved, sums, Numbers::declare("t/2")).value();
+        retire_map(db, "t/2").value();
+        CHECK(std::get<1>(upgrade(db, moved, sums).value()).get(1).required() == 4);
+        CHECK(says(retire_map(db, "t/1"), "drop_map"));
+    }
 }
 
 TEST_CASE_ON(disk, "a single collection becomes a tenant and keeps its place in the order") {

@@ -146,7 +146,7 @@ Catalogue::replace_all(std::span<Replacement> changes,
     Batch entries;
     std::vector<ExpectedValue> expected;
     for (auto& [stored, next] : changes) {
-        if (stored->entry.kind.empty()) KVILT_TRY(check_not_lost(stored->entry));
+        if (stored->entry.kind.empty() && !next.kind.empty()) KVILT_TRY(check_not_lost(stored->entry));
         KVILT_TRY(prepare(*stored));
         next.generation = next_generation(stored->entry.generation, next.number);
         expected.push_back({stored->key, stored->bytes});

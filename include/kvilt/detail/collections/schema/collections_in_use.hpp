@@ -88,11 +88,23 @@ public:
     // Whether this program has shown that it keeps all migrations that write plain keys.
     std::atomic<bool>& plain_keys_were_audited() noexcept { return plain_keys_were_audited_; }
 
-    // Whether upgrade() has succeeded with a declare_each() whose pattern matches this name or pattern.
-    bool is_upgraded_tenant(std::string_view name) { return !tenant_outline(name).empty(); }
-    // Returns the Declaration::outline() of the first such pattern, or an empty string.
-    KVILT_DECL std::string tenant_outline(std::string_view name);
-    KVILT_DECL void note_upgraded_tenants(const std::string& pattern, const std::string& outline);
+    // A declare_each() with which upgrade() has succeeded.
+    struct Pattern {
+        std::string text{};
+        std::string outline{}; // see Declaration::outline()
+    };
+    // Returns the first one that matches this name or pattern, or an empty one.
+    KVILT_DECL Pattern pattern_of(std::string_view name);
+    bool is_upgraded_tenant(std::string_view name) { return !pattern_of(name).text.empty(); }
+    KVILT_DECL void note_upgraded_tenants(const Pattern& pattern);
+
+    // A call in which this program has spelled out a name, so that it does the same in every store.
+    enum class Mention : char {
+        declared, // beside a declare_each()
+        retired
+    };
+    KVILT_DECL bool has_mention(Mention how, std::string_view name);
+    KVILT_DECL void note_mention(Mention how, std::string_view name);
 
     // Returns the number of uses.
     KVILT_DECL std::size_t count(std::uint64_t number);
@@ -128,8 +140,8 @@ private:
     // Elements are never removed, because a slow open() may still be working with an old catalogue entry.
     std::map<std::uint64_t, State> collections_{};
     std::vector<std::uint64_t> ordered_{};
-    std::vector<std::string> patterns_{};
-    std::vector<std::string> outlines_{}; // one for each pattern
+    detail::LeanVector<Pattern> patterns_{};
+    std::vector<std::string> mentions_{}; // each is a Mention followed by a name
     std::atomic<bool> plain_keys_were_audited_{false};
     detail::HookDeferringMutex<std::mutex> ring_mutex_{};
     CatalogueCopy copy_{};

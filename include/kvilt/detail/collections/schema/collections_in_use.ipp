@@ -91,20 +91,34 @@ KVILT_DECL std::size_t CollectionsInUse::audited_count() {
     return count;
 }
 
-KVILT_DECL std::string CollectionsInUse::tenant_outline(std::string_view name) {
+KVILT_DECL CollectionsInUse::Pattern CollectionsInUse::pattern_of(std::string_view name) {
     const std::lock_guard lock(mutex_);
-    for (std::size_t n = 0; n < patterns_.size(); ++n)
-        if (matches_pattern(patterns_[n], name)) return outlines_[n];
+    for (const Pattern& known : patterns_)
+        if (matches_pattern(known.text, name)) return known;
     return {};
 }
 
-KVILT_DECL void CollectionsInUse::note_upgraded_tenants(const std::string& pattern, const std::string& outline) {
+KVILT_DECL void CollectionsInUse::note_upgraded_tenants(const Pattern& pattern) {
     const std::lock_guard lock(mutex_);
-    std::size_t n = 0;
-    while (n < patterns_.size() && patterns_[n] != pattern) ++n;
-    if (n == outlines_.size()) outlines_.push_back(outline);
-    if (n == patterns_.size()) patterns_.push_back(pattern);
-    outlines_[n] = outline;
+    for (Pattern& known : patterns_) {
+        if (known.text != pattern.text) continue;
+        known.outline = pattern.outline;
+        return;
+    }
+    patterns_.push_back(pattern);
+}
+
+KVILT_DECL bool CollectionsInUse::has_mention(Mention how, std::string_view name) {
+    const std::lock_guard lock(mutex_);
+    for (const std::string_view one : mentions_)
+        if (one[0] == static_cast<char>(how) && one.substr(1) == name) return true;
+    return false;
+}
+
+KVILT_DECL void CollectionsInUse::note_mention(Mention how, std::string_view name) {
+    if (has_mention(how, name)) return;
+    const std::lock_guard lock(mutex_);
+    mentions_.push_back(static_cast<char>(how) + std::string(name));
 }
 
 KVILT_DECL std::vector<std::string> CollectionsInUse::opened_keys() {

@@ -108,7 +108,7 @@ struct Declaration {
     // Returns a string that is identical for programs that write the same rows and index entries.
     KVILT_DECL std::string signature() const;
 
-    // Describes the kind, the key and the last migration, in which all tenants of a declare_each() must agree.
+    // Returns a string that is identical for the tenants of a declare_each(). It starts with outline_of().
     KVILT_DECL std::string outline() const;
 
     // Returns the path of a field after the migrations that follow `applied`. It is empty if they erase the field.
@@ -126,6 +126,8 @@ struct Declaration {
     // Whether computing the entries of `index` takes a function or codec that only another program has.
     KVILT_DECL bool lacks_code_for(const CatalogueIndex& index) const;
 };
+
+KVILT_DECL std::string outline_of(const std::string& kind, const std::string& key, const CatalogueSchema& schema);
 
 // Strings and values with a user-defined codec are stored without a tag.
 KVILT_DECL bool is_tagged(std::string_view shape) noexcept;

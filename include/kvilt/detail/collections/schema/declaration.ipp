@@ -42,7 +42,13 @@ KVILT_DECL std::string Declaration::signature() const {
 }
 
 KVILT_DECL std::string Declaration::outline() const {
-    return kind + " with keys of type " + key + " and migrations up to " + std::to_string(migration);
+    std::string text = outline_of(kind, key, {type.text, migration});
+    for (const Conversion& one : conversions) text += std::to_string(one.number) + ' ';
+    return text;
+}
+
+KVILT_DECL std::string outline_of(const std::string& kind, const std::string& key, const CatalogueSchema& schema) {
+    return kind + ' ' + key + ' ' + schema.shape + '@' + std::to_string(schema.migration) + ' ';
 }
 
 KVILT_DECL std::string Declaration::edited_path(std::string path, std::uint32_t applied) const {

@@ -54,7 +54,7 @@ struct Opening {
     Declaration program;
     bool creates = true;        // otherwise, a missing collection is Errc::not_found
     bool is_joint = false;      // it is an argument of upgrade()
-    bool stays_dropped = false; // it is a tenant that is only checked, and not opened
+    bool stays_dropped = false; // it is the probe of a pattern, or only used by one: see Tenants
     RowWork work{};
     std::shared_ptr<const Collection> opened{};
 };
@@ -62,6 +62,10 @@ struct Opening {
 // Erases the keys of dropped collections and indexes, and of cancelled upgrades. Numbers are never reused, so this may
 // run at any time and more than once.
 KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry stored, const RowWork& work);
+
+// Must precede giving a collection a name that an upgraded pattern matches, because the next start takes it for a
+// tenant. `fits` is whether it has the tenants' outline.
+KVILT_DECL Result<void> check_new_tenant(const Catalogue& catalogue, const std::string& name, bool fits);
 
 // Opens the collections, and changes either all of them or none. Several collections need RowWork::upgrade.
 // It must not be marked cold: g++ would then optimize for size all of the caller's code that follows Map::open().

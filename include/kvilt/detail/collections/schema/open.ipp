@@ -23,6 +23,16 @@ KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry st
     return {};
 }
 
+KVILT_DECL Result<void> check_new_tenant(const Catalogue& catalogue, const std::string& name, bool fits) {
+    const std::string pattern = catalogue.in_use()->pattern_of(name).text;
+    KVILT_TRY_ASSIGN(probe, catalogue.find(pattern));
+    KVILT_TRY(probe.entry.check_not_reserved("create tenant"));
+    if (fits && name != pattern) return {};
+    return failure(Errc::incompatible, "create tenant",
+                   name + " does not fit kvilt::declare_each(\"" + pattern +
+                       "\"): give it the same type and migrations, or another name");
+}
+
 // Step 3 of an upgrade: see Upgrade.
 inline void publish_upgrade(CatalogueEntry& entry, const Declaration& program) {
     entry.upgrader.clear();
@@ -78,7 +88,7 @@ public:
     }
 
     void hand_over(Opening& opening) const {
-        if (creates_ && stored_.bytes) catalogue_.in_use()->was_audited(stored_.entry.number) = !misses_step_;
+        if (creates_ && stored_.bytes) catalogue_.in_use()->was_audited(stored_.entry.number) = true;
         if (creates_) catalogue_.in_use()->plain_keys_were_audited() = true;
         if (stays_dropped_ && !exists()) return;
         KVILT_ASSERT(exists() ? has_indexes_ && use_ != nullptr : is_joint_);
@@ -108,10 +118,15 @@ private:
     // Whether the collection was dropped, but its entry has kept its history: see vacated().
     bool was_dropped() const noexcept { return !exists() && !stored_.entry.schemas.empty(); }
     bool is_reserved() const noexcept { return stored_.entry.find_note(reserved_note) != nullptr; }
-    // Whether the declaration is only checked for the sake of older stores. Nothing is written for it.
+    // Whether the declaration is only checked for the sake of older stores. No collection is created for it.
     bool is_absent() const noexcept { return !exists() && (stays_dropped_ || is_reserved()); }
     bool must_build() const noexcept { return migrates_ || !has_indexes_; }
-    bool must_change() const { return !is_absent() && (must_build() || renames_ || target_ != stored_.entry); }
+    // Whether it stands for all tenants of a pattern, and records their history in a vacant entry: see Tenants.
+    bool is_probe() const noexcept { return is_absent() && stays_dropped_ && program_->has_name(program_->pattern); }
+    bool must_change() const {
+        if (is_absent()) return is_probe() && !is_reserved() && target_ != stored_.entry;
+        return must_build() || renames_ || target_ != stored_.entry;
+    }
 
     // Stands in for a dropped collection that is not created again. Its definition predates the drop, so all calls
     // report that.
@@ -237,7 +252,7 @@ private:
                 break;
             return named({Errc::incompatible, 0, "",
                           "older stores have it under another name: pass kvilt::renamed_from(\"" + note.shape +
-                              "\"), with the oldest name first; a tool can call open_existing()"});
+                              "\"), and put newer names after older ones; a tool can call open_existing()"});
         }
         return {};
     }
@@ -257,11 +272,9 @@ private:
         const CatalogueDefault* const note = stored_.entry.find_note(reserved_note);
         if (note != nullptr && !note->value.empty() && is_joint_ && (is_covered || is_linked)) return {};
         KVILT_TRY(stored_.entry.check_not_reserved(operation()));
-        const std::string tenant = catalogue_.in_use()->tenant_outline(program_->name);
-        if (is_covered || tenant.empty() || tenant == program_->outline()) return {};
-        return named({Errc::incompatible, 0, "",
-                      "the next kvilt::declare_each() would take it for a " + tenant +
-                          ": create it with the same type and migrations, or choose another name"});
+        const CollectionsInUse::Pattern pattern = catalogue_.in_use()->pattern_of(program_->name);
+        if (is_covered || pattern.text.empty()) return {};
+        return check_new_tenant(catalogue_, program_->name, pattern.outline == program_->outline());
     }
 
     // The catalogue knows a function only by its name and version, so two such indexes would mix their entries.
@@ -347,6 +360,8 @@ private:
         if (base.upgrader != signature_ || !program.is_shared || work_.upgrade == nullptr) base.cancel_upgrade();
         KVILT_TRY_ASSIGN(target, plan(base));
         target_ = std::move(target);
+        if (is_probe()) target_.kind.clear();
+        if (is_probe() && stored_.bytes) target_.number = stored_.entry.number;
         bool lists_indexes = has_indexes_ = true;
         for (const CatalogueIndex& own : program.indexes) {
             const CatalogueIndex* const found = target_.find_index(own);
@@ -562,9 +577,8 @@ private:
     CollectionUse use_{};
     CollectionUse exclusive_{};
     bool has_begun_ = false;
-    bool misses_step_ = false; // it is a retired tenant, which only older stores would migrate
-    Stage staged_{};           // the stage to which MigrationOrder has brought the rows
-    bool is_used_ = false;     // the transaction of the upgrade may have changed them
+    Stage staged_{};       // the stage to which MigrationOrder has brought the rows
+    bool is_used_ = false; // the transaction of the upgrade may have changed them
     std::uint64_t lease_us_ = catalogue_.in_use()->pace().lease_us;
     std::uint64_t erased_ = 0; // the last garbage number that this call has tried to erase
 };

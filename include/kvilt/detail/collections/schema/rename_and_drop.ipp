@@ -43,6 +43,13 @@ Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased
             return failure(Errc::exists, "rename",
                            "the store already has a " + target.entry.kind + " " + target.entry.name);
         KVILT_TRY(target.entry.check_not_reserved("rename"));
+        if (const CollectionsInUse::Pattern pattern = catalogue.in_use()->pattern_of(to); !pattern.text.empty()) {
+            bool fits = false;
+            for (const CatalogueSchema& schema : source.entry.schemas)
+                fits |= schema.stage() == source.entry.stage() &&
+                        pattern.outline.starts_with(outline_of(source.entry.kind, source.entry.key, schema));
+            KVILT_TRY(check_new_tenant(catalogue, target.entry.name, fits));
+        }
         for (const CatalogueEntry* linked : {&source.entry, &target.entry})
             if (linked->find_note(used_note) != nullptr)
                 return failure(
@@ -110,16 +117,11 @@ inline std::unexpected<Error> other_kind(const CatalogueEntry& entry, const std:
 inline Result<void> check_may_retire(const Catalogue& catalogue, const CatalogueEntry& vacant, std::string_view kind,
                                      DropMode mode) {
     if (!vacant.kind.empty()) return other_kind(vacant, vacant.kind);
-    CollectionsInUse& known = *catalogue.in_use();
-    if (!vacant.schemas.empty() && known.is_upgraded_tenant(vacant.name) && !known.was_audited(vacant.number))
-        return failure(Errc::incompatible, "retire",
-                       "older stores would first give " + vacant.name +
-                           " the newer migrations of its declare_each(): "
-                           "also pass its last declaration to kvilt::upgrade()");
     CatalogueEntry last = vacant;
     for (std::set<std::string> seen; seen.insert(last.name).second;) {
         const CatalogueDefault* const note = last.find_note(reserved_note);
-        if (note == nullptr && seen.size() > 1)
+        if (note == nullptr && seen.size() > 1 &&
+            !catalogue.in_use()->has_mention(CollectionsInUse::Mention::retired, last.name))
             return failure(Errc::incompatible, "retire",
                            vacant.name + " is the name of " + last.name +
                                " in older stores: remove this call, or retire the new name first");
@@ -158,24 +160,57 @@ inline Result<bool> vacate(const Catalogue& catalogue, StoredEntry& stored, Drop
     return catalogue.replace(stored, std::move(left));
 }
 
-KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, std::string_view name,
-                             const RowWork& work, DropMode mode) {
-    // A program retires a collection at every start, and its upgrade may just have filled the disk.
-    const auto can_wait = [&](const Error& error) {
-        return mode.reserves_name && (error == Errc::full || error == Errc::read_only);
-    };
+// Sets `was_dropped` as soon as that is committed.
+inline Result<void> drop_one(const Catalogue& catalogue, std::string_view kind, std::string_view name,
+                             const RowWork& work, DropMode mode, bool& was_dropped) {
     for (;;) {
         KVILT_TRY_ASSIGN(stored, catalogue.find(name));
         const bool found = stored.entry.kind == kind;
         if (found || mode.reserves_name) {
-            Result<bool> done = found ? vacate(catalogue, stored, mode) : reserve_vacant(catalogue, stored, kind, mode);
-            if (!done.ok()) return can_wait(done.error()) ? Result<bool>(false) : done;
-            if (!*done) continue;
+            KVILT_TRY_ASSIGN(is_done,
+                             found ? vacate(catalogue, stored, mode) : reserve_vacant(catalogue, stored, kind, mode));
+            if (!is_done) continue;
         }
-        if (const auto erased = finish_drops(catalogue, name, work); !erased && !can_wait(erased.error()))
-            return std::unexpected(erased.error());
-        return found;
+        was_dropped |= found;
+        return finish_drops(catalogue, name, work);
     }
+}
+
+// Retiring a pattern reserves the name of its probe, and then drops the tenants.
+inline Result<void> retire(const Catalogue& catalogue, std::string_view kind, std::string_view name,
+                           const RowWork& work, DropMode mode, bool& was_dropped) {
+    using Mention = CollectionsInUse::Mention;
+    CollectionsInUse& known = *catalogue.in_use();
+    const auto pattern_of = [&](std::string_view one) {
+        return known.has_mention(Mention::declared, one) ? std::string() : known.pattern_of(one).text;
+    };
+    const std::string pattern = pattern_of(name);
+    if (pattern.empty() || (pattern != name && known.has_mention(Mention::retired, name)))
+        return drop_one(catalogue, kind, name, work, mode, was_dropped);
+    if (pattern != name)
+        return failure(Errc::incompatible, "retire",
+                       std::string(name) + " is a tenant: delete it with kvilt::drop_" + std::string(kind) +
+                           "(), retire the whole pattern " + pattern +
+                           ", or pass its own declaration to kvilt::upgrade()");
+    if (!known.pattern_of(name).outline.starts_with(kind))
+        return other_kind({pattern}, kind == "map" ? "table" : "map");
+    KVILT_TRY(drop_one(catalogue, kind, name, work, mode, was_dropped));
+    mode.reserves_name = false;
+    KVILT_TRY_ASSIGN(names, catalogue.names(kind));
+    for (const std::string& one : names)
+        if (pattern_of(one) == pattern) KVILT_TRY(drop_one(catalogue, kind, one, work, mode, was_dropped));
+    return {};
+}
+
+KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, std::string_view name,
+                             const RowWork& work, DropMode mode) {
+    bool was_dropped = false;
+    const Result<void> done = (mode.reserves_name ? retire : drop_one)(catalogue, kind, name, work, mode, was_dropped);
+    // A program retires a collection at every start, and its upgrade may just have filled the disk.
+    if (!done && !(mode.reserves_name && (done.error() == Errc::full || done.error() == Errc::read_only)))
+        return std::unexpected(done.error());
+    if (mode.reserves_name) catalogue.in_use()->note_mention(CollectionsInUse::Mention::retired, name);
+    return was_dropped;
 }
 
 KVILT_DECL Result<bool> drop_index(const Collection& table, const std::vector<std::string_view>& fields,

@@ -12,10 +12,10 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 // Invariants:
 //   1. A name belongs to the declaration that states it, or else to the first pattern that matches it. A single
 //      declaration also counts as a tenant if it has a matching name and one of the tenants' steps.
-//   2. Each pattern has a probe: a tenant that is named like the pattern, and is never created. A store without tenants
-//      therefore checks and records their steps like any other.
-//   3. A dropped tenant is added if the catalogue has kept its history, which later releases must still fit. It is
-//      created again only if a collection that exists uses it.
+//   2. Each pattern has a probe: a tenant that is named like the pattern, and is never created. Its vacant entry
+//      records the tenants' history in the commit of each upgrade, so the checks do not depend on which tenants exist.
+//   3. Tenants are dropped at run time, which concerns no other store. A release that takes one out of the pattern for
+//      good must keep saying so, because older stores would migrate it.
 template <class Openings>
 class Tenants {
 public:
@@ -24,6 +24,7 @@ public:
     // Appends the tenants to the openings, and opens them all.
     Result<void> open(const Catalogue& catalogue) {
         for (const auto& one : openings_) take_names(one.program);
+        for (const std::string& name : taken_) catalogue.in_use()->note_mention(Mention::declared, name);
         Openings probes;
         std::vector<std::string> outlines;
         for (const TenantPattern& pattern : patterns_) {
@@ -39,16 +40,19 @@ public:
         }
         KVILT_TRY(add_used());
         for (auto& probe : probes) openings_.push_back(std::move(probe));
-        KVILT_TRY(add_dropped(catalogue));
+        KVILT_TRY(add_used());
+        KVILT_TRY(check_reserved_names(catalogue));
         KVILT_TRY(open_declared(catalogue, openings_));
         for (std::size_t n = 0; n < patterns_.size(); ++n) {
-            catalogue.in_use()->note_upgraded_tenants(patterns_[n].text, outlines[n]);
+            catalogue.in_use()->note_upgraded_tenants({patterns_[n].text, outlines[n]});
             collect_names(patterns_[n]);
         }
         return {};
     }
 
 private:
+    using Mention = CollectionsInUse::Mention;
+
     std::unexpected<Error> refuse(const TenantPattern& pattern, const std::string& why) {
         return failure(Errc::invalid_argument, "upgrade", "declare_each(\"" + pattern.text + "\"): " + why);
     }
@@ -59,7 +63,9 @@ private:
     }
 
     void adopt(Declaration& single, const Declaration& probe) {
-        if (!single.pattern.empty() || !matches_pattern(probe.pattern, single.name)) return;
+        bool matches = matches_pattern(probe.pattern, single.name);
+        for (const std::string& former : single.former_names) matches |= matches_pattern(probe.pattern, former);
+        if (!single.pattern.empty() || !matches) return;
         for (const Conversion& own : single.conversions)
             for (const Conversion& step : probe.conversions)
                 if (own.takes_transaction && step.takes_transaction && own.order == step.order)
@@ -90,13 +96,22 @@ private:
         return {};
     }
 
-    Result<void> add_dropped(const Catalogue& catalogue) {
+    // See invariant 3.
+    Result<void> check_reserved_names(const Catalogue& catalogue) {
         KVILT_TRY_ASSIGN(names, catalogue.names(""));
-        for (const std::string& name : names) {
-            KVILT_TRY_ASSIGN(stored, catalogue.find(name));
-            if (!stored.entry.schemas.empty() || stored.entry.find_note(reserved_note)) KVILT_TRY(add(name, true));
-        }
-        return add_used();
+        for (const std::string& name : names)
+            for (const TenantPattern& pattern : patterns_) {
+                if (taken_.contains(name) || !matches_pattern(pattern.text, name)) continue;
+                KVILT_TRY_ASSIGN(stored, catalogue.find(name));
+                const CatalogueDefault* const note = stored.entry.find_note(reserved_note);
+                if (note == nullptr || (note->value.empty() && matches_pattern(pattern.text, note->shape)) ||
+                    catalogue.in_use()->has_mention(Mention::retired, name))
+                    continue;
+                return failure(Errc::incompatible, "upgrade",
+                               "older stores still have " + name + ", and would take it for a tenant of " +
+                                   pattern.text + ": retire it before this call, or pass its own declaration too");
+            }
+        return {};
     }
 
     // The single declarations get handles instead.

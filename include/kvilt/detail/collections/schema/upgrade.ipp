@@ -1,6 +1,7 @@
 // Begins, builds and publishes an upgrade.
 #pragma once
 
+#include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/detail/collections/schema/open.ipp>
 #include <kvilt/detail/collections/schema/rewrite_rows.ipp>
 #include <kvilt/detail/collections/schema/shared_build.hpp>
@@ -103,6 +104,10 @@ private:
 
         bool is_applied() const noexcept { return migration->number <= owner->opener->stored_.entry.stage().first; }
         bool is_pending() const noexcept { return owner->opener->exists() && !is_applied(); }
+        // Whether the release that last opened the owner lacked the step.
+        bool is_new() const noexcept {
+            return is_pending() || (owner->opener->is_probe() && owner->opener->was_dropped() && !is_applied());
+        }
         // Whether the step will never run for this owner, but still has to in older stores.
         bool is_past() const noexcept { return is_applied() || owner->opener->is_absent(); }
         const std::string& pattern() const noexcept { return owner->chain.pattern; }
@@ -148,7 +153,8 @@ private:
         for (const UsedCollection& used : a.migration->uses) shares |= b.owner->chain.has_name(used.name);
         for (const UsedCollection& used : b.migration->uses) {
             shares |= a.owner->chain.has_name(used.name);
-            for (const UsedCollection& other : a.migration->uses) shares |= other.name == used.name;
+            for (const UsedCollection& other : a.migration->uses)
+                shares |= member_named(other.name) == member_named(used.name);
         }
         return !shares;
     }
@@ -159,7 +165,7 @@ private:
                                  ".formerly(old number) to any that stores have applied under another number";
         if (a.migration->order == b.migration->order && !a.pattern().empty() && a.pattern() == b.pattern()) return {};
         if (a.migration->order == b.migration->order) return refuse(a, " has the same number as " + b.name() + cure);
-        if (a.is_pending() && b.is_applied() && !are_independent(a, b))
+        if (a.is_new() && b.is_applied() && !are_independent(a, b))
             return refuse(a, " is new, but " + b.name() + " has been applied" + cure);
         return {};
     }
@@ -195,24 +201,16 @@ private:
     // A new step of a dropped source would find rows only in older stores. A tenant that was dropped at run time is no
     // such source: it comes from declare_each(), or its other collections were dropped too.
     Result<void> check_has_rows(const Step& step) {
-        Opener& owner = *step.owner->opener;
+        const Opener& owner = *step.owner->opener;
         if (step.is_applied()) return {};
-        if (owner.is_reserved() && (!owner.stays_dropped_ || were_all_retired(step)))
+        if (owner.is_reserved())
             return refuse(step, " is new, but its collection was retired: migrate the rows where they are now");
-        owner.misses_step_ = owner.is_reserved(); // an error if the program retires it again: see check_may_retire()
         if (!owner.was_dropped() || !step.pattern().empty()) return {};
         for (const Member& member : members_)
             if (member.opener->exists() && member.entry.find_note(used_note) != nullptr)
                 return refuse(step, " is new, but its collection was dropped after a move: migrate the rows where they "
                                     "are now");
         return {};
-    }
-
-    // Whether this retired tenant had moved its rows, and no other one is left.
-    bool were_all_retired(const Step& step) {
-        for (const Member& member : members_)
-            if (member.chain.pattern == step.pattern() && member.opener->exists()) return false;
-        return step.owner->entry.find_note(used_note) != nullptr;
     }
 
     bool is_same_user(const Step& step, const CatalogueDefault& note) {
@@ -281,7 +279,7 @@ private:
                 return refuse(step, " uses " + used.name +
                                         ", which was dropped after a move but still has rows in older stores: use "
                                         "another collection");
-        if (member->opener->is_absent() && !step.is_past())
+        if (member->opener->is_reserved() ? !step.is_applied() : member->opener->is_absent() && !step.is_past())
             return refuse(step, " uses " + used.name + ", which was retired: use another collection");
         KVILT_TRY(check_only_user(step, member->entry, used.name));
         Declaration& chain = member->chain;
@@ -629,7 +627,7 @@ private:
     };
 
     // If so, there is only one member.
-    bool is_shared() const noexcept { return members_.front().opener.program_->is_shared; }
+    bool is_shared() const noexcept { return all_.front().program_->is_shared; }
 
     Result<bool> prepare(Opener& one) {
         if (one.exists()) {
@@ -692,7 +690,7 @@ private:
         };
         KVILT_TRY_ASSIGN(replaced, catalogue_.replace_all({&change, 1}, commit));
         if (!replaced) return false;
-        one.stored_.bytes = std::string(ValueBytes<CatalogueEntry>{change.next});
+        one.stored_.bytes = encode_entry(change.next);
         one.stored_.entry = std::move(change.next);
         return true;
     }
@@ -726,10 +724,12 @@ private:
             else if (member.opener.target_ != member.opener.stored_.entry)
                 changes.push_back({&member.opener.stored_, member.opener.target_});
         }
+        for (Opener& one : all_)
+            if (one.is_absent() && one.must_change()) changes.push_back({&one.stored_, one.target_});
         KVILT_TRY(catalogue_.replace_all(changes, [&](Batch entries, const AllEqual& unchanged) {
-            if (const Member& first = members_.front(); is_shared() && first.has_begun)
+            if (is_shared() && members_.front().has_begun)
                 entries.add(
-                    {.key = UpgradeLease::key_of(first.opener.stored_.entry), .cell = {.kind = RecordKind::tombstone}});
+                    {.key = UpgradeLease::key_of(all_.front().stored_.entry), .cell = {.kind = RecordKind::tombstone}});
             return transaction_ != nullptr ? transaction_->commit(entries, unchanged)
                                            : backend_.commit(entries, unchanged, {});
         }));
