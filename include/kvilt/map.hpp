@@ -73,8 +73,8 @@ template <class S>
 /// that have not seen this release still have the old entries, so opening a collection of this name now fails with
 /// Errc::incompatible. A map that had former names needs a call for each, beginning with the newest.
 ///
-/// If `name` is the pattern of a declare_each() in that upgrade(), all of its tenants are dropped, and no new ones can
-/// be created. A single tenant is deleted with drop_map().
+/// A name with a `*` must be the pattern of a declare_each() in that upgrade(). All of its tenants are dropped, and all
+/// unused names that it matches are reserved. A single tenant is deleted with drop_map().
 ///
 /// @return true if the map was dropped; false if there was no map with this name, or if the store is
 ///     read-only or too full, which leaves the work to the next start.

@@ -194,8 +194,14 @@ TEST_CASE_ON(local, "a move to plain keys cannot be forgotten") {
         {
             Database db = site.open(name);
             if (name == "applied") Numbers::open(db, "a").value().put(1, 1).value();
+            db.close().value();
+            db = site.open(name);
             Numbers::open(db, "other").value();
+            const auto other = Numbers::declare("other");
             CHECK(says(Numbers::open(db, "a", move), "before the program opens"));
+            CHECK(says(upgrade(db, Numbers::declare("a", move), other), "before the program opens"));
+            if (name == "applied")
+                CHECK(says(upgrade(db, Numbers::declare("a", move_to<1>("other")), other), "before the program opens"));
         }
         {
             Database db = site.open(name);

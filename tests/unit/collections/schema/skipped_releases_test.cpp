@@ -91,6 +91,8 @@ TEST_CASE_ON(disk, "a crash while skipping releases leaves the first or the last
             const std::vector<std::string> names = table_names(crashed).value();
             for (const std::string& name : names) is_old &= catalogue.find(name).value().entry.stage().first == 0;
             if (is_old) CHECK(releases.front()(crashed, false) == before);
+            crashed.close().value();
+            crashed = site.open_in(*image);
             CHECK(releases.back()(crashed, false) == after);
         }
     }

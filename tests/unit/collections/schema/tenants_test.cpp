@@ -66,11 +66,36 @@ TEST_CASE_ON(disk, "the move of tenants cannot be forgotten when they are all go
     Database db = site.open();
     const auto narrower = declare_each("t/1*", [=](const std::string& name) { return Numbers::declare(name, move); });
     CHECK(says(upgrade(db, sums), "migration 1 of t/*"));
-    CHECK(says(upgrade(db, narrower, sums), "migration 1 of t/*"));
-    CHECK(says(upgrade(db, Numbers::declare("t/1", move), sums), "migration 1 of t/*"));
+    CHECK(says(upgrade(db, narrower, sums), "was retired"));
+    CHECK(says(upgrade(db, Numbers::declare("t/1", move), sums), "was retired"));
     CHECK(says(upgrade(db, each_with(), sums), "applied migration 1"));
     CHECK(says(upgrade(db, each_with(move, move_to<2>("all")), sums), "was retired"));
     CHECK(std::get<0>(upgrade(db, each_with(migration<1>()), sums).value()).empty());
+}
+
+TEST_CASE_ON(local, "a retired pattern drops only its own tenants and reserves their names") {
+    const auto kept = declare_each("t/k*", [](const std::string& name) { return Numbers::declare(name); });
+    const auto renamed = declare_each("t/*", [](const std::string& name) {
+        const std::string old = name.substr(0, 3);
+        return Numbers::declare(old + ".v2", renamed_from(old));
+    });
+    const auto meta = Numbers::declare("t/meta");
+    for (const bool is_first : {true, false}) {
+        Database db = site.open();
+        if (is_first) add_tenants(db);
+        CHECK(says(retire_map(db, "t/*"), "first pass"));
+        CHECK(upgrade(db, renamed, kept).error() == Errc::invalid_argument);
+        if (!is_first) {
+            CHECK(says(Numbers::open(db, "t/7"), "was retired"));
+            CHECK(says(Numbers::open(db, "x", renamed_from("t/7")), "was retired"));
+            CHECK(says(upgrade(db, kept, each_with()), "would drop t/meta"));
+            CHECK(says(upgrade(db, kept, renamed, meta, Numbers::declare("t/7")), "was retired"));
+        }
+        upgrade(db, kept, renamed, meta).value();
+        Numbers::open(db, is_first ? "t/k1" : "t/k2").value();
+        CHECK(retire_map(db, "t/*").value() == is_first);
+        CHECK(map_names(db).value() == (is_first ? Names{"t/k1", "t/meta"} : Names{"t/k1", "t/k2", "t/meta"}));
+    }
 }
 
 TEST_CASE_ON(disk, "a store without tenants checks their migrations") {
@@ -83,6 +108,8 @@ TEST_CASE_ON(disk, "a store without tenants checks their migrations") {
         CHECK(says(upgrade(db, each_with(migration<1>(scale), move), Numbers::declare("all")), "is new"));
         CHECK(retire_map(db, "all").value() == is_first);
         CHECK(says(upgrade(db, each_with(move, move_to<3>("all")), Numbers::declare("all")), "was retired"));
+        const auto wider = declare_each("t*", [](const std::string& name) { return Numbers::declare(name); });
+        CHECK(says(upgrade(db, wider), "applied migration 2"));
     }
 }
 

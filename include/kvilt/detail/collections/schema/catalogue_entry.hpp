@@ -94,9 +94,11 @@ inline constexpr const char* unique_note = "#unique";
 inline constexpr const char* sequence_note = "#sequence";
 inline constexpr const char* renamed_note = "#renamed";
 inline constexpr const char* reserved_note = "#reserved";
+inline constexpr const char* retired_pattern_note = "#retired";
 
-// The name of an entry that is no collection. It holds the used_note of each migration that writes plain keys.
-inline constexpr const char* plain_keys_name = "\xffkvilt:plain keys";
+// The name of an entry that is no collection. It holds the used_note of each migration that writes plain keys, and
+// each retired_pattern_note.
+inline constexpr const char* store_notes_name = "\xffkvilt:notes";
 
 struct CatalogueEntry {
     std::string name{};

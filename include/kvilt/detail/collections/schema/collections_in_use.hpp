@@ -75,7 +75,6 @@ public:
 
     // Whether open() or upgrade() has found that the program can upgrade this collection in older stores too.
     KVILT_DECL std::atomic<bool>& was_audited(std::uint64_t number);
-    KVILT_DECL std::size_t audited_count();
 
     // Whether this program's migration with this store-wide number has been compared with all collections.
     KVILT_DECL bool is_ordered(std::uint32_t migration);

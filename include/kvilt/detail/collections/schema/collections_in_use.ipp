@@ -84,13 +84,6 @@ KVILT_DECL void CollectionsInUse::note_ordered(std::uint32_t migration) {
     ordered_.push_back(migration);
 }
 
-KVILT_DECL std::size_t CollectionsInUse::audited_count() {
-    const std::lock_guard lock(mutex_);
-    std::size_t count = 0;
-    for (const auto& [number, collection] : collections_) count += collection.was_audited.load();
-    return count;
-}
-
 KVILT_DECL CollectionsInUse::Pattern CollectionsInUse::pattern_of(std::string_view name) {
     const std::lock_guard lock(mutex_);
     for (const Pattern& known : patterns_)

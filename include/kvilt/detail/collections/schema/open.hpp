@@ -63,9 +63,13 @@ struct Opening {
 // run at any time and more than once.
 KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry stored, const RowWork& work);
 
-// Must precede giving a collection a name that an upgraded pattern matches, because the next start takes it for a
-// tenant. `fits` is whether it has the tenants' outline.
-KVILT_DECL Result<void> check_new_tenant(const Catalogue& catalogue, const std::string& name, bool fits);
+// Fails if a retired pattern matches a new name, so that older stores may have a tenant of that name. `own` is the
+// pattern that the new collection belongs to, if any.
+KVILT_DECL Result<void> check_not_retired_tenant(const Catalogue& catalogue, const std::string& name,
+                                                 const std::string& own);
+
+// The error for a new collection that the next start would take for a tenant, although it has another outline.
+KVILT_DECL std::unexpected<Error> unlike_tenants(const std::string& name, const std::string& pattern);
 
 // Opens the collections, and changes either all of them or none. Several collections need RowWork::upgrade.
 // It must not be marked cold: g++ would then optimize for size all of the caller's code that follows Map::open().

@@ -23,11 +23,19 @@ KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry st
     return {};
 }
 
-KVILT_DECL Result<void> check_new_tenant(const Catalogue& catalogue, const std::string& name, bool fits) {
-    const std::string pattern = catalogue.in_use()->pattern_of(name).text;
-    KVILT_TRY_ASSIGN(probe, catalogue.find(pattern));
-    KVILT_TRY(probe.entry.check_not_reserved("create tenant"));
-    if (fits && name != pattern) return {};
+KVILT_DECL Result<void> check_not_retired_tenant(const Catalogue& catalogue, const std::string& name,
+                                                 const std::string& own) {
+    KVILT_TRY_ASSIGN(store, catalogue.find(store_notes_name));
+    for (const CatalogueDefault& note : store.entry.defaults)
+        if (note.field == retired_pattern_note && matches_pattern(note.shape, name) &&
+            (own.empty() || matches_pattern(own, note.shape)))
+            return failure(Errc::incompatible, "create collection",
+                           "the pattern " + note.shape + " was retired, and older stores may still have " + name +
+                               ": choose another name");
+    return {};
+}
+
+KVILT_DECL std::unexpected<Error> unlike_tenants(const std::string& name, const std::string& pattern) {
     return failure(Errc::incompatible, "create tenant",
                    name + " does not fit kvilt::declare_each(\"" + pattern +
                        "\"): give it the same type and migrations, or another name");
@@ -122,7 +130,7 @@ private:
     bool is_absent() const noexcept { return !exists() && (stays_dropped_ || is_reserved()); }
     bool must_build() const noexcept { return migrates_ || !has_indexes_; }
     // Whether it stands for all tenants of a pattern, and records their history in a vacant entry: see Tenants.
-    bool is_probe() const noexcept { return is_absent() && stays_dropped_ && program_->has_name(program_->pattern); }
+    bool is_probe() const noexcept { return is_absent() && stays_dropped_ && program_->name == program_->pattern; }
     bool must_change() const {
         if (is_absent()) return is_probe() && !is_reserved() && target_ != stored_.entry;
         return must_build() || renames_ || target_ != stored_.entry;
@@ -156,7 +164,9 @@ private:
     // Whether the collection can be used although the store refuses the remaining work. If the entry has to change
     // before the program may write, Collection::writable() tries again.
     bool opens_despite(const Error& error) const noexcept {
-        if (is_absent()) return error == Errc::full || error == Errc::read_only;
+        if (is_absent())
+            return error == Errc::read_only ||
+                   (error == Errc::full && (!must_change() || target_.stage() == stored_.entry.stage()));
         if (stored_.required.to_write != 0) return exists() && !must_build();
         if (error != Errc::full && error != Errc::read_only) return false;
         if (!exists() || !has_indexes_) return was_dropped() && is_joint_;
@@ -236,7 +246,7 @@ private:
     // Plain keys are never opened, so the program's first collections answer for them.
     Result<void> check_plain_keys(std::span<const Opener> all) const {
         if (!program_->upgrades_jointly || catalogue_.in_use()->plain_keys_were_audited()) return {};
-        KVILT_TRY_ASSIGN(keys, catalogue_.find(plain_keys_name));
+        KVILT_TRY_ASSIGN(keys, catalogue_.find(store_notes_name));
         return check_users_of(keys.entry, all, " writes plain keys");
     }
 
@@ -272,9 +282,22 @@ private:
         const CatalogueDefault* const note = stored_.entry.find_note(reserved_note);
         if (note != nullptr && !note->value.empty() && is_joint_ && (is_covered || is_linked)) return {};
         KVILT_TRY(stored_.entry.check_not_reserved(operation()));
+        if (!program_->upgrades_jointly || (stays_dropped_ && (!is_probe() || was_dropped()))) return {};
         const CollectionsInUse::Pattern pattern = catalogue_.in_use()->pattern_of(program_->name);
-        if (is_covered || pattern.text.empty()) return {};
-        return check_new_tenant(catalogue_, program_->name, pattern.outline == program_->outline());
+        const std::string own = is_probe() ? std::string() : is_covered ? program_->pattern : pattern.text;
+        KVILT_TRY(check_not_retired_tenant(catalogue_, program_->name, own));
+        for (const std::string& former : program_->former_names)
+            KVILT_TRY(check_not_retired_tenant(catalogue_, former, own));
+        if (is_covered || own.empty() || (pattern.outline == program_->outline() && own != program_->name)) return {};
+        return unlike_tenants(program_->name, own);
+    }
+
+    // Makes the target a vacant entry, as if a tenant had been created and dropped.
+    void plan_probe() {
+        target_.kind.clear();
+        if (stored_.bytes) target_.number = stored_.entry.number;
+        for (const CatalogueIndex& index : program_->indexes)
+            if (index.unique) target_.add_note({program_->migration, unique_note, index.members});
     }
 
     // The catalogue knows a function only by its name and version, so two such indexes would mix their entries.
@@ -360,8 +383,7 @@ private:
         if (base.upgrader != signature_ || !program.is_shared || work_.upgrade == nullptr) base.cancel_upgrade();
         KVILT_TRY_ASSIGN(target, plan(base));
         target_ = std::move(target);
-        if (is_probe()) target_.kind.clear();
-        if (is_probe() && stored_.bytes) target_.number = stored_.entry.number;
+        if (is_probe()) plan_probe();
         bool lists_indexes = has_indexes_ = true;
         for (const CatalogueIndex& own : program.indexes) {
             const CatalogueIndex* const found = target_.find_index(own);

@@ -28,6 +28,18 @@ inline CatalogueEntry vacated(CatalogueEntry entry) {
     return entry;
 }
 
+inline Result<void> check_may_become_tenant(const Catalogue& catalogue, const CatalogueEntry& entry,
+                                            const std::string& name) {
+    const CollectionsInUse::Pattern pattern = catalogue.in_use()->pattern_of(name);
+    KVILT_TRY(check_not_retired_tenant(catalogue, name, pattern.text));
+    if (pattern.text.empty()) return {};
+    for (const CatalogueSchema& schema : entry.schemas)
+        if (name != pattern.text && schema.stage() == entry.stage() &&
+            pattern.outline.starts_with(outline_of(entry.kind, entry.key, schema)))
+            return {};
+    return unlike_tenants(name, pattern.text);
+}
+
 template <class Backend>
 Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased, std::string_view kind,
                           std::string_view from, std::string_view to) {
@@ -43,13 +55,7 @@ Result<void> rename_entry(const Catalogue& catalogue, detail::AnyBackend& erased
             return failure(Errc::exists, "rename",
                            "the store already has a " + target.entry.kind + " " + target.entry.name);
         KVILT_TRY(target.entry.check_not_reserved("rename"));
-        if (const CollectionsInUse::Pattern pattern = catalogue.in_use()->pattern_of(to); !pattern.text.empty()) {
-            bool fits = false;
-            for (const CatalogueSchema& schema : source.entry.schemas)
-                fits |= schema.stage() == source.entry.stage() &&
-                        pattern.outline.starts_with(outline_of(source.entry.kind, source.entry.key, schema));
-            KVILT_TRY(check_new_tenant(catalogue, target.entry.name, fits));
-        }
+        KVILT_TRY(check_may_become_tenant(catalogue, source.entry, target.entry.name));
         for (const CatalogueEntry* linked : {&source.entry, &target.entry})
             if (linked->find_note(used_note) != nullptr)
                 return failure(
@@ -176,7 +182,19 @@ inline Result<void> drop_one(const Catalogue& catalogue, std::string_view kind, 
     }
 }
 
-// Retiring a pattern reserves the name of its probe, and then drops the tenants.
+inline Result<void> note_retired_pattern(const Catalogue& catalogue, const std::string& pattern) {
+    for (;;) {
+        KVILT_TRY_ASSIGN(store, catalogue.find(store_notes_name));
+        CatalogueEntry next = store.entry;
+        next.number = derive_number({.name = store_notes_name}, "notes");
+        next.add_note({0, retired_pattern_note, pattern});
+        KVILT_TRY_ASSIGN(replaced, catalogue.replace(store, std::move(next)));
+        if (replaced) return {};
+    }
+}
+
+// Retiring a pattern forbids new tenants, drops the existing ones, and then reserves the name of its probe. After that,
+// it never drops anything again.
 inline Result<void> retire(const Catalogue& catalogue, std::string_view kind, std::string_view name,
                            const RowWork& work, DropMode mode, bool& was_dropped) {
     using Mention = CollectionsInUse::Mention;
@@ -185,6 +203,11 @@ inline Result<void> retire(const Catalogue& catalogue, std::string_view kind, st
         return known.has_mention(Mention::declared, one) ? std::string() : known.pattern_of(one).text;
     };
     const std::string pattern = pattern_of(name);
+    if (name.contains('*') && (pattern != name || name == "*"))
+        return failure(Errc::incompatible, "retire",
+                       std::string(name) +
+                           (name == "*" ? " would reserve every name: drop the tenants instead"
+                                        : " is a pattern: first pass its kvilt::declare_each() to kvilt::upgrade()"));
     if (pattern.empty() || (pattern != name && known.has_mention(Mention::retired, name)))
         return drop_one(catalogue, kind, name, work, mode, was_dropped);
     if (pattern != name)
@@ -194,12 +217,14 @@ inline Result<void> retire(const Catalogue& catalogue, std::string_view kind, st
                            ", or pass its own declaration to kvilt::upgrade()");
     if (!known.pattern_of(name).outline.starts_with(kind))
         return other_kind({pattern}, kind == "map" ? "table" : "map");
-    KVILT_TRY(drop_one(catalogue, kind, name, work, mode, was_dropped));
-    mode.reserves_name = false;
+    KVILT_TRY_ASSIGN(probe, catalogue.find(pattern));
+    if (probe.entry.find_note(reserved_note) != nullptr) return {};
+    KVILT_TRY(note_retired_pattern(catalogue, pattern));
     KVILT_TRY_ASSIGN(names, catalogue.names(kind));
     for (const std::string& one : names)
-        if (pattern_of(one) == pattern) KVILT_TRY(drop_one(catalogue, kind, one, work, mode, was_dropped));
-    return {};
+        if (pattern_of(one) == pattern)
+            KVILT_TRY(drop_one(catalogue, kind, one, work, {.upgrades_jointly = true}, was_dropped));
+    return drop_one(catalogue, kind, name, work, mode, was_dropped);
 }
 
 KVILT_DECL Result<bool> drop(const Catalogue& catalogue, std::string_view kind, std::string_view name,

@@ -13,7 +13,7 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 //   1. A name belongs to the declaration that states it, or else to the first pattern that matches it. A single
 //      declaration also counts as a tenant if it has a matching name and one of the tenants' steps.
 //   2. Each pattern has a probe: a tenant that is named like the pattern, and is never created. Its vacant entry
-//      records the tenants' history in the commit of each upgrade, so the checks do not depend on which tenants exist.
+//      records the tenants' history in the commit of each upgrade, so a store without tenants checks them too.
 //   3. Tenants are dropped at run time, which concerns no other store. A release that takes one out of the pattern for
 //      good must keep saying so, because older stores would migrate it.
 template <class Openings>
@@ -28,9 +28,7 @@ public:
         Openings probes;
         std::vector<std::string> outlines;
         for (const TenantPattern& pattern : patterns_) {
-            if (!pattern.text.contains('*') || pattern.text.find('*') != pattern.text.rfind('*'))
-                return refuse(pattern, "the pattern needs exactly one *, as in \"orders/*\"");
-            KVILT_TRY(add_to(probes, pattern, pattern.text, true));
+            KVILT_TRY(add_probe(probes, pattern, *catalogue.in_use()));
             for (auto& one : openings_) adopt(one.program, probes.back().program);
             outlines.push_back(probes.back().program.outline());
         }
@@ -39,9 +37,10 @@ public:
             for (const std::string& name : names) KVILT_TRY(add(name, false));
         }
         KVILT_TRY(add_used());
+        for (const TenantPattern& pattern : patterns_) KVILT_TRY(check_has_no_retired_tenant(catalogue, pattern));
         for (auto& probe : probes) openings_.push_back(std::move(probe));
+        KVILT_TRY(visit_vacant_names(catalogue));
         KVILT_TRY(add_used());
-        KVILT_TRY(check_reserved_names(catalogue));
         KVILT_TRY(open_declared(catalogue, openings_));
         for (std::size_t n = 0; n < patterns_.size(); ++n) {
             catalogue.in_use()->note_upgraded_tenants({patterns_[n].text, outlines[n]});
@@ -96,13 +95,48 @@ private:
         return {};
     }
 
-    // See invariant 3.
-    Result<void> check_reserved_names(const Catalogue& catalogue) {
+    Result<void> add_probe(Openings& probes, const TenantPattern& pattern, CollectionsInUse& known) {
+        const std::string& text = pattern.text;
+        if (!text.contains('*') || text.find('*') != text.rfind('*'))
+            return refuse(pattern, "the pattern needs exactly one *, as in \"orders/*\"");
+        bool is_hidden = known.is_upgraded_tenant(text) && known.pattern_of(text).text != text;
+        for (const auto& earlier : probes) is_hidden |= matches_pattern(earlier.program.pattern, text);
+        if (is_hidden) return refuse(pattern, "an earlier pattern matches all of its names: pass this one first");
+        KVILT_TRY(add_to(probes, pattern, text, true));
+        Declaration& probe = probes.back().program;
+        for (std::string& former : probe.former_names) // the probe keeps its name when the tenants change theirs
+            if (former == text) std::swap(former, probe.name);
+        probes.back().work.find_renamed = nullptr;
+        return {};
+    }
+
+    // A pattern is reserved after its last tenant is gone. An older store would drop whatever else it matches now.
+    Result<void> check_has_no_retired_tenant(const Catalogue& catalogue, const TenantPattern& pattern) {
+        KVILT_TRY_ASSIGN(probe, catalogue.find(pattern.text));
+        KVILT_TRY_ASSIGN(store, catalogue.find(store_notes_name));
+        bool is_retired = false;
+        for (const CatalogueDefault& note : store.entry.defaults)
+            is_retired |= note.field == retired_pattern_note && note.shape == pattern.text;
+        for (std::size_t n = singles_; n < openings_.size() && is_retired; ++n) {
+            if (openings_[n].program.pattern != pattern.text) continue;
+            KVILT_TRY_ASSIGN(stored, catalogue.find(openings_[n].program.name));
+            openings_[n].stays_dropped = true; // a live tenant of another pattern may still list it in uses()
+            if (!stored.entry.kind.empty() && probe.entry.find_note(reserved_note) != nullptr)
+                return failure(Errc::incompatible, "upgrade",
+                               "the pattern " + pattern.text + " was retired, so older stores would drop " +
+                                   stored.entry.name + ": pass its own declaration too");
+        }
+        return {};
+    }
+
+    // Checks invariant 3, and adds the probes of the patterns that have been widened.
+    Result<void> visit_vacant_names(const Catalogue& catalogue) {
         KVILT_TRY_ASSIGN(names, catalogue.names(""));
         for (const std::string& name : names)
             for (const TenantPattern& pattern : patterns_) {
                 if (taken_.contains(name) || !matches_pattern(pattern.text, name)) continue;
                 KVILT_TRY_ASSIGN(stored, catalogue.find(name));
+                if (name.contains('*') && !stored.entry.schemas.empty()) KVILT_TRY(add(name, true));
                 const CatalogueDefault* const note = stored.entry.find_note(reserved_note);
                 if (note == nullptr || (note->value.empty() && matches_pattern(pattern.text, note->shape)) ||
                     catalogue.in_use()->has_mention(Mention::retired, name))

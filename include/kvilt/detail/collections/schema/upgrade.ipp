@@ -234,27 +234,40 @@ private:
 
     Result<void> add_plain_keys(const Step& step) {
         if (stored_plain_keys_.key.empty()) {
-            KVILT_TRY_ASSIGN(stored, catalogue().find(plain_keys_name));
-            stored.entry.number = derive_number({.name = plain_keys_name}, "notes");
+            KVILT_TRY_ASSIGN(stored, catalogue().find(store_notes_name));
+            stored.entry.number = derive_number({.name = store_notes_name}, "notes");
             plain_keys_ = stored.entry;
             stored_plain_keys_ = std::move(stored);
-            if (plain_keys_.defaults.empty()) KVILT_TRY(check_comes_first(step));
+            if (plain_keys_.find_note(used_note) == nullptr) KVILT_TRY(check_comes_first(step));
         }
         if (step.is_past()) plain_keys_.add_note({step.migration->order, used_note, step.user(), std::string(1, '\0')});
         return check_only_user(step, plain_keys_, "plain keys");
     }
 
-    // Reports before the upgrade what Opener::check_plain_keys() would report at the next start. A test may have filled
-    // this call's own collections.
+    // Whether this process has also run an earlier release, as a test does. The order of its calls then says nothing
+    // about the next start.
+    bool follows_earlier_release() {
+        for (const Step& step : steps_)
+            if (step.is_pending() && known().was_audited(step.owner->entry.number)) return true;
+        return false;
+    }
+
+    // Reports before the upgrade what Opener::check_plain_keys() would report at the next start.
     Result<void> check_comes_first(const Step& step) {
         std::atomic<bool>& came_first = known().was_audited(plain_keys_.number);
-        const std::size_t opened = known().audited_count();
-        std::size_t own = 0;
-        for (const Member& member : members_) own += known().was_audited(member.entry.number).load();
-        if (opened > own && !came_first && !step.owner->opener->is_guest())
+        if (known().plain_keys_were_audited() && !came_first && !follows_earlier_release() &&
+            !step.owner->opener->is_guest())
             return refuse(step, " writes plain keys: run it before the program opens any other collection");
         came_first = true;
         return {};
+    }
+
+    // Likewise for Opener::check_users().
+    Result<void> check_comes_before(const Step& step, const CatalogueEntry& used) {
+        if (!step.is_pending() || used.find_note(used_note) != nullptr || !known().was_audited(used.number) ||
+            follows_earlier_release())
+            return {};
+        return refuse(step, " uses " + used.name + ": run it before the program opens that collection");
     }
 
     // The notes lock the previous release out, so they follow the upgrade. They only serve to check later releases, so
@@ -282,6 +295,7 @@ private:
         if (member->opener->is_reserved() ? !step.is_applied() : member->opener->is_absent() && !step.is_past())
             return refuse(step, " uses " + used.name + ", which was retired: use another collection");
         KVILT_TRY(check_only_user(step, member->entry, used.name));
+        KVILT_TRY(check_comes_before(step, member->entry));
         Declaration& chain = member->chain;
         KVILT_TRY_ASSIGN(wanted, used.describe(used.name));
         if (wanted.kind != chain.kind || wanted.key != chain.key ||
@@ -527,6 +541,8 @@ public:
                                        ": rename the collection to a name that no release has used"});
             std::swap(other, one_.stored_);
         }
+        if (one_.renames_ && program.upgrades_jointly && program.pattern.empty())
+            KVILT_TRY(check_not_retired_tenant(one_.catalogue_, program.name, ""));
         one_.renames_ |= with_former_names(one_.stored_.entry) != one_.stored_.entry;
         if (one_.renames_ && (one_.is_absent() || one_.is_guest())) one_.renames_ = false;
         return {};
