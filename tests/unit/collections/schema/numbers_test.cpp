@@ -10,6 +10,11 @@ namespace collection_numbers {
 using namespace moves_of_numbers;
 using kvilt::detail::collections::derive_number;
 
+struct Row {
+    int id = 0;
+    int rank = 0;
+};
+
 TEST_CASE("similar names of any length have distinct numbers in all generations") {
     for (std::size_t length = 0; length < 20; ++length) {
         std::set<std::uint64_t> seen;
@@ -48,6 +53,22 @@ TEST_CASE_ON(every_store, "a new name avoids the number that kvilt 0.23 gave to 
     Database db = site.open();
     Numbers::open(db, "db5").value().put(1, 5).value();
     CHECK(Numbers::open(db, "archive").value().count().value() == 0);
+}
+
+TEST_CASE_ON(disk, "an index that kvilt 0.23 shared between two tables is reported and can be rebuilt") {
+    using Plain = Table<Row, PrimaryKey<&Row::id>>;
+    using Indexed = Table<Row, PrimaryKey<&Row::id>, kvilt::Index<&Row::rank>>;
+    Database db = site.open();
+    for (const char* name : {"a", "b"}) Indexed::open(db, name).value();
+    const auto catalogue = kvilt::detail::collections::catalogue_of(db).value();
+    auto stored = catalogue.find("b").value();
+    auto entry = stored.entry;
+    entry.indexes = catalogue.find("a").value().entry.indexes;
+    catalogue.replace(stored, entry).value();
+    for (const char* name : {"a", "b"}) Indexed::open(db, name).value().put({name[0], 1}).value();
+    CHECK(Indexed::open(db, "a").value().verify().error() == Errc::corruption);
+    for (const char* name : {"a", "b"}) Plain::open(db, name).value().drop_index({"rank"}).value();
+    for (const char* name : {"a", "b"}) CHECK(Indexed::open(db, name).value().verify() == 1U);
 }
 
 } // namespace collection_numbers

@@ -228,8 +228,7 @@ private:
             return named({Errc::incompatible, 0, "",
                           "migration " + number + " of " + note.shape + verb +
                               ", and this call lacks it: use the release that has it, or pass both to the same "
-                              "kvilt::upgrade(), with "
-                              "that migration or with kvilt::migration<" +
+                              "kvilt::upgrade(), with that migration or with kvilt::migration<" +
                               number +
                               ">() in its place, before any open(); pass tenants with kvilt::declare_each(); a tool "
                               "can call open_existing()"});

@@ -44,7 +44,7 @@ public:
         KVILT_TRY(open_declared(catalogue, openings_));
         for (std::size_t n = 0; n < patterns_.size(); ++n) {
             catalogue.in_use()->note_upgraded_tenants({patterns_[n].text, outlines[n]});
-            collect_names(patterns_[n]);
+            KVILT_TRY(collect_names(patterns_[n]));
         }
         return {};
     }
@@ -149,12 +149,16 @@ private:
     }
 
     // The single declarations get handles instead.
-    void collect_names(TenantPattern& pattern) {
-        for (std::size_t n = singles_; n < openings_.size(); ++n)
-            if (const auto& one = openings_[n].opened;
-                one && one->program().pattern == pattern.text && one->check_exists())
-                pattern.names.push_back(one->program().name);
+    Result<void> collect_names(TenantPattern& pattern) {
+        for (std::size_t n = singles_; n < openings_.size(); ++n) {
+            const auto& one = openings_[n].opened;
+            if (one == nullptr || one->program().pattern != pattern.text) continue;
+            Result<void> exists = one->check_exists();
+            if (!exists && exists.error() != Errc::not_found) return exists;
+            if (exists) pattern.names.push_back(one->program().name);
+        }
         std::sort(pattern.names.begin(), pattern.names.end());
+        return {};
     }
 
     // A migration may fill a collection of its tenant that does not exist yet.
