@@ -30,6 +30,28 @@ TEST_CASE_ON(local, "tenants with a shared target are refused one by one and the
     }
 }
 
+TEST_CASE_ON(disk, "no rows are lost when a loop over tenants stops after several migrations") {
+    const auto first = move_to<1>("all");
+    Database db = site.open();
+    add_tenants(db);
+    SUBCASE("of the tenants") {
+        const auto second = move_to<2>("all");
+        upgrade(db, Numbers::declare("t/1", first, second), Numbers::declare("all")).value();
+        CHECK(std::get<1>(upgrade(db, each_with(first, second), Numbers::declare("all")).value()).get(1) == 12);
+    }
+    SUBCASE("of the shared collection") {
+        const auto scaled = Numbers::declare("all", migration<2>(scale));
+        auto sums = std::get<1>(upgrade(db, Numbers::declare("t/1", first), scaled).value());
+        CHECK(says(upgrade(db, each_with(first), scaled), "has been applied"));
+        for (const char* name : {"t/2", "t/3"}) {
+            const int n = Numbers::open(db, name).value().get(1).required();
+            sums.update(1, [&](int& sum) { sum += scale(n); }).value();
+            drop_map(db, name).value();
+        }
+        CHECK(std::get<1>(upgrade(db, each_with(first), scaled).value()).get(1) == 600);
+    }
+}
+
 TEST_CASE_ON(local, "tenants come and go after the upgrade") {
     const auto move = move_to<1>("all");
     for (const std::size_t start : {0U, 1U, 2U}) {

@@ -120,6 +120,11 @@ private:
         const std::string& oldest_name() const noexcept {
             return owner->chain.former_names.empty() ? owner->chain.name : owner->chain.former_names[0];
         }
+        bool uses(const Member& member) const noexcept {
+            for (const UsedCollection& used : migration->uses)
+                if (member.chain.has_name(used.name)) return true;
+            return false;
+        }
         bool is_noted() const noexcept {
             for (const CatalogueDefault& note : owner->opener->stored_.entry.defaults)
                 if (note.field == used_note && note.migration == migration->order) return true;
@@ -146,17 +151,14 @@ private:
 
     // ---- checking
 
-    // Tenants that share nothing may have been upgraded one at a time, and so be at different stages.
-    bool are_independent(const Step& a, const Step& b) {
-        bool shares =
-            a.pattern().empty() || b.pattern().empty() || a.migration->uses_plain_keys || b.migration->uses_plain_keys;
-        for (const UsedCollection& used : a.migration->uses) shares |= b.owner->chain.has_name(used.name);
-        for (const UsedCollection& used : b.migration->uses) {
-            shares |= a.owner->chain.has_name(used.name);
-            for (const UsedCollection& other : a.migration->uses)
-                shares |= member_named(other.name) == member_named(used.name);
-        }
-        return !shares;
+    // A loop over tenants may have left them at different stages. The others catch up, as the loop would have made
+    // them, unless a step of another pattern has changed what they use.
+    bool may_catch_up(const Step& a, const Step& b) {
+        if (a.pattern().empty() || b.pattern().empty() || a.uses(*b.owner) || b.uses(*a.owner)) return false;
+        bool shares = a.migration->uses_plain_keys || b.migration->uses_plain_keys;
+        for (const UsedCollection& used : b.migration->uses)
+            if (const Member* const member = member_named(used.name)) shares |= a.uses(*member);
+        return a.pattern() == b.pattern() || !shares;
     }
 
     Result<void> check_pair(const Step& a, const Step& b) {
@@ -165,7 +167,7 @@ private:
                                  ".formerly(old number) to any that stores have applied under another number";
         if (a.migration->order == b.migration->order && !a.pattern().empty() && a.pattern() == b.pattern()) return {};
         if (a.migration->order == b.migration->order) return refuse(a, " has the same number as " + b.name() + cure);
-        if (a.is_new() && b.is_applied() && !are_independent(a, b))
+        if (a.is_new() && b.is_applied() && !may_catch_up(a, b))
             return refuse(a, " is new, but " + b.name() + " has been applied" + cure);
         return {};
     }
