@@ -2,6 +2,7 @@
 #include <kvilt/detail/engine/manifest.ipp>
 #include <kvilt/detail/engine/manifest_state.ipp>
 #include <kvilt/detail/engine/node_owner.ipp>
+#include <kvilt/detail/engine/read/skipped_keys.ipp>
 #include <kvilt/detail/engine/space/reserved_space.ipp>
 #include <kvilt/detail/engine/space/space_manager.ipp>
 #include <kvilt/detail/engine/store_copies.ipp>

@@ -1,6 +1,8 @@
 // Part of kvilt::compiled: SSTable formats and compaction picking.
 #include <kvilt/detail/table/builder.ipp>
+#include <kvilt/detail/table/compaction/erased_files.ipp>
 #include <kvilt/detail/table/compaction/picker.ipp>
+#include <kvilt/detail/table/compaction/reclaimer.ipp>
 #include <kvilt/detail/table/custom/paged_file.ipp>
 #include <kvilt/detail/table/file_parts.ipp>
 #include <kvilt/detail/table/format.ipp>

@@ -9,6 +9,7 @@
 #include <optional>
 #include <string>
 #include <utility>
+#include <vector>
 
 using namespace kvilt;
 using namespace kvilt::testing;
@@ -71,6 +72,8 @@ TEST_CASE("overwrites beyond the space goal are merged at once and fewer only af
     world.clock().advance(1s);
     world.run_pending();
     CHECK(store.stats().runs == 1);
+    world.clock().advance(1min);
+    world.run_pending();
     world.clock().advance(1h);
     CHECK(world.run_pending() == 0); // the worker has stopped ticking
 }
@@ -154,17 +157,28 @@ TEST_CASE("writers are throttled only while the space goal is exceeded") {
     CHECK(delay_of_a_put() == 0ms);
 }
 
-TEST_CASE("writers slow down in short sleeps before the memtables are full") {
-    MemoryWorld world;
-    auto store = SpaceFixture::Tree::open("store", {.memtable = {.bytes_max = 8_MiB}}, world.environment()).value();
-    const std::string value(64_KiB, 'v');
-    const auto start = world.clock().monotonic_time();
-    for (int number = 0; world.clock().monotonic_time() - start < 40ms; ++number) {
-        const auto before = world.clock().monotonic_time();
-        store.put(SpaceFixture::key(number), value).value();
-        const auto delay = world.clock().monotonic_time() - before;
-        REQUIRE(delay <= (store.stats().frozen_memtables < 2 ? 0ms : 20ms));
-        REQUIRE(store.stats().flushes == 0); // a stalled writer would have run the flush
+TEST_CASE("writers slow down in short sleeps while they are ahead of a flush") {
+    for (const std::size_t memtable_bytes : {2_MiB, 8_MiB}) {
+        MemoryWorld world;
+        const SpaceFixture::Tree::Options options{.memtable = {.bytes_max = memtable_bytes}};
+        auto store = SpaceFixture::Tree::open("store", options, world.environment()).value();
+        int number = 0;
+        const auto delay_of_a_put = [&] {
+            const auto before = world.clock().monotonic_time();
+            store.put(SpaceFixture::key(++number), std::string(64_KiB, 'v')).value();
+            return world.clock().monotonic_time() - before;
+        };
+        while (store.stats().frozen_memtables < 2) REQUIRE(delay_of_a_put() == 0ms);
+        std::vector<std::chrono::microseconds> delays;
+        world.on_call([&](const Call& call) { // the worker hangs in its first write
+            if (!is_table_write(call)) return;
+            while (delays.size() < memtable_bytes / 64_KiB * 7 / 8) delays.push_back(delay_of_a_put());
+        });
+        world.run_pending();
+        world.on_call({});
+        CHECK(delays.at(delays.size() / 3) == 0ms);
+        CHECK(delays.back() == 20ms);
+        CHECK(std::ranges::max(delays) == 20ms);
     }
 }
 
@@ -214,7 +228,7 @@ TEST_CASE("a failed merge for space neither throttles writers nor starves other 
     CHECK(store.stats().runs == 1);
 }
 
-TEST_CASE("a compaction that keeps failing is not retried by the idle timer") {
+TEST_CASE("a compaction that keeps failing is retried at growing intervals until it succeeds") {
     SpaceFixture fixture;
     fixture.flush_every(8);
     fixture.world.run_pending();
@@ -222,8 +236,20 @@ TEST_CASE("a compaction that keeps failing is not retried by the idle timer") {
     fixture.world.set_capacity(fixture.world.used_bytes());
     fixture.world.run_pending();
     REQUIRE(fixture.store.stats().last_error != "");
-    fixture.world.clock().advance(1h);
-    CHECK(fixture.world.run_pending() == 0);
+    const auto files_created_in = [&](int seconds) {
+        const std::uint64_t before = fixture.world.calls(CallKind::create);
+        for (; seconds > 0; --seconds) {
+            fixture.world.clock().advance(1s);
+            fixture.world.run_pending();
+        }
+        return fixture.world.calls(CallKind::create) - before;
+    };
+    CHECK(files_created_in(20) <= 5);
+    CHECK(files_created_in(600) <= 12);
+    fixture.world.set_capacity(detail::memory::unlimited);
+    files_created_in(70);
+    CHECK(fixture.store.stats().last_error == "");
+    CHECK(fixture.store.stats().runs <= 3);
 }
 
 TEST_CASE("compact() resumes a rewrite of a single run that failed partway") {

@@ -242,15 +242,11 @@ TEST_CASE("a level with one run moves down the file with the least overlap and p
     CHECK(layout.numbers(*plan) == std::vector<std::vector<std::uint64_t>>{{3}, {6}});
 }
 
-TEST_CASE("tombstones count toward size so a level full of them is compacted early") {
+TEST_CASE("tombstones alone do not start a merge with all the data that they overlap") {
     Layout layout;
     layout.add(0, 5, "a", "z", 100, 90);
-    CHECK(!layout.picker(lazy).pick()); // no older data below that they could remove
     layout.add(1, 4, "a", "z", 500);
-    const auto plan = layout.picker(lazy).pick();
-    REQUIRE(plan);
-    CHECK(plan->level == 1);
-    CHECK(plan->inputs.size() == 2);
+    CHECK(!layout.picker(lazy).pick());
 }
 
 TEST_CASE("a store that was written with another compaction policy is adapted") {

@@ -117,6 +117,7 @@ struct ScaledTree {
     }
     std::unique_ptr<table::Lsm<>::Tables<threads::One>::Job> next_job() {
         auto& tables = *fixture.tables;
+        while (tables.reclaimer().needs_survey()) tables.reclaimer().survey(tables.sampled({}, nullptr), {});
         if (tables.space_score(false) > 1) return tables.plan_for_space(*tables.current(), {});
         return tables.plan(*tables.current(), {}, false);
     }

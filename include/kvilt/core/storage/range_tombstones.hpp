@@ -14,6 +14,19 @@
 #include <utility>
 #include <vector>
 
+/// @cond
+namespace kvilt::inline KVILT_ABI::detail {
+
+// A key range, and the newest range tombstone that covers it. An empty `to` is unbounded.
+struct ErasedFragment {
+    Bytes from;
+    Bytes to;
+    Sequence sequence;
+};
+
+} // namespace kvilt::inline KVILT_ABI::detail
+/// @endcond
+
 namespace kvilt::inline KVILT_ABI::ext {
 
 /// Marks the key range [`from`, `to`) as deleted. It hides every record in the range that has a lower sequence number.
@@ -53,8 +66,10 @@ public:
     ///
     /// `first_reader` must be a lower bound on the sequence numbers of all current and future readers. Every reader
     /// sees the tombstones at or below that number, so each fragment needs to keep only the newest of them. This limits
-    /// the number of fragments when many ranges are nested.
-    KVILT_DECL RangeTombstones(const RangeTombstones& older, RangeTombstone newest, Sequence first_reader);
+    /// the number of fragments when many ranges are nested. A tombstone that no fragment needs any more is left out
+    /// if its sequence number is at least `first_removable`.
+    KVILT_DECL RangeTombstones(const RangeTombstones& older, RangeTombstone newest, Sequence first_reader,
+                               Sequence first_removable = sequence_max);
 
     /// Returns the tombstones in ascending order of sequence number.
     const std::vector<RangeTombstone>& elements() const noexcept { return elements_; }
@@ -70,6 +85,11 @@ public:
             detail::first_index(sequences.size(), [&](std::size_t n) { return sequences[n] > sequence; });
         return newer != sequences.size() && sequences[newer] <= at;
     }
+
+    /// @cond
+    // Returns, in key order, the fragments that overlap [first, last] and have a tombstone newer than `sequence`.
+    KVILT_DECL detail::LeanVector<detail::ErasedFragment> fragments(Bytes first, Bytes last, Sequence sequence) const;
+    /// @endcond
 
 private:
     // One fragment of the key space, which extends from `from` to the start of the next Piece. `sequences` lists the
@@ -107,6 +127,9 @@ namespace kvilt::inline KVILT_ABI::detail {
 /// Builds a set from `elements`, which must be sorted by ascending sequence number. Returns null if `elements` is
 /// empty.
 KVILT_DECL RangeTombstonesPtr set_of(std::vector<RangeTombstone> elements);
+
+/// Counts the tombstones that are older than `sequence`. They must be sorted by ascending sequence number.
+KVILT_DECL std::size_t count_before(const std::vector<RangeTombstone>& tombstones, Sequence sequence) noexcept;
 
 } // namespace kvilt::inline KVILT_ABI::detail
 

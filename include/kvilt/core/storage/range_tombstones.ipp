@@ -4,20 +4,55 @@
 #include <kvilt/core/storage/range_tombstones.hpp>
 #include <kvilt/detail/core/assert.hpp>
 
+#include <cstdlib>
+
 namespace kvilt::inline KVILT_ABI::ext {
 
 KVILT_DECL RangeTombstones::RangeTombstones(std::vector<RangeTombstone> elements) : elements_(std::move(elements)) {
+    // Dividing in key order only appends. std::qsort() compiles much faster than std::sort().
+    detail::LeanVector<const std::string*> bounds;
+    for (const RangeTombstone& one : elements_) {
+        bounds.push_back(&one.from);
+        if (!one.to.empty()) bounds.push_back(&one.to);
+    }
+    if (bounds.empty()) return;
+    std::qsort(bounds.data(), bounds.size(), sizeof(const std::string*), [](const void* a, const void* b) {
+        return (*static_cast<const std::string* const*>(a))->compare(**static_cast<const std::string* const*>(b));
+    });
+    for (const std::string* const bound : bounds) divide_at(*bound);
     for (std::size_t at = 0; at < elements_.size(); ++at) add(at);
 }
 
-KVILT_DECL RangeTombstones::RangeTombstones(const RangeTombstones& older, RangeTombstone newest, Sequence first_reader)
+KVILT_DECL RangeTombstones::RangeTombstones(const RangeTombstones& older, RangeTombstone newest, Sequence first_reader,
+                                            Sequence first_removable)
     : pieces_(older.pieces_) {
     KVILT_ASSERT(older.elements_.empty() || older.elements_.back().sequence < newest.sequence);
     elements_.reserve(older.elements_.size() + 1);
-    elements_ = older.elements_;
-    elements_.push_back(std::move(newest));
     simplify(first_reader);
+    detail::LeanVector<bool> needed(older.elements_.size());
+    for (const Piece& piece : pieces_)
+        for (const Sequence sequence : piece.sequences)
+            if (sequence >= first_removable) needed[detail::count_before(older.elements_, sequence)] = true;
+    for (std::size_t at = 0; at < needed.size(); ++at)
+        if (needed[at] || older.elements_[at].sequence < first_removable) elements_.push_back(older.elements_[at]);
+    elements_.push_back(std::move(newest));
     add(elements_.size() - 1);
+}
+
+KVILT_DECL detail::LeanVector<detail::ErasedFragment> RangeTombstones::fragments(Bytes first, Bytes last,
+                                                                                 Sequence sequence) const {
+    detail::LeanVector<detail::ErasedFragment> found;
+    std::size_t at = pieces_up_to(first);
+    for (at -= at != 0; at < pieces_.size() && pieces_[at].from <= last; ++at) {
+        const Piece& piece = pieces_[at];
+        if (piece.sequences.empty() || piece.sequences.back() <= sequence) continue;
+        const Bytes to = at + 1 == pieces_.size() ? Bytes("") : Bytes(pieces_[at + 1].from);
+        if (!found.empty() && found.back().sequence == piece.sequences.back() && found.back().to == piece.from)
+            found.back().to = to;
+        else
+            found.push_back({piece.from, to, piece.sequences.back()});
+    }
+    return found;
 }
 
 KVILT_DECL void RangeTombstones::add(std::size_t element) {
@@ -62,6 +97,10 @@ KVILT_DECL RangeTombstonesPtr set_of(std::vector<RangeTombstone> elements) {
     RangeTombstonesPtr set;
     if (!elements.empty()) set.reset(new RangeTombstones(std::move(elements)));
     return set;
+}
+
+KVILT_DECL std::size_t count_before(const std::vector<RangeTombstone>& tombstones, Sequence sequence) noexcept {
+    return first_index(tombstones.size(), [&](std::size_t n) { return tombstones[n].sequence >= sequence; });
 }
 
 } // namespace kvilt::inline KVILT_ABI::detail

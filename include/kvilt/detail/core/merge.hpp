@@ -95,6 +95,9 @@ public:
         replay();
     }
 
+    // Ends the merge until the next seek.
+    void stop() noexcept { valid_ = false; }
+
     bool valid() const noexcept { return valid_; }
     decltype(auto) record() const { return std::as_const(*winner_).record(); } // valid until the merge moves
     std::size_t source() const noexcept { return winner_index_; } // the index of the source that has the record

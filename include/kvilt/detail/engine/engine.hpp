@@ -255,6 +255,8 @@ public:
     Scan<P> cursor(Range range, ReadAt<ReadPoint> at, KeySpace keys) const {
         const auto entered = state_->exclusive_use.enter();
         if constexpr (counts_reads<P>) maintenance_.after_read(Pin(state_->epochs)); // accounts for earlier scans
+        if constexpr (counts_reads<P> && P::ordered)
+            if (state_->dead_keys.wants_attention()) maintenance_.wake();
         return Scan<P>(*state_, std::move(range), at.snapshot != nullptr ? std::optional(*at.snapshot) : std::nullopt,
                        keys);
     }

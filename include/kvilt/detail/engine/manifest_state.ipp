@@ -210,6 +210,7 @@ KVILT_DECL void ManifestState::encode(EditEncoder& to) const {
 }
 
 KVILT_DECL void ManifestState::remove_range_tombstone(Sequence tombstone_sequence) {
+    if (range_tombstones.empty() || range_tombstones.back().sequence < tombstone_sequence) return;
     erase_where(range_tombstones, [&](const auto& one) { return one.sequence == tombstone_sequence; });
 }
 

@@ -170,12 +170,14 @@ private:
             PrefetchQueue recovered(state_->active->index, [this](LogRecord& record) { index_recovered(&record); });
             KVILT_TRY(state_->log->replay(scan_, [&](const Frame& frame) KVILT_UNCHECKED -> Result<void> {
                 bool descriptor = frame.kind == FrameKind::part;
+                std::size_t& erases = state_->active->erases;
                 state_->active->has_parts = state_->active->has_parts || descriptor;
                 frame.for_each([&](LogRecord& record) {
                     if (std::exchange(descriptor, false)) return;
                     highest = std::max(highest, record.sequence());
                     if constexpr (P::erases_ranges)
                         if (record.kind() == RecordKind::range_tombstone) return recover_range_tombstone(record);
+                    erases += record.kind() == RecordKind::tombstone;
                     recovered.add(record);
                 });
                 state_->active->log_bytes += Frame::header_bytes + frame.records.size();

@@ -11,6 +11,7 @@
 #include <kvilt/detail/engine/policies.hpp>
 #include <kvilt/detail/engine/read/empty_ranges.hpp>
 #include <kvilt/detail/engine/read/hazard_pointers.hpp>
+#include <kvilt/detail/engine/read/skipped_keys.hpp>
 #include <kvilt/detail/engine/read/snapshots.hpp>
 #include <kvilt/detail/engine/space/space_manager.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
@@ -43,8 +44,11 @@ struct MemTableInstance {
     std::vector<SegmentNumber> segments{};
     ReclaimEpoch birth_epoch;
     std::size_t log_bytes = 0;
+    std::size_t erases = 0; // the number of point tombstones written
+    Sequence before = 0;    // all of its records are newer than this
     Sequence highest = 0;
-    bool has_parts = false; // contains parts of cross-shard batches
+    Sequence first_range_tombstone = sequence_max; // since the store was opened
+    bool has_parts = false;                        // contains parts of cross-shard batches
     bool has_range_tombstones = false;
 };
 
@@ -136,9 +140,9 @@ protected:
     ~ShardGroup() = default;
 };
 
-// An LSM store flushes a longer WAL than this when it is closed, or else when it has had to replay it a second time. A
-// shorter one is kept, so that a program that writes little on each run does not leave an SSTable each time.
-// docs/decisions/0053-reuse-the-last-wal-segment.md
+// An LSM store flushes a longer WAL than this when it rests or is closed, or else when it has had to replay it a
+// second time. A shorter one is kept, so that a program that writes little on each run does not leave an SSTable each
+// time. docs/decisions/0053-reuse-the-last-wal-segment.md
 inline constexpr std::size_t replay_bytes_max = 256_KiB;
 
 // Statistics of the open store. The writer and the maintainer update them, and any thread may read them.
@@ -215,6 +219,8 @@ struct State {
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable typename MonitorOf<P>::type monitor{};
     typename MonitoredSnapshotsOf<P, SnapshotsOf<P>>::type snapshots{};
     EmptyRanges<Threads, SnapshotsOf<P>> empty_ranges{snapshots};
+    [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<P::ordered, NewerRanges, Absent> newer_ranges{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<P::ordered && P::tables, DeadKeys, Absent> dead_keys{};
     Counters<Threads> counters{};
 
     std::unique_ptr<typename P::Log> log{};
@@ -232,7 +238,7 @@ struct State {
     [[KVILT_NO_UNIQUE_ADDRESS]] WriterMutex writer{};
     WriteGate<Threads> gate{};
 
-    Atomic<bool> work_pending{false};     // a memtable is frozen, or segments are waiting to be freed
+    Atomic<bool> work_pending{false};     // the next commit must run or wake maintenance
     Atomic<std::size_t> retired_bytes{0}; // size of cleaned segments not yet freed; written under `writer`
     Atomic<bool> freeing_lags{false};     // freeing has fallen behind, so writers must help
     Atomic<Sequence> published{0};        // readers see every record up to this sequence
@@ -427,7 +433,11 @@ struct State {
     };
 
     // Allocates a memtable. The caller must put it in the next SuperVersion, which then owns it.
-    MemTableInstance<P>* new_memtable() { return new MemTableInstance<P>(options.memtable, epochs, epochs.now()); }
+    MemTableInstance<P>* new_memtable() {
+        auto* const memtable = new MemTableInstance<P>(options.memtable, epochs, epochs.now());
+        memtable->before = published.load(std::memory_order_relaxed);
+        return memtable;
+    }
 
 private:
     Space make_space() noexcept KVILT_UNCHECKED {

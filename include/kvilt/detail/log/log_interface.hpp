@@ -84,6 +84,7 @@
 //   `LogRecord* next(LogCursor&) const` returns the records one at a time, followed by null. Neither verifies
 //   checksums. Both stop at a corrupt length field, so they never read past the end of the segment.
 // - `void limit_segment_bytes(std::size_t)` caps the size of future segments, except those created for a larger body.
+// - `void shrink_segments()` makes the segments of a log with files grow from their minimum size again.
 // - `void resume_segment(SegmentNumber) noexcept` makes an existing segment active again, or none if the number is 0.
 //   `void pool_segments(std::size_t segment_bytes, std::size_t spare_bytes_max)` names the usual segment size and
 //   limits the memory of all freed segments. Only MemoryLog has these two, for evicting memtables.

@@ -288,6 +288,7 @@ public:
         return segment == nullptr ? 0 : segment->capacity;
     }
     void limit_segment_bytes(std::size_t cap) noexcept { store_.limit(cap); }
+    void shrink_segments() noexcept { store_.continue_after(0); }
 
     template <class Visitor>
     void for_each(SegmentNumber number, Visitor&& visit) const {

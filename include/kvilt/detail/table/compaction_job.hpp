@@ -5,7 +5,8 @@
 #include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/erase.hpp>
 #include <kvilt/detail/core/merge.hpp>
-#include <kvilt/detail/table/erased_files.hpp>
+#include <kvilt/detail/table/compaction/erased_files.hpp>
+#include <kvilt/detail/table/compaction/reclaimer.hpp>
 #include <kvilt/detail/table/run_cursor.hpp>
 #include <kvilt/detail/table/run_writer.hpp>
 
@@ -34,6 +35,10 @@ namespace kvilt::inline KVILT_ABI::table::detail {
 //    are held back until installing them frees twice the growth that is projected for the whole job. The disk has then
 //    proved that it has room for the rest, and a job that fails before that point gives all of its space back.
 //
+// A purge rewrites a single file within its run. It looks each key up in the other runs, and drops a record that a
+// newer run hides from every reader, and a tombstone whose key is in no older run. Unlike a merge, it moves no records
+// between runs, so it needs disk space only for what is left of the file.
+//
 // docs/decisions/0071-give-lazy-leveling-a-space-amplification-goal.md
 template <class TableDirectory>
 class CompactionJob {
@@ -42,12 +47,20 @@ public:
 
     using Snapshots = typename TableDirectory::Retention::Snapshots;
 
+    // A purge also drops the records that `durable` hides, which must outlive the job.
     [[KVILT_NOINLINE]] CompactionJob(TableDirectory& directory, const Version<Reader>& version,
                                      const CompactionPlan& plan, std::uint64_t file_bytes_max,
-                                     const Snapshots& snapshots, const RangeTombstonesPtr& erased = nullptr)
+                                     const Snapshots& snapshots, const RangeTombstonesPtr& erased = nullptr,
+                                     const Unflushed* durable = nullptr)
         : directory_(&directory), level_(plan.level), run_(plan.run ? *plan.run : directory.allocate_number()),
           file_bytes_max_(file_bytes_max),
-          writer_(directory, level_, run_, file_bytes_max, snapshots, {version, level_, plan.inputs}, erased) {
+          purge_(plan.purge ? new Purge{version, version.run_of(plan.inputs[0]), snapshots, durable} : nullptr),
+          // A purge splits a file only if it was written for a larger disk, more memory or other options.
+          writer_(directory, level_, run_, purge_ ? 2 * file_bytes_max : file_bytes_max, snapshots,
+                  purge_ ? OlderRuns<Reader>(purge_->version, purge_->run)
+                         : OlderRuns<Reader>(version, level_, plan.inputs),
+                  erased) {
+        KVILT_ASSERT(!plan.purge || plan.inputs.size() == 1);
         KVILT_ASSERT(std::is_sorted(plan.inputs.begin(), plan.inputs.end())); // OlderRuns relies on this
         writer_.use_direct_io(writeback_);
         group_inputs(version, plan, snapshots, erased.get());
@@ -93,6 +106,7 @@ public:
     }
     std::uint64_t bytes_written() const noexcept { return bytes_taken_ + edit_.bytes_written(); }
     std::uint64_t run() const noexcept { return run_; } // the output run
+    bool is_purge() const noexcept { return purge_ != nullptr; }
     // The number of a file that only the final edit deletes, or 0 if the job rewrites nothing. Call it before step().
     std::uint64_t last_input() const noexcept {
         if (!subcompactions_.empty()) return subcompactions_.back().files.back();
@@ -101,6 +115,18 @@ public:
 
 private:
     using Merge = detail::Merge<RunCursor<Reader>>;
+
+    struct Purge {
+        Version<Reader> version; // a copy, because flushes replace the original while the job runs
+        std::size_t run;
+        std::vector<Sequence> snapshots;
+        const Unflushed* durable;
+
+        [[KVILT_NOINLINE]] Result<bool> drops(const Record& record) const {
+            if (durable != nullptr && durable->hides(record.key, record.sequence)) return true;
+            return version.contains_above(run, record.key, first_reader_of(record.sequence, snapshots));
+        }
+    };
 
     // A range of overlapping files within the sorted inputs. Most sets contain a single file.
     struct OverlapSet {
@@ -132,11 +158,12 @@ private:
                 key_last = std::max(key_last, inputs[end].last);
             const bool alone = end == begin + 1;
             const Reader& first = *inputs[begin].reader;
-            overlap_sets.push_back({.begin = begin,
-                                    .end = end,
-                                    .key_last = key_last,
-                                    .small = alone && first.file().bytes < file_bytes_max_ / 4,
-                                    .merge = !alone || (plan.rewrite && worth_rewriting(first, snapshots, erased))});
+            overlap_sets.push_back(
+                {.begin = begin,
+                 .end = end,
+                 .key_last = key_last,
+                 .small = alone && first.file().bytes < file_bytes_max_ / 4,
+                 .merge = !alone || plan.purge || (plan.rewrite && worth_rewriting(first, snapshots, erased))});
         }
         merge_small_files(overlap_sets);
         for (std::size_t at = 0; at < overlap_sets.size(); ++at) {
@@ -237,6 +264,13 @@ private:
                 return false;
             }
             spent += record_bytes + record.key.size() + record.cell.stamp.size() + record.cell.value.size();
+            if (purge_ != nullptr) [[unlikely]] {
+                KVILT_TRY_ASSIGN(is_hidden, purge_->drops(record));
+                if (is_hidden) {
+                    merge_.next();
+                    continue;
+                }
+            }
             KVILT_TRY(writer_.add(record));
             merge_.next();
         }
@@ -287,6 +321,7 @@ private:
     std::uint32_t level_;
     std::uint64_t run_;
     std::uint64_t file_bytes_max_;
+    std::unique_ptr<const Purge> purge_;
     sstable::EarlyWriteback writeback_{};
     RunWriter<TableDirectory> writer_;
     TableEdit edit_{};

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/range.hpp>
+#include <kvilt/detail/core/search.hpp>
 #include <kvilt/detail/env/no_wait.hpp>
 #include <kvilt/detail/table/cache/cached_metadata.hpp>
 #include <kvilt/detail/table/file_parts.hpp>
@@ -152,11 +153,17 @@ public:
         return bytes;
     }
 
-    // A seek key for the block that lies about `offset` bytes into the file. Empty if the index cannot be read.
-    Bytes key_near(std::uint64_t offset) const {
-        if (!load()) return ""; // not a null view, because a seek passes the key to memcpy()
-        const std::size_t blocks = parts_.index.blocks();
-        return parts_.index.separator(std::min(static_cast<std::size_t>(offset * blocks / file_.bytes), blocks - 1));
+    // Reads the block at `position`, which runs from 0 to 1 over the bytes of all blocks, and changes `position` to the
+    // same place within that block. Bypasses the block cache.
+    Result<BlockView> block_at(double& position, Pin& pin) const {
+        KVILT_TRY(load());
+        const IndexView& index = parts_.index;
+        const double offset = position * static_cast<double>(index.end(index.blocks() - 1));
+        const auto end_of = [&](std::size_t block) { return static_cast<double>(index.end(block)); };
+        const std::size_t block = first_index(index.blocks() - 1, [&](std::size_t n) { return end_of(n) > offset; });
+        const auto begin = static_cast<double>(index.handle(block).offset);
+        position = std::min((offset - begin) / (end_of(block) - begin), 1.0);
+        return blocks_.verify(parts_, block, pin);
     }
 
     const TableFile& file() const noexcept { return file_; }

@@ -20,6 +20,9 @@ public:
     template <class Tables>
     RunCursor(const Tables&, const Version<Reader>& version, std::size_t run) : files_(version.files_of(run)) {}
 
+    // Lets the cursor leave out files whose records are all newer than `at`.
+    void skip_files_after(Sequence at) noexcept { at_ = at; }
+
     void seek(Bytes key) {
         seek_index(key);
         seek_block(key);
@@ -27,7 +30,7 @@ public:
     }
     // The three steps of a seek: see TableReader::Cursor.
     void seek_index(Bytes key) {
-        if (open(index_of(find_file(files_, key, coding::head(key))))) cursor_->seek_index(key);
+        if (open(first_wanted(index_of(find_file(files_, key, coding::head(key))), true))) cursor_->seek_index(key);
     }
     void seek_block(Bytes key) {
         if (cursor_) cursor_->seek_block(key);
@@ -38,7 +41,7 @@ public:
         enter_next_file_at_end();
     }
     void seek_first() {
-        if (!open(0)) return;
+        if (!open(first_wanted(0, true))) return;
         cursor_->seek_first();
         enter_next_file_at_end();
     }
@@ -50,12 +53,12 @@ public:
     void seek_before(Bytes key) {
         const OpenFile<Reader>* end = std::partition_point(files_.data(), files_.data() + files_.size(),
                                                            [key](const auto& file) { return file.first < key; });
-        if (!open(index_of(end) - 1)) return;
+        if (!open(first_wanted(index_of(end) - 1, false))) return;
         cursor_->seek_before(key);
         enter_previous_file_at_start();
     }
     void seek_last() {
-        if (!open(files_.size() - 1)) return;
+        if (!open(first_wanted(files_.size() - 1, false))) return;
         cursor_->seek_last();
         enter_previous_file_at_start();
     }
@@ -76,6 +79,11 @@ public:
 private:
     std::size_t index_of(const OpenFile<Reader>* file) const noexcept {
         return static_cast<std::size_t>(file - files_.data());
+    }
+
+    std::size_t first_wanted(std::size_t index, bool forwards) const noexcept {
+        while (index < files_.size() && files_[index].sequence_lowest > at_) forwards ? ++index : --index;
+        return index;
     }
 
     // Switches to the file at `index`. If the index is out of range (-1 wraps around), invalidates the cursor and
@@ -102,20 +110,25 @@ private:
             open_previous_file();
     }
     [[KVILT_NOINLINE]] void open_next_file() {
-        while (!cursor_->valid() && cursor_->status() && file_index_ + 1 < files_.size()) {
-            cursor_->switch_to(*files_[++file_index_].reader);
+        while (!cursor_->valid() && cursor_->status()) {
+            const std::size_t index = first_wanted(file_index_ + 1, true);
+            if (index >= files_.size()) return;
+            cursor_->switch_to(*files_[file_index_ = index].reader);
             cursor_->seek_first();
         }
     }
     [[KVILT_NOINLINE]] void open_previous_file() {
-        while (!cursor_->valid() && cursor_->status() && file_index_ != 0) {
-            cursor_->switch_to(*files_[--file_index_].reader);
+        while (!cursor_->valid() && cursor_->status()) {
+            const std::size_t index = first_wanted(file_index_ - 1, false);
+            if (index >= files_.size()) return;
+            cursor_->switch_to(*files_[file_index_ = index].reader);
             cursor_->seek_last();
         }
     }
 
     std::span<const OpenFile<Reader>> files_{};
     sstable::CacheUse use_ = sstable::CacheUse::fill;
+    Sequence at_ = sequence_max;
     std::size_t file_index_ = 0;
     std::optional<typename Reader::Cursor> cursor_{};
 };

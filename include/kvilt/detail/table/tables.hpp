@@ -69,12 +69,11 @@
 // - `plan_for_space(const Version&, snapshots)` returns a job that merges all runs to drop overwritten records, or
 //   null if there is only one run. `double space_score(bool idle)` is the size of the overwritten records in the
 //   current version, divided by the size that the policy tolerates while the store is being written or is `idle`.
-//   Above a score of 1, the engine starts the job when its worker has nothing else to do. Above 4, it starts the job
-//   in any case, and throttles writers.
+//   Above a score of 1, the engine starts the job and throttles writers.
 // - `plan_partial_merge(const Version&, snapshots, std::uint64_t bytes_max)` returns a job that merges at most
 //   `bytes_max` of the other runs into the oldest, or null. The engine calls it after a compaction had no room.
-// - `std::unique_ptr<Job> plan_small_files(const Version&, snapshots)` returns a job that merges the small adjacent
-//   files left by short-lived processes. The engine calls it on open until it returns null.
+// - `plan_reclamation(snapshots, const ReclaimTerms&)` returns the job that gains the most for each byte that it
+//   rewrites, or null if none is worth its cost. The job's `is_purge()` is true if it rewrites only one file.
 //
 // The six planning functions take one more argument, which may be null: the `RangeTombstones` that are visible to
 // every current and future reader. Their jobs omit the records that these tombstones cover.
@@ -82,10 +81,8 @@
 // Other maintenance
 //
 // - `static constexpr bool rewrites_on_flush` is true if a flush also needs room for a copy of the largest file.
-// - `ErasedFiles find_erased(const Version&, const RangeTombstones&) const` returns the files that are entirely
-//   covered by a range tombstone, and the tombstones that cover nothing in the remaining files.
 // - `std::uint64_t covered_bytes(const Version&, const RangeTombstone&) const` estimates the bytes that a range
-//   tombstone covers.
+//   tombstone covers in the files that it alone makes worth rewriting.
 // - `Result<TableEdit> purge(std::uint64_t number, snapshots, const RangeTombstonesPtr&)` rewrites one file within its
 //   run, without the records that no reader can see. The engine calls it when the disk has no room for a merge,
 //   and to compact a range.
@@ -93,10 +90,11 @@
 //   false if `purge()` would drop no record of that file within the range.
 // - `Result<std::uint64_t> approximate_size(const Version&, const Range&) const` estimates the bytes that a non-empty
 //   range takes. Any thread may call it.
-// - `double garbage_share(std::uint64_t number, snapshots, const RangeTombstonesPtr&) const` estimates the share of a
-//   file, from 0 to 1, that `purge()` would drop. Both take one more argument, which may be empty: a
-//   `std::function<bool(const Record&)>` that is true for the records that a memtable hides from every reader.
-// - `bool garbage_exceeds(std::uint64_t bytes)` estimates whether overwritten records take more than `bytes`.
+// - `double garbage_share(std::uint64_t number, snapshots, const RangeTombstonesPtr&)` estimates the share of a file,
+//   from 0 to 1, that `purge()` would drop. Both take one more argument, which may be null for `purge()`: the
+//   `Unflushed` writes that are durable.
+// - `Reclaimer::Garbage garbage()` returns the estimates of the last survey. Only table::Lsm is surveyed, through its
+//   `reclaimer()` and `sampled()`.
 // - `void limit_file_bytes(std::uint64_t bytes)` caps the size of the files that later jobs write.
 // - `std::uint64_t largest_file_bytes(const Version&) const` returns the most disk space that `purge()` needs.
 // - `std::uint64_t merge_after_reads() const` returns the number of lookups between calls to `plan_for_reads()`, or 0
@@ -135,52 +133,17 @@
 #include <kvilt/detail/table/flush_job.hpp>
 #include <kvilt/detail/table/reader_cursor.hpp>
 #include <kvilt/detail/table/run_cursor.hpp>
+#include <kvilt/detail/table/sampled_tree.hpp>
 #include <kvilt/detail/table/version.hpp>
 #include <kvilt/table/options.hpp>
 
 #include <algorithm>
-#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 namespace kvilt::inline KVILT_ABI::table::detail {
-
-// Estimates how much space overwritten records take.
-//
-// File sizes cannot distinguish overwrites from new keys, and compacting new keys frees nothing. This function
-// therefore samples keys at even byte intervals from every run but the oldest, and looks each key up in the older runs.
-// It assumes that a record is as large as the version it replaces. An unreadable sample counts as a new key, and the
-// error is left for the read or compaction that needs the block. Requires at least one run.
-// docs/decisions/0071-give-lazy-leveling-a-space-amplification-goal.md
-template <class Reader>
-std::uint64_t estimate_garbage_bytes(const Version<Reader>& version) {
-    constexpr std::uint64_t samples = 128; // a standard error of at most 4.5 % of the sampled runs
-    std::uint64_t upper_bytes = 0;
-    for (std::size_t at = 0; at < version.bounds(version.runs() - 1).begin; ++at)
-        upper_bytes += version.files()[at].bytes;
-    const std::uint64_t stride = std::max<std::uint64_t>(upper_bytes / samples, 1_KiB);
-    std::uint64_t garbage_bytes = 0;
-    std::uint64_t offset = stride / 2;
-    for (std::size_t run = 0; run + 1 < version.runs(); ++run)
-        for (const OpenFile<Reader>& file : version.files_of(run)) {
-            const Reader& reader = *file.reader;
-            for (; offset < reader.file().bytes; offset += stride) {
-                typename Reader::Cursor cursor(reader, sstable::CacheUse::bypass);
-                cursor.seek(reader.key_near(offset));
-                if (!cursor.valid()) continue;
-                const auto exists_below = [&](std::size_t above) {
-                    typename Reader::Found older;
-                    return version.find_below(above, cursor.record().key, older).value_or(false);
-                };
-                // The oldest run usually has the key, and each other run may cost a device read.
-                if (exists_below(version.runs() - 2) || exists_below(run)) garbage_bytes += stride;
-            }
-            offset -= reader.file().bytes;
-        }
-    return garbage_bytes;
-}
 
 // The SSTables are grouped into sorted runs, and the runs into levels. A
 // Version is an immutable list of those runs. A flush, compaction or bulk load writes new files and describes the
@@ -210,8 +173,6 @@ public:
     static constexpr bool stable_values = Reader::stable_values;
     static constexpr bool rewrites_on_flush = false;
     using Job = CompactionJob<Directory>;
-    // Tells whether a durable record outside the SSTables hides this one from every reader. May be empty.
-    using Superseded = std::function<bool(const Record&)>;
 
     [[KVILT_NOINLINE]] static Result<std::unique_ptr<Tables>> open(const TableContext& context, const Options& options,
                                                                    std::vector<TableFile> live) {
@@ -254,17 +215,19 @@ public:
         Files removed_files;
         Files unchecked;
         std::vector<std::uint64_t> newly_listed; // files that the edit adds to the manifest for the first time
-        std::uint64_t flushed_bytes = 0;         // the size of the newly listed files in level 0
+        std::uint64_t flushed_bytes = 0; // the newly listed files in level 0, and what their tombstones may hide
     };
     [[KVILT_NOINLINE]] Prepared prepare(const TableEdit& edit) {
         Prepared prepared{.version = nullptr, .removed_files = {}, .unchecked = unchecked_, .newly_listed = {}};
         Files files = current_->open_files();
+        const TableStats before = TableStats::of(current_->files(), 0);
+        const std::uint64_t entry_bytes = before.bytes / (before.entries + 1);
         for (const std::uint64_t number : edit.removed) move_file(number, files, prepared.removed_files);
         KVILT_ASSERT(prepared.removed_files.size() == edit.removed.size()); // no other edit has taken a job's inputs
         for (const TableFile& file : edit.added) {
             if (move_file(file.number, directory_.pending, files)) {
                 prepared.newly_listed.push_back(file.number);
-                if (file.level == 0) prepared.flushed_bytes += file.bytes;
+                if (file.level == 0) prepared.flushed_bytes += file.bytes + file.tombstones * entry_bytes;
                 if (checks_ahead) prepared.unchecked.push_back(files.back());
             } else { // the file only moves to another level or run
                 move_file(file.number, prepared.removed_files, files);
@@ -280,16 +243,12 @@ public:
         return prepared;
     }
     [[KVILT_NOINLINE]] const Version* install(Prepared prepared) noexcept {
-        for (const auto& file : prepared.removed_files) {
-            file.reader->mark_obsolete();
-            if (file.run != current_->bounds(current_->runs() - 1).run) unsampled_bytes_ += file.reader->file().bytes;
-        }
+        for (const auto& file : prepared.removed_files) file.reader->mark_obsolete();
         for (const std::uint64_t number : prepared.newly_listed) directory_.name(number);
         current_ = prepared.version.release();
         unchecked_.swap(prepared.unchecked);
         next_unchecked_block_ = 0;
-        garbage_bytes_max_ += prepared.flushed_bytes;
-        unsampled_bytes_ += prepared.flushed_bytes;
+        reclaimer_.note_version(prepared.flushed_bytes);
         KVILT_ASSERT(check_runs());
         return current_;
     }
@@ -326,68 +285,47 @@ public:
     }
 
     // Picks the next compaction, or returns null if none is needed. Unless `everything` requests a full compaction, the
-    // priorities are the run and level limits, expired records, and finally range tombstones.
+    // reasons are too many runs or bytes in a level, and too many small files in a run.
     [[KVILT_NOINLINE]] std::unique_ptr<Job> plan(const Version& version, const Snapshots& snapshots, bool everything,
                                                  const RangeTombstonesPtr& erased = nullptr) {
         const CompactionPicker picker = version.picker(limits_);
         if (everything && fully_compacted(version, snapshots, erased)) return nullptr;
         auto plan = everything ? picker.pick_everything() : picker.pick();
-        if constexpr (Retention::expires) {
-            if (!plan) plan = picker.pick_expired(snapshots.expired_until);
-        }
-        if (!plan && erased != nullptr) plan = pick_erased(version, *erased);
-        if (!plan) return nullptr;
-        auto job = std::make_unique<Job>(directory_, version, *plan, file_bytes_max_, snapshots, erased);
-        last_full_compaction_ =
-            everything ? FullCompaction{job->run(), job->last_input(), snapshots} : FullCompaction{};
+        if (!plan) plan = picker.pick_small_files(file_bytes_max_ / 4);
+        auto job = job_for(version, plan, snapshots, erased);
+        if (job && everything) last_full_compaction_ = {job->run(), job->last_input(), snapshots};
         return job;
     }
 
-    [[KVILT_NOINLINE]] std::unique_ptr<Job> plan_small_files(const Version& version, const Snapshots& snapshots,
-                                                             const RangeTombstonesPtr& erased = nullptr) {
-        const auto plan = version.picker(limits_).pick_small_files(file_bytes_max_ / 4);
-        if (!plan) return nullptr;
-        last_full_compaction_ = {};
-        return std::make_unique<Job>(directory_, version, *plan, file_bytes_max_, snapshots, erased);
+    [[KVILT_COLD]] std::unique_ptr<Job> plan_small_files(const Snapshots& snapshots, const RangeTombstonesPtr& erased) {
+        return job_for(*current_, current_->picker(limits_).pick_small_files(file_bytes_max_ / 4), snapshots, erased);
     }
 
-    // Scores the current Version; see CompactionPicker::space_score(). Sampling costs many device reads if the runs
-    // are not in memory, so it is repeated only if the goal may be exceeded and the last estimate may be far off.
+    Reclaimer& reclaimer() noexcept { return reclaimer_; }
+    SampledTree<Reader, Retention> sampled(const Snapshots& snapshots, const RangeTombstonesPtr& erased) const {
+        return {*current_, snapshots, erased};
+    }
+    Reclaimer::Garbage garbage() { return reclaimer_.garbage(current_->files()); }
+
+    [[KVILT_NOINLINE]] std::unique_ptr<Job> plan_reclamation(const Snapshots& snapshots, const ReclaimTerms& terms,
+                                                             const RangeTombstonesPtr& erased = nullptr) {
+        return job_for(*current_, reclaimer_.pick(sampled(snapshots, erased), limits_, terms), snapshots, erased);
+    }
+
+    // Scores the current Version as of the last survey; see CompactionPicker::space_score().
     [[KVILT_NOINLINE]] double space_score(bool idle) {
-        const CompactionPicker picker = current_->picker(limits_);
-        if (unsampled_bytes_ > garbage_bytes_max_ / 4 && picker.space_score(garbage_bytes_max_, idle) > 1) {
-            garbage_bytes_max_ = estimate_garbage_bytes(*current_);
-            unsampled_bytes_ = 0;
-        }
-        return picker.space_score(garbage_bytes_max_, idle);
+        const std::uint64_t bytes = garbage().overwritten_bytes;
+        return bytes == 0 ? 0 : current_->picker(limits_).space_score(bytes, idle);
     }
     [[KVILT_NOINLINE]] std::unique_ptr<Job> plan_for_space(const Version& version, const Snapshots& snapshots,
                                                            const RangeTombstonesPtr& erased = nullptr) {
         if (version.runs() < 2) return nullptr;
-        last_full_compaction_ = {};
-        return std::make_unique<Job>(directory_, version, version.picker(limits_).pick_into_oldest_run(),
-                                     file_bytes_max_, snapshots, erased);
+        return job_for(version, version.picker(limits_).pick_into_oldest_run(), snapshots, erased);
     }
 
-    // Whether overwritten records take more than `bytes`. Samples as rarely as space_score() does.
-    [[KVILT_NOINLINE]] bool garbage_exceeds(std::uint64_t bytes) {
-        if (current_->runs() < 2 || garbage_bytes_max_ <= bytes) return false;
-        std::uint64_t upper_bytes = 0;
-        for (std::size_t at = 0; at < current_->bounds(current_->runs() - 1).begin; ++at)
-            upper_bytes += current_->files()[at].bytes;
-        if (upper_bytes <= bytes) return false;
-        if (unsampled_bytes_ > garbage_bytes_max_ / 4) {
-            garbage_bytes_max_ = estimate_garbage_bytes(*current_);
-            unsampled_bytes_ = 0;
-        }
-        return garbage_bytes_max_ > bytes;
-    }
     [[KVILT_COLD]] std::unique_ptr<Job> plan_partial_merge(const Version& version, const Snapshots& snapshots,
                                                            std::uint64_t bytes_max, const RangeTombstonesPtr& erased) {
-        const auto plan = version.picker(limits_).pick_partial_merge(bytes_max);
-        if (!plan) return nullptr;
-        last_full_compaction_ = {};
-        return std::make_unique<Job>(directory_, version, *plan, file_bytes_max_, snapshots, erased);
+        return job_for(version, version.picker(limits_).pick_partial_merge(bytes_max), snapshots, erased);
     }
     void limit_file_bytes(std::uint64_t bytes) noexcept {
         file_bytes_max_ = std::min<std::uint64_t>(bytes, options_.file_bytes_max);
@@ -398,42 +336,37 @@ public:
                                                            std::uint64_t reads,
                                                            const RangeTombstonesPtr& erased = nullptr) {
         if (version.runs() < 2) return nullptr;
-        const auto plan = version.picker(limits_).pick_for_reads(reads);
-        if (!plan) return nullptr;
-        last_full_compaction_ = {};
-        return std::make_unique<Job>(directory_, version, *plan, file_bytes_max_, snapshots, erased);
+        return job_for(version, version.picker(limits_).pick_for_reads(reads), snapshots, erased);
     }
 
-    // Rewrites one file of the current Version without its obsolete records, including those that a newer run shadows.
-    // Unlike a merge, this moves no records between runs, so it needs disk space only for what is left of the file.
-    // Returns an empty edit if the file is gone or has nothing to drop. A failed call leaves no files behind.
+    // Runs a whole purge; see CompactionJob. Returns an empty edit if the file is gone or has nothing to drop. A failed
+    // call leaves no files behind.
     [[KVILT_NOINLINE, KVILT_COLD]] Result<TableEdit> purge(std::uint64_t number, const Snapshots& snapshots,
                                                            const RangeTombstonesPtr& erased,
-                                                           const Superseded& superseded = {}) {
+                                                           const Unflushed* durable = nullptr) {
+        const std::size_t at = index_of(number);
+        if (at == current_->files().size()) return TableEdit();
+        const TableFile& file = current_->files()[at];
+        if (erased == nullptr || !any_may_cover(*erased, file)) { // otherwise it may keep a range tombstone alive
+            KVILT_TRY_ASSIGN(is_needed, has_garbage_in(at, {}, snapshots, erased, durable));
+            if (!is_needed) return TableEdit();
+        }
         last_full_compaction_ = {};
-        for (std::size_t run = 0; run < current_->runs(); ++run)
-            for (const OpenFile<Reader>& file : current_->files_of(run))
-                if (file.reader->file().number == number) return purge_file(run, file, snapshots, erased, superseded);
-        return TableEdit();
+        Job job(directory_, *current_, CompactionPlan::purge_of(at, file), file_bytes_max_, snapshots, erased, durable);
+        KVILT_TRY(job.step(~std::size_t{0}));
+        return job.edit();
     }
     // Whether purge() may be able to drop a record of this file that lies in `range`. Reads only that range.
-    [[KVILT_NOINLINE, KVILT_COLD]] Result<bool> has_garbage(std::uint64_t number, const Range& range,
-                                                            const Snapshots& snapshots,
-                                                            const RangeTombstonesPtr& erased) const {
-        for (std::size_t run = 0; run < current_->runs(); ++run)
-            for (const OpenFile<Reader>& file : current_->files_of(run))
-                if (file.reader->file().number == number) return has_garbage_in(run, file, range, snapshots, erased);
-        return false;
+    [[KVILT_COLD]] Result<bool> has_garbage(std::uint64_t number, const Range& range, const Snapshots& snapshots,
+                                            const RangeTombstonesPtr& erased) const {
+        const std::size_t at = index_of(number);
+        if (at == current_->files().size()) return false;
+        return has_garbage_in(at, range, snapshots, erased, nullptr);
     }
-    // Estimates the share of this file, from 0 to 1, that purge() would drop.
-    [[KVILT_NOINLINE, KVILT_COLD]] double garbage_share(std::uint64_t number, const Snapshots& snapshots,
-                                                        const RangeTombstonesPtr& erased,
-                                                        const Superseded& superseded) const {
-        for (std::size_t run = 0; run < current_->runs(); ++run)
-            for (const OpenFile<Reader>& file : current_->files_of(run))
-                if (file.reader->file().number == number)
-                    return sample_garbage(run, file, snapshots, erased, superseded);
-        return 0;
+    [[KVILT_COLD]] double garbage_share(std::uint64_t number, const Snapshots& snapshots,
+                                        const RangeTombstonesPtr& erased, const Unflushed* durable) {
+        const std::size_t at = index_of(number);
+        return at == current_->files().size() ? 0 : reclaimer_.garbage_share(sampled(snapshots, erased), at, *durable);
     }
     std::uint64_t largest_file_bytes(const Version& version) const noexcept {
         std::uint64_t bytes = 0;
@@ -447,13 +380,15 @@ public:
 
     std::uint64_t debt_bytes(const Version& version) const noexcept { return version.debt_bytes(); }
 
-    [[KVILT_NOINLINE]] ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) const {
-        return detail::find_erased(version, erased);
-    }
     std::uint64_t covered_bytes(const Version& version, const RangeTombstone& tombstone) const {
         std::uint64_t bytes = 0;
-        for (const auto& file : version.open_files())
-            bytes += detail::covered_bytes(tombstone, file.reader->file(), *file.reader);
+        for (const auto& open : version.open_files()) {
+            const TableFile& file = open.reader->file();
+            if (!may_cover(tombstone, file)) continue;
+            const bool is_whole = tombstone.covers(file.key_first, file.key_last);
+            const std::uint64_t part = is_whole ? file.bytes : open.reader->bytes_between(tombstone.from, tombstone.to);
+            if (part >= file.bytes / 4) bytes += part;
+        }
         return bytes;
     }
 
@@ -588,9 +523,26 @@ private:
         return {};
     }
 
-    Result<bool> has_garbage_in(std::size_t run, const OpenFile<Reader>& file, const Range& range,
-                                const Snapshots& snapshots, const RangeTombstonesPtr& erased) const {
-        const Sequence oldest = snapshots.empty() ? sequence_max : snapshots.front();
+    [[KVILT_NOINLINE]] std::unique_ptr<Job> job_for(const Version& version, const std::optional<CompactionPlan>& plan,
+                                                    const Snapshots& snapshots, const RangeTombstonesPtr& erased) {
+        if (!plan) return nullptr;
+        last_full_compaction_ = {};
+        return std::make_unique<Job>(directory_, version, *plan, file_bytes_max_, snapshots, erased);
+    }
+
+    // Returns the number of files if the current Version does not have this one.
+    std::size_t index_of(std::uint64_t number) const noexcept {
+        std::size_t at = 0;
+        while (at < current_->files().size() && current_->files()[at].number != number) ++at;
+        return at;
+    }
+
+    [[KVILT_NOINLINE, KVILT_COLD]] Result<bool> has_garbage_in(std::size_t at, const Range& range,
+                                                               const Snapshots& snapshots,
+                                                               const RangeTombstonesPtr& erased,
+                                                               const Unflushed* durable) const {
+        const OpenFile<Reader>& file = current_->open_files()[at];
+        const std::size_t run = current_->run_of(at);
         std::string previous;
         bool has_previous = false;
         Cursor cursor({&file, 1}, sstable::CacheUse::bypass);
@@ -600,81 +552,14 @@ private:
             if (erased != nullptr && erased->hides(record.key, record.sequence, sequence_max)) return true;
             if constexpr (Retention::expires)
                 if (DeadlineStamp::read(record.cell) <= snapshots.expired_until) return true;
-            KVILT_TRY_ASSIGN(shadowed, current_->contains_above(run, record.key, oldest));
-            if (shadowed) return true;
+            const Sequence reader = first_reader_of(record.sequence, {snapshots.data(), snapshots.size()});
+            KVILT_TRY_ASSIGN(shadowed, current_->contains_above(run, record.key, reader));
+            if (shadowed || (durable != nullptr && durable->hides(record.key, record.sequence))) return true;
             previous = record.key;
             has_previous = true;
         }
         KVILT_TRY(cursor.status());
         return false;
-    }
-
-    // Samples short stretches instead of single records, which could all miss a regular pattern of erased keys. An
-    // unreadable record counts as live.
-    double sample_garbage(std::size_t run, const OpenFile<Reader>& file, const Snapshots& snapshots,
-                          const RangeTombstonesPtr& erased, const Superseded& superseded) const {
-        constexpr std::uint64_t stretches = 16;
-        constexpr int stretch_records = 8;
-        const Sequence oldest = snapshots.empty() ? sequence_max : snapshots.front();
-        double all_bytes = 1;
-        double garbage_bytes = 0;
-        Cursor cursor({&file, 1}, sstable::CacheUse::bypass);
-        for (std::uint64_t at = 0; at < stretches; ++at) {
-            cursor.seek(at == 0 ? Bytes("") : file.reader->key_near(file.reader->file().bytes * at / stretches));
-            std::optional<std::string> settled; // the last key with a version that every reader sees
-            for (int n = 0; n < stretch_records && cursor.valid(); ++n, cursor.next()) {
-                const Record& record = cursor.record();
-                bool is_dead = record.cell.kind == RecordKind::tombstone;
-                if constexpr (Retention::expires)
-                    is_dead |= DeadlineStamp::read(record.cell) <= snapshots.expired_until;
-                Found older;
-                const bool is_garbage = settled == record.key ||
-                                        (erased && erased->hides(record.key, record.sequence, sequence_max)) ||
-                                        current_->contains_above(run, record.key, oldest).value_or(false) ||
-                                        (superseded && superseded(record)) ||
-                                        (is_dead && record.sequence <= oldest &&
-                                         !current_->find_below(run, record.key, older).value_or(true));
-                if (record.sequence <= oldest) settled = record.key;
-                const auto bytes = static_cast<double>(LogRecord::bytes_for(record));
-                all_bytes += bytes;
-                if (is_garbage) garbage_bytes += bytes;
-            }
-        }
-        return garbage_bytes / all_bytes;
-    }
-
-    // A purge splits a file only if it was written for a larger disk, more memory or other options.
-    std::uint64_t purged_file_bytes_max() const noexcept { return 2 * file_bytes_max_; }
-
-    // A key is dropped only if every reader finds it in a newer run or a memtable, and a tombstone only if no older run
-    // has its key.
-    Result<TableEdit> purge_file(std::size_t run, const OpenFile<Reader>& file, const Snapshots& snapshots,
-                                 const RangeTombstonesPtr& erased, const Superseded& superseded) {
-        const Sequence oldest = snapshots.empty() ? sequence_max : snapshots.front();
-        const TableFile& input = file.reader->file();
-        bool has_garbage =
-            input.tombstones != 0 || !file.reader->single_version() || (erased && any_may_cover(*erased, input));
-        if constexpr (Retention::expires) has_garbage |= input.deadlines.any_expired(snapshots.expired_until);
-        RunWriter<Directory> writer(directory_, file.level, file.run, purged_file_bytes_max(), snapshots,
-                                    {*current_, run}, erased);
-        Cursor cursor({&file, 1}, sstable::CacheUse::bypass);
-        for (cursor.seek_first(); cursor.valid();) {
-            KVILT_TRY_ASSIGN(is_above, current_->contains_above(run, cursor.record().key, oldest));
-            const bool shadowed = is_above || (superseded && superseded(cursor.record()));
-            if (shadowed && !std::exchange(has_garbage, true)) {
-                cursor.seek_first(); // the file is worth rewriting after all, so start over
-                continue;
-            }
-            if (has_garbage && !shadowed) KVILT_TRY(writer.add(cursor.record()));
-            cursor.next();
-        }
-        KVILT_TRY(cursor.status());
-        if (!has_garbage) return TableEdit();
-        KVILT_TRY(writer.finish_file());
-        KVILT_TRY(directory_.sync());
-        TableEdit edit{.added = {}, .removed = {input.number}};
-        writer.release_to(edit);
-        return edit;
     }
 
     bool fully_compacted(const Version& version, const Snapshots& snapshots, const RangeTombstonesPtr& erased) const {
@@ -707,10 +592,7 @@ private:
     Files unchecked_;                      // newly written files whose blocks are not all verified yet
     std::size_t next_unchecked_block_ = 0; // the next block to verify in unchecked_.back()
     FullCompaction last_full_compaction_{};
-    // The last estimate of overwritten bytes, plus the bytes flushed since. Unbounded until the first estimate.
-    std::uint64_t garbage_bytes_max_ = std::uint64_t{1} << 62;
-    // The bytes that have entered or left the runs above the oldest since the last estimate.
-    std::uint64_t unsampled_bytes_ = garbage_bytes_max_;
+    Reclaimer reclaimer_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::table::detail

@@ -111,6 +111,12 @@ public:
 
     std::size_t runs() const noexcept { return runs_.size(); }
     const RunBounds& bounds(std::size_t run) const noexcept { return runs_[run]; }
+    std::span<const RunBounds> all_bounds() const noexcept { return runs_; }
+    std::size_t run_of(std::size_t file) const noexcept {
+        std::size_t run = 0;
+        while (runs_[run].end <= file) ++run;
+        return run;
+    }
     std::span<const OpenFile<Reader>> files_of(std::size_t run) const noexcept {
         return {open_files_.data() + runs_[run].begin, runs_[run].end - runs_[run].begin};
     }

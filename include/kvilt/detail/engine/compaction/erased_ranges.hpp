@@ -47,8 +47,9 @@ public:
 
     // The tombstones up to `sequence` that are not in the manifest yet. A flush adds them.
     std::vector<RangeTombstone> committed_until(Sequence sequence) const KVILT_REQUIRES(maintainer_lock) {
-        // some() calls the lambda before it returns, so the lock is held.
-        return some(of_view(), [&](Sequence one) KVILT_UNCHECKED { return one <= sequence && !is_in_manifest(one); });
+        const auto& known = state_.manifest().state().range_tombstones;
+        const Sequence listed = known.empty() ? 0 : known.back().sequence;
+        return some(of_view(), [&](Sequence one) { return one > listed && one <= sequence; });
     }
 
     // The tombstones up to `sequence` whose covered records are invisible to all current and future readers.
@@ -63,7 +64,12 @@ public:
     // manifest, because a power failure could still lose a tombstone that is only in the WAL.
     RangeTombstonesPtr droppable() const KVILT_REQUIRES(maintainer_lock) {
         const auto& known = state_.manifest().state().range_tombstones;
-        return known.empty() ? nullptr : droppable_until(known.back().sequence);
+        const std::size_t count = count_before(known, std::min(state_.snapshots.oldest(), sequence_max) + 1);
+        if (count == 0) return droppable_ = nullptr;
+        // Tombstones join the manifest only at its end, so their number and the newest of them identify the set.
+        if (!droppable_ || droppable_->elements().size() != count || droppable_->newest() != known[count - 1].sequence)
+            droppable_ = set_of({known.begin(), known.begin() + static_cast<std::ptrdiff_t>(count)});
+        return droppable_;
     }
 
     // Whether flushing the active memtable would free at least as many SSTable bytes, through its range tombstones, as
@@ -89,7 +95,7 @@ public:
     // Resets the estimate after an SSTable is added, since the tombstones may cover records in it.
     void examine_again() noexcept KVILT_REQUIRES(maintainer_lock) { examined_ = waiting_bytes_ = 0; }
 
-    // Removes the tombstones with these sequence numbers from the set. If memory runs out, a later pass removes them.
+    // Removes the tombstones with these ascending sequence numbers. If memory runs out, they stay, which is harmless.
     static void remove(RangeTombstonesPtr& from, const std::vector<Sequence>& sequences) noexcept {
         KVILT_TRY_BLOCK {
             from = set_of(some(from, [&](Sequence one) { return !contains(sequences, one); }));
@@ -114,25 +120,19 @@ private:
     }
 
     static bool contains(const std::vector<Sequence>& sequences, Sequence wanted) noexcept {
-        for (const Sequence one : sequences)
-            if (one == wanted) return true;
-        return false;
-    }
-    bool is_in_manifest(Sequence sequence) const KVILT_REQUIRES(maintainer_lock) {
-        for (const RangeTombstone& one : state_.manifest().state().range_tombstones)
-            if (one.sequence == sequence) return true;
-        return false;
+        return std::binary_search(sequences.begin(), sequences.end(), wanted);
     }
 
     // Estimates the bytes covered by range tombstones added since the last call.
     void examine(const RangeTombstones& all) KVILT_REQUIRES(maintainer_lock) {
         for (const RangeTombstone& one : all.elements())
-            if (one.sequence > examined_)
+            if (one.sequence > std::max(examined_, state_.manifest().state().sequence))
                 waiting_bytes_ += state_.tables->covered_bytes(*state_.tables->current(), one);
         examined_ = all.newest();
     }
 
     State<P>& state_;
+    mutable RangeTombstonesPtr droppable_ KVILT_GUARDED_BY(maintainer_lock){}; // the last result of droppable()
     Sequence examined_ KVILT_GUARDED_BY(maintainer_lock) = 0;
     // Bytes covered by unflushed tombstones with sequence numbers up to examined_.
     std::uint64_t waiting_bytes_ KVILT_GUARDED_BY(maintainer_lock) = 0;

@@ -4,10 +4,14 @@
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/engine/compaction/erased_ranges.hpp>
 #include <kvilt/detail/engine/compaction/flush_source.hpp>
+#include <kvilt/detail/engine/compaction/unflushed_writes.hpp>
+#include <kvilt/detail/engine/compaction/write_activity.hpp>
+#include <kvilt/detail/engine/read/commits_since.hpp>
 #include <kvilt/detail/engine/write/writer.hpp>
+#include <kvilt/detail/table/compaction/erased_files.hpp>
+#include <kvilt/detail/table/compaction/gain.hpp>
 
 #include <algorithm>
-#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -28,6 +32,9 @@ public:
 
     bool flush_due() const { return frozen_count() != 0; }
 
+    // The share of the oldest frozen memtable that has been flushed, from 0 to 1. Any thread may call this.
+    double flush_progress() const noexcept { return static_cast<double>(flushed_permille_.load()) / 1000; }
+
     // Flushes the oldest frozen memtable, if any, to a new sorted run.
     Result<void> flush_oldest() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         bool done = !flush_due();
@@ -45,6 +52,7 @@ public:
         if (!flush_) {
             flushing_ = oldest_frozen();
             KVILT_ASSERT(flushing_ != nullptr);
+            flushed_bytes_ = 0;
             measure_space();
             // The flush makes this shard's part of a cross-shard batch durable, so the other parts must be durable
             // first.
@@ -60,6 +68,8 @@ public:
         if (!done.ok()) return state_.health.note_if_damage(std::move(done).error());
         if (!*done) {
             flush_ = std::move(flush);
+            flushed_bytes_ += bytes;
+            flushed_permille_.store(std::min<std::size_t>(flushed_bytes_ / (flushing_->log_bytes / 1000 + 1), 1000));
             return false;
         }
         KVILT_TRY(commit_edit({.sequence = flushing_->highest,
@@ -69,6 +79,8 @@ public:
                               flushing_));
         timer.finish([&] { return flush->edit().bytes_written(); });
         flushing_ = nullptr;
+        flushed_permille_.store(0);
+        wasted_bytes_ = 0;
         if (state_.counters.flushes.load() % 4 == 0) merges_without_room_ = std::min(merges_without_room_, 1U);
         erased_ranges_.examine_again();
         restart_read_count();
@@ -97,8 +109,7 @@ public:
             // level must therefore not be planned during a flush, whose records are newer.
             if (flush_) KVILT_TRY(flush_oldest());
             KVILT_TRY(drop_erased_files());
-            job_ = state_.tables->plan(current(), state_.snapshots.list(), everything, erased_ranges_.droppable());
-            if (job_ && merges_without_room_ != 0 && !everything) fit_job_to_disk();
+            plan_job(everything);
         }
         if (!job_) return false;
         [[maybe_unused]] TaskTimer<P> timer(state_, BackgroundTask::compaction);
@@ -115,8 +126,10 @@ public:
         KVILT_TRY(commit_edit({.tables = job->edit()}, nullptr));
         timer.finish([&] { return job->bytes_written(); });
         restart_read_count();
-        space_merge_started_ = false;
-        merges_without_room_ = 0;
+        if (!job->is_purge()) {
+            space_merge_started_ = false;
+            merges_without_room_ = 0;
+        }
         state_.counters.compactions.fetch_add(1, std::memory_order_relaxed);
         job.reset(); // it keeps its inputs on disk
         measure_space();
@@ -159,6 +172,79 @@ public:
         return drop_erased_files();
     }
 
+    // Updates the estimates of garbage at each tick, and in between if flushes may have changed them much.
+    [[KVILT_NOINLINE]] void survey(Activity activity, bool is_tick) KVILT_REQUIRES(maintainer_lock) {
+        const bool begins_rest = activity == Activity::resting && activity_ != activity;
+        activity_ = activity;
+        if (begins_rest && !job_) space_merge_started_ = false;
+        if constexpr (P::lsm) {
+            table::detail::Reclaimer& reclaimer = state_.tables->reclaimer();
+            if (begins_rest || (is_tick && ++ticks_ % 32 == 0)) reclaimer.retry_purges();
+            std::uint64_t steps = 0;
+            LeanVector<std::string> dead_keys;
+            if constexpr (P::ordered) dead_keys = state_.dead_keys.take(steps);
+            if (!is_tick && !reclaimer.needs_survey() && dead_keys.empty()) return;
+            const auto snapshots = state_.snapshots.list();
+            const RangeTombstonesPtr erased = erased_ranges_.droppable();
+            const auto tree = state_.tables->sampled(snapshots, erased);
+            const UnflushedWrites<P> unflushed(state_, state_.published.load());
+            if (is_tick || reclaimer.needs_survey()) reclaimer.survey(tree, unflushed);
+            for (const std::string& key : dead_keys) {
+                reclaimer.charge(tree, key, steps * table::detail::step_work_bytes);
+                if (unflushed.hides(key, state_.manifest().state().sequence))
+                    wasted_bytes_ += steps * table::detail::step_work_bytes;
+            }
+        }
+    }
+    bool needs_survey() const KVILT_REQUIRES(maintainer_lock) {
+        if constexpr (P::lsm) return state_.tables->reclaimer().needs_survey();
+        return false;
+    }
+    // Whether a compaction is waiting for free space, which nothing announces.
+    bool lacks_room() const noexcept KVILT_REQUIRES(maintainer_lock) { return merges_without_room_ != 0; }
+    void survey_all(Activity activity) KVILT_REQUIRES(maintainer_lock) {
+        for (survey(activity, true); needs_survey();) survey(activity, false);
+    }
+
+    // Whether open() should pay for a survey, because the previous process seems to have left much garbage.
+    [[KVILT_COLD]] bool looks_wasteful() KVILT_REQUIRES(maintainer_lock) {
+        if constexpr (P::lsm) {
+            const Sequence published = state_.published.load();
+            for (const TableFile& file : current().files()) // its last flush was mostly erases
+                if (file.sequence_highest + file.entries >= published && file.tombstones > file.entries / 2 &&
+                    state_.manifest().state().sequence == published)
+                    return true;
+            return table::detail::Reclaimer::is_mostly_garbage(
+                state_.tables->sampled(state_.snapshots.list(), erased_ranges_.droppable()),
+                UnflushedWrites<P>(state_, published), published);
+        }
+        return false;
+    }
+
+    // Whether flushing the active memtable before it is full gains more than it costs.
+    [[KVILT_NOINLINE]] bool flush_is_worthwhile() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        if (erased_ranges_.flush_frees_space()) return true;
+        if (activity_ == Activity::busy || flush_due() || !state_.health.healthy()) return false;
+        const std::uint64_t hidden_bytes = state_.tables->garbage().unflushed_bytes;
+        const detail::MutexLock lock(state_.writer);
+        const MemTableInstance<P>& active = *state_.active;
+        if (active.log_bytes == 0) return false;
+        if constexpr (P::durable) {
+            if (state_.space.is_short() || state_.space.free_share_bytes() / 2 < active.log_bytes) return false;
+            const std::size_t file_bytes = state_.log->capacity_bytes(state_.log->active());
+            if (activity_ == Activity::resting &&
+                (active.log_bytes + hidden_bytes > replay_bytes_max ||
+                 file_bytes > std::max(spare_bytes_min, 4 * state_.options.log.segment_bytes_min)))
+                return true;
+        }
+        const std::size_t keys = std::max<std::size_t>(active.index.count(), 1);
+        const std::size_t dead_bytes = active.log_bytes / keys * std::min(active.erases, keys);
+        // An overwrite hides about as much as it adds, which must not be enough.
+        std::uint64_t cost = 2 * (active.log_bytes - dead_bytes) + 4 * job_bytes();
+        if constexpr (Tables::rewrites_on_flush) cost += table_bytes() / 4;
+        return hidden_bytes + dead_bytes + wasted_bytes_ > cost;
+    }
+
     // Measures the free space, which it returns, and adapts the size of new SSTables to it.
     std::size_t measure_space() KVILT_REQUIRES(maintainer_lock) {
         if constexpr (P::durable) {
@@ -196,7 +282,8 @@ public:
         state_.space.begin_reclaiming();
         lock.unlock();
         Result<void> done = state_.health.check_writable();
-        if (done && !has_free(wanted_bytes) && !(wanted_bytes && futile_ == circumstances())) {
+        const bool tries = done && !has_free(wanted_bytes) && !(wanted_bytes && is_futile());
+        if (tries) {
             if (wanted_bytes) done = merge_until(*wanted_bytes);
             if (may_continue(done) && !has_free(wanted_bytes)) {
                 const bool has_many_runs = wanted_bytes && state_.tables->stats(current()).runs > 12;
@@ -205,9 +292,13 @@ public:
             }
         }
         lock.lock();
+        if (tries) {
+            shortfall_.commits = CommitCursor::at(state_.log->end());
+            shortfall_.commits.seen = state_.published.load();
+        }
         state_.space.end_reclaiming(writer.usage());
         lock.unlock();
-        futile_ = has_free(wanted_bytes) ? Circumstances() : circumstances();
+        if (tries) note_attempt(!has_free(wanted_bytes));
         return done;
     }
 
@@ -226,31 +317,19 @@ public:
 
     // Compacts while the store is being opened, because a short-lived process abandons every compaction that it starts.
     // A small store is compacted until no work remains. A large store is compacted only if a level is far over its
-    // limit or range tombstones cover an eighth of its data, so that long-lived processes rarely wait here. An
-    // unfinished job continues as regular maintenance.
-    Result<void> compact_overdue() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+    // limit, it `is_wasteful` or range tombstones cover an eighth of it, so that long-lived processes rarely wait here.
+    // An unfinished job continues as regular maintenance.
+    Result<void> compact_overdue(bool is_wasteful) KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         constexpr std::size_t small_bytes = 32 << 20;
-        if (table_bytes() > small_bytes && !compaction_overdue() &&
+        if (table_bytes() > small_bytes && !is_wasteful && !compaction_overdue() &&
             erased_ranges_.droppable_bytes() < table_bytes() / 8)
-            return {};
+            return merge_small_files();
         std::size_t slices = 256; // budget for jobs that only reclaim space; covers a few files
         for (bool more = true; more && slices > 0;) {
             slices = compaction_overdue() ? slices + 2 : slices - 1;
+            if (is_wasteful && !job_) survey_all(Activity::light);
             KVILT_TRY_ASSIGN(worked, compact_slice(slice_bytes));
             more = worked;
-        }
-        return {};
-    }
-
-    // Merges the small files left by the flushes of short-lived processes. Runs while the store is being opened.
-    Result<void> merge_small_files() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
-        constexpr std::size_t slices_max = 32; // then finish the current job and leave the rest to the next open
-        if (job_) return {};
-        for (std::size_t slice = 0; job_ || slice < slices_max; ++slice) {
-            if (!job_)
-                job_ = state_.tables->plan_small_files(current(), state_.snapshots.list(), erased_ranges_.droppable());
-            if (!job_) break;
-            KVILT_TRY(compact_slice(slice_bytes));
         }
         return {};
     }
@@ -265,7 +344,7 @@ public:
     // Starts merging all runs into the oldest if no compaction is running and the space amplification goal is exceeded,
     // or garbage_crowds_disk(). Returns whether it started a job.
     Result<bool> compact_for_space(bool idle) KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
-        if (job_ || (space_score(idle) <= 1 && !garbage_crowds_disk())) return false;
+        if (job_ || flush_ || (space_score(idle) <= 1 && !garbage_crowds_disk())) return false;
         KVILT_TRY(drop_erased_files()); // much cheaper, and may be enough
         if (space_score(idle) <= 1 && !garbage_crowds_disk()) return false;
         job_ = state_.tables->plan_for_space(current(), state_.snapshots.list(), erased_ranges_.droppable());
@@ -321,35 +400,93 @@ public:
 
     const auto& current() const KVILT_REQUIRES(maintainer_lock) { return *state_.tables->current(); }
 
-    // Whether the active memtable should be flushed early, because its range tombstones would free more space than the
-    // flush would use.
-    bool flush_frees_space() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
-        return erased_ranges_.flush_frees_space();
-    }
-
 private:
     static constexpr std::size_t spare_bytes_min = 1 << 20;
 
     using Tables = typename TablesOf<P>::type;
-    using Superseded = std::function<bool(const Record&)>;
 
-    // Everything that determines whether space can be reclaimed. While it stays the same, a program that retries a
-    // rejected put does not repeat the work.
-    struct Circumstances {
-        Sequence published = 0;
+    // The last time that reclaim_space() fell short.
+    struct Shortfall {
+        CommitCursor commits{};
+        std::uint64_t erased_bytes = 0; // by the commits since then
         Sequence oldest_snapshot = 0;
         std::size_t free_bytes = 0;
-        std::int64_t second = -1; // records expire, and other snapshots end
-        bool operator==(const Circumstances&) const = default;
+        Duration until{}; // records expire, and other snapshots end
     };
-    Circumstances circumstances() const {
-        return {state_.published.load(), state_.snapshots.oldest(), state_.space.free_share_bytes(),
-                state_.disk.environment.clock->monotonic_time() / 1s};
+
+    [[KVILT_COLD]] void note_attempt(bool fell_short) KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        bool changes_by_itself = state_.snapshots.any();
+        for (const TableFile& file : current().files()) changes_by_itself |= file.deadlines.first != 0;
+        const Duration lasts = !fell_short ? 0s : changes_by_itself ? 1s : WriteActivity::rest_after;
+        shortfall_.erased_bytes = 0;
+        shortfall_.oldest_snapshot = state_.snapshots.oldest();
+        shortfall_.free_bytes = state_.space.free_share_bytes();
+        shortfall_.until = state_.disk.environment.clock->monotonic_time() + lasts;
     }
 
-    // Whether merging all runs would free more than `bytes`, and enough to be worth rewriting the store.
+    // Whether too little has changed since the last shortfall. Otherwise a program that alternates between erases and
+    // rejected puts would have a file rewritten for each erased key.
+    [[KVILT_COLD]] bool is_futile() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        if (state_.disk.environment.clock->monotonic_time() >= shortfall_.until ||
+            state_.snapshots.oldest() != shortfall_.oldest_snapshot ||
+            state_.space.free_share_bytes() > shortfall_.free_bytes)
+            return false;
+        const detail::MutexLock lock(state_.writer);
+        const std::uint64_t enough =
+            state_.space.has_waiting_erase() ? 1 : table_bytes() / (current().files().size() + 1) / 16 + 1;
+        std::uint64_t bytes = shortfall_.erased_bytes;
+        const auto matters = [&, &tables = current()](const LogRecord& record) {
+            typename Tables::Found old;
+            bytes += record.bytes();
+            if (state_.tables->find(tables, record.key(), sequence_max, old).value_or(false))
+                bytes += LogRecord::bytes_for(old.record);
+            return record.kind() != RecordKind::tombstone || bytes >= enough;
+        };
+        if (bytes >= enough || commits_since(state_, shortfall_.commits, ~std::size_t{0}, matters) != Changes::none)
+            return false;
+        shortfall_.erased_bytes = bytes;
+        return true;
+    }
+
+    // The fixed cost of a job, which keeps a store from syncing files for every few erases.
+    std::uint64_t job_bytes() const noexcept { return state_.options.memtable.bytes_max / 64; }
+
+    // Reclamation and the other compactions take turns, so that neither can starve.
+    [[KVILT_NOINLINE]] void plan_job(bool everything) KVILT_REQUIRES(maintainer_lock) {
+        const auto snapshots = state_.snapshots.list();
+        const RangeTombstonesPtr erased = erased_ranges_.droppable();
+        for (int turn = 0; turn < 2 && !job_; ++turn) {
+            if (std::exchange(reclaims_next_, !reclaims_next_) && !everything) {
+                table::detail::ReclaimTerms terms{activity_ != Activity::busy, job_bytes()};
+                if (activity_ == Activity::resting) terms.job_bytes = 0; // no more erases are coming
+                if constexpr (P::durable) terms.merge_bytes_max = state_.space.free_share_bytes() / 2;
+                if (space_merge_started_) terms.merge_bytes_max = 0; // it has failed
+                job_ = state_.tables->plan_reclamation(snapshots, terms, erased);
+                if (job_ && !job_->is_purge()) space_merge_started_ = true;
+            } else {
+                job_ = state_.tables->plan(current(), snapshots, everything, erased);
+                if (job_ && merges_without_room_ != 0 && !everything) fit_job_to_disk();
+            }
+        }
+    }
+
+    // The part of compact_overdue() that even a large store needs, if all of its processes are short-lived.
+    Result<void> merge_small_files() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        constexpr std::size_t slices_max = 32; // then finish the current job and leave the rest to later
+        for (std::size_t slice = 0; job_ || slice < slices_max; ++slice) {
+            if constexpr (P::lsm)
+                if (!job_) job_ = state_.tables->plan_small_files(state_.snapshots.list(), erased_ranges_.droppable());
+            if (!job_) break;
+            KVILT_TRY(compact_slice(slice_bytes));
+        }
+        return {};
+    }
+
+    // Whether merging all runs would free more than `bytes` of overwritten records, and enough to be worth rewriting
+    // the store.
     bool merge_frees(std::size_t bytes) KVILT_REQUIRES(maintainer_lock) {
-        return state_.tables->garbage_exceeds(bytes) && state_.tables->garbage_exceeds(table_bytes() / 8);
+        const std::uint64_t garbage = state_.tables->garbage().overwritten_bytes;
+        return garbage > bytes && garbage > table_bytes() / 8;
     }
 
     // Called for a new job after a compaction had no room. Merging the runs a part at a time still keeps their number
@@ -389,7 +526,7 @@ private:
 
     // `lock` holds the writer lock. Thread-safety analysis cannot track a lock that is passed as an argument.
     void release_spare_segments(std::unique_lock<typename State<P>::WriterMutex> lock) KVILT_UNCHECKED {
-        if (state_.log->active() != 0) return;
+        if (state_.log->active() != 0 && activity_ != Activity::resting) return;
         state_.free_ready();
         state_.log->limit_spare_bytes(std::max<std::size_t>(spare_bytes_min, table_bytes() / 16));
         lock.unlock();
@@ -399,9 +536,12 @@ private:
     // Drops the files that range tombstones cover entirely, and the tombstones that no longer cover anything.
     Result<void> drop_erased_files() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         const RangeTombstonesPtr droppable = erased_ranges_.droppable();
-        if (droppable == nullptr) return {};
-        auto found = state_.tables->find_erased(current(), *droppable);
-        if (found.files.empty() && found.obsolete_tombstones.empty()) return {};
+        if (droppable == nullptr || droppable == without_effect_) return {};
+        auto found = table::detail::find_erased(current().files(), *droppable);
+        if (found.files.empty() && found.obsolete_tombstones.empty()) {
+            without_effect_ = droppable;
+            return {};
+        }
         return commit_edit({.tables = {.added = {}, .removed = std::move(found.files)},
                             .obsolete_tombstones = std::move(found.obsolete_tombstones)},
                            nullptr);
@@ -427,6 +567,7 @@ private:
         for (bool has_planned = false;; has_planned = true) {
             if (auto flushed = flush_all(); !may_continue(flushed)) return flushed;
             while (!has_free(wanted_bytes) && job_) KVILT_TRY(compact_slice(slice_bytes));
+            survey_all(activity_);
             if (has_planned || job_ || has_free(wanted_bytes) || !merge_frees(0)) return {};
             job_ = state_.tables->plan_for_space(current(), state_.snapshots.list(), erased_ranges_.droppable());
         }
@@ -496,44 +637,35 @@ private:
         const RangeTombstonesPtr erased =
             erased_ranges_.droppable_until(std::max(synced_, in_manifest.empty() ? 0 : in_manifest.back().sequence));
         if (erased != nullptr) // no tombstone is removed here, because some may still cover records in a memtable
-            if (auto found = state_.tables->find_erased(current(), *erased); !found.files.empty())
+            if (auto found = table::detail::find_erased(current().files(), *erased); !found.files.empty())
                 KVILT_TRY(commit_edit({.tables = {.added = {}, .removed = std::move(found.files)}}, nullptr));
-        const Superseded superseded = [this, until = std::min(synced_, state_.snapshots.oldest())](
-                                          const Record& record) { return is_superseded(record, until); };
+        const UnflushedWrites<P> durable(state_, synced_);
         Result<void> done;
+        const std::vector<TableFile> files = state_.tables->files(current());
+        LeanVector<double> shares(files.size());
         for (const double share_min : {0.5, 0.125, 0.0}) {
-            const std::vector<TableFile> files = state_.tables->files(current());
-            for (std::size_t at = files.size(); at-- > 0 && !has_free(wanted_bytes);) {
+            for (std::size_t at = files.size(); at-- > 0;) {
                 const std::uint64_t number = files[at].number;
-                if (wanted_bytes &&
-                    state_.tables->garbage_share(number, state_.snapshots.list(), erased, superseded) <= share_min)
-                    continue;
-                auto step = purge(number, erased, superseded);
+                if (wanted_bytes && (share_min == 0.5 || files[at].tombstones != 0)) // they may have become garbage
+                    shares[at] = state_.tables->garbage_share(number, state_.snapshots.list(), erased, &durable);
+                if (wanted_bytes && shares[at] <= share_min) continue;
+                if (has_free(wanted_bytes)) break;
+                auto step = purge(number, erased, &durable);
                 if (!may_continue(step)) return step;
                 if (!step) done = std::move(step);
             }
-            if (!wanted_bytes) break;
+            if (!wanted_bytes || has_free(wanted_bytes)) break;
         }
         KVILT_TRY(drop_erased_files());
         release_space();
         return done;
     }
 
-    // Whether a memtable has a newer version of the record, with a sequence of at most `until`.
-    bool is_superseded(const Record& record, Sequence until) const {
-        const typename Epochs<typename P::Threads>::Pin pin(state_.epochs);
-        const SuperVersion<P>& view = state_.current_view();
-        for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable))
-            if (const LogRecord* const newest = memtable->index.find(record.key))
-                if (const Sequence sequence = newest->sequence(); sequence > record.sequence && sequence <= until)
-                    return true;
-        return false;
-    }
-
-    Result<void> purge(std::uint64_t number, const RangeTombstonesPtr& erased, const Superseded& superseded = {})
-        KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+    Result<void> purge(std::uint64_t number, const RangeTombstonesPtr& erased,
+                       const table::detail::Unflushed* durable = nullptr) KVILT_REQUIRES(maintainer_lock)
+        KVILT_EXCLUDES(writer_lock) {
         KVILT_ASSERT(!job_); // a purge could remove its inputs
-        auto edit = state_.tables->purge(number, state_.snapshots.list(), erased, superseded);
+        auto edit = state_.tables->purge(number, state_.snapshots.list(), erased, durable);
         if (!edit) return compaction_failed(std::move(edit).error());
         return edit->empty() ? Result<void>() : commit_edit({.tables = std::move(*edit)}, nullptr);
     }
@@ -599,6 +731,7 @@ private:
                  MemTableInstance<P>* flushed, const std::vector<Sequence>& obsolete_tombstones)
         KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         const auto* previous = state_.tables->current();
+        without_effect_ = nullptr;
         ReclaimEpoch previous_birth_epoch = 0;
         {
             const detail::MutexLock lock(state_.writer);
@@ -630,7 +763,14 @@ private:
     bool space_merge_started_ KVILT_GUARDED_BY(maintainer_lock) = false; // and no compaction has finished since
     unsigned merges_without_room_ KVILT_GUARDED_BY(maintainer_lock) = 0; // in a row; see fit_job_to_disk()
     std::size_t free_at_last_merge_ KVILT_GUARDED_BY(maintainer_lock) = 0;
-    Circumstances futile_ KVILT_GUARDED_BY(maintainer_lock){}; // in which reclaim_space() last fell short
+    Shortfall shortfall_ KVILT_GUARDED_BY(maintainer_lock){};
+    Activity activity_ KVILT_GUARDED_BY(maintainer_lock) = Activity::busy;
+    unsigned ticks_ KVILT_GUARDED_BY(maintainer_lock) = 0;
+    bool reclaims_next_ KVILT_GUARDED_BY(maintainer_lock) = false;
+    std::uint64_t wasted_bytes_ KVILT_GUARDED_BY(maintainer_lock) = 0;      // by scans, on dead keys in the memtables
+    RangeTombstonesPtr without_effect_ KVILT_GUARDED_BY(maintainer_lock){}; // on the current files
+    std::size_t flushed_bytes_ KVILT_GUARDED_BY(maintainer_lock) = 0;
+    typename P::Threads::template Atomic<std::size_t> flushed_permille_{0};
     std::uint64_t reads_at_last_change_ KVILT_GUARDED_BY(maintainer_lock) = 0;
     std::uint64_t reads_before_ KVILT_GUARDED_BY(maintainer_lock) = 0; // as of the last compact_for_reads()
     Sequence written_before_ KVILT_GUARDED_BY(maintainer_lock) = 0;

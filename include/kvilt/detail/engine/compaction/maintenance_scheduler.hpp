@@ -38,7 +38,11 @@ struct BoundTask {
 
 // Maintenance runs in bounded slices, either inline in the writers' calls (threads::One) or on a worker thread
 // (threads::Many). A slice advances the flush of the oldest frozen memtable if there is one, and otherwise advances a
-// compaction picked by Tables::plan(). An idle worker verifies new blocks and starts read-triggered compactions.
+// compaction. An idle worker verifies new blocks and starts read-triggered compactions. docs/design/maintenance.md
+// lists the reasons for each job.
+//
+// A small write can make much data obsolete, so an LSM store also looks for garbage once per second. The worker does so
+// until the store rests, and the next write wakes it again. Without a worker, writers watch the clock.
 //
 // Once the space amplification goal is exceeded, merging all runs takes priority over other compactions, and writers
 // are throttled. Once writes have paused, the worker applies a tighter goal. The merge also takes priority whenever
@@ -50,11 +54,14 @@ struct BoundTask {
 //    debt also forces a compaction slice after a flush, so that compaction cannot starve.
 // 3. Backpressure depends only on current sizes. As compaction debt or space amplification grows, writers run larger
 //    slices (threads::One) or sleep longer (threads::Many).
-// 4. When too many memtables are frozen, writes stall until the oldest is flushed. A stalled writer runs the flush
-//    itself if it can take the maintainer lock. Writers slow down as they approach that point, so it is rarely reached.
-// 5. A failed slice changes no data. Its error is kept for last_error(), and the next slice retries the work.
+// 4. When too many memtables are frozen, writers are paced by the progress of the flush. If they fill the active one
+//    anyway, they stall until the oldest is flushed, and work on it themselves only while no worker does.
+// 5. A failed slice changes no data. Its error is kept for last_error(), and the next slice retries the work. The
+// worker
+//    also retries by itself, at intervals that double.
 // 6. Closing the store abandons unfinished jobs instead of waiting for them.
-// 7. If the previous process only read the store, the worker starts on the first wake() instead of on open.
+// 7. If the previous process only read the store, the worker starts on the first wake() instead of on open,
+//    unless the store has many tombstones.
 // 8. While the worker's thread cannot be created, writers run the slices, last_error() reports the reason, and each
 //    wake() tries again.
 template <class P>
@@ -69,10 +76,11 @@ public:
 
     void start() {
         catch_up();
-        if constexpr (has_worker) {
-            worker_deferred_.store(true);
+        if constexpr (has_worker) worker_deferred_.store(true);
+        if constexpr (P::tables)
+            start_ticks();
+        else if constexpr (has_worker)
             if (!state_.disk.manifest->kept()) start_deferred_worker();
-        }
     }
     Result<void> start_timer() {
         if constexpr (has_worker && P::durable)
@@ -131,22 +139,23 @@ public:
             if (state_.space.has_waiting_writes()) return wait_for_space();
         [[maybe_unused]] const Stall<P> stall(state_, StallCause::memtables_full);
         detail::UniqueLock lock(state_.maintainer, std::defer_lock);
-        {
-            const typename WaiterCountingMutex<typename P::Threads>::Waiting waiting(state_.maintainer);
-            while (!lock.try_lock()) {
-                if (!too_many_frozen()) return {};
-                state_.disk.environment.clock->sleep_for(50us);
+        Result<bool> flushed = false;
+        while (flushed.ok() && too_many_frozen()) {
+            if (is_working_.load() || !lock.try_lock()) {
+                state_.disk.environment.clock->sleep_for(100us);
+                continue;
             }
+            if (too_many_frozen()) flushed = maintainer_.flush_slice(4 * quantum_bytes);
+            if (flushed.ok()) lock.unlock();
         }
-        if (!too_many_frozen()) return {};
-        auto flushed = maintainer_.flush_oldest();
+        if (flushed.ok()) return {};
         if constexpr (P::durable)
-            if (!flushed && flushed.error() == Errc::full && state_.space.keeps_headroom()) {
+            if (flushed.error() == Errc::full && state_.space.keeps_headroom()) {
                 const detail::MutexLock writing(state_.writer);
                 state_.space.note_flush_failed();
                 return {}; // the retry waits for space
             }
-        return flushed;
+        return std::unexpected(std::move(flushed).error());
     }
 
     // Reclaims space for a write to another shard. That write reports the lack of space, so errors are ignored.
@@ -209,6 +218,15 @@ public:
     [[KVILT_NOINLINE]] void start_due_work([[maybe_unused]] std::size_t bytes)
         KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         if constexpr (P::on_disk) {
+            const std::size_t owed = owed_bytes_.load(std::memory_order_relaxed);
+            bool is_tick = false;
+            if constexpr (watches_clock) {
+                is_tick = activity_.is_tick_due(now());
+                due_bytes_ = std::min(owed + std::min(owed, clock_bytes), quantum_bytes);
+            }
+            if (!state_.work_pending.exchange(false) && std::max(owed, bytes) < quantum_bytes && !is_tick) return;
+            owed_bytes_.store(0, std::memory_order_relaxed);
+            if constexpr (P::tables) written_bytes_.fetch_add(owed, std::memory_order_relaxed);
             if constexpr (has_worker) {
                 wake();
                 if (worker_deferred_.load()) work_without_worker();
@@ -220,7 +238,12 @@ public:
                 throttle(bytes);
             } else {
                 [[maybe_unused]] const Stall<P> stall(state_, StallCause::maintenance);
-                record_result(slice(slice_for_debt()));
+                if constexpr (watches_clock) due_bytes_ = is_tick ? 0 : clock_bytes;
+                Result<bool> more = slice(slice_for_debt());
+                // A trickle of writes pays for hardly any slices.
+                if (is_tick && activity_.current() != Activity::busy)
+                    for (int left = 16; left > 0 && more.value_or(false); --left) more = slice(worker_slice_bytes);
+                record_result(more);
             }
         }
     }
@@ -242,7 +265,9 @@ public:
 private:
     static constexpr std::size_t quantum_bytes = 64 << 10;
     static constexpr std::uint64_t sleep_us_max = 20'000;
-    static constexpr Duration idle_after = 1s; // without writes
+    static constexpr Duration retry_interval_max = 64s;
+    static constexpr bool watches_clock = P::tables && !has_worker;
+    static constexpr std::size_t clock_bytes = 4 << 10; // the most that is written between two readings of the clock
     static constexpr std::size_t worker_slice_bytes = 1 << 20;
     static constexpr std::size_t check_slice_bytes = 256 << 10; // takes about 0.1 ms
 
@@ -252,13 +277,26 @@ private:
     // Concurrent updates to the byte count may be lost, which is harmless and cheaper than counting exactly.
     [[KVILT_ALWAYS_INLINE]] bool due(std::size_t bytes) {
         const std::size_t owed = owed_bytes_.load(std::memory_order_relaxed) + bytes;
-        if (owed < quantum_bytes) [[likely]] {
-            owed_bytes_.store(owed, std::memory_order_relaxed);
-            if (!state_.work_pending.load(std::memory_order_relaxed)) return false;
-            if (!state_.work_pending.exchange(false)) return false; // another thread claimed the work
+        owed_bytes_.store(owed, std::memory_order_relaxed);
+        return owed >= (watches_clock ? due_bytes_ : quantum_bytes) ||
+               state_.work_pending.load(std::memory_order_relaxed);
+    }
+
+    Duration now() const { return state_.disk.environment.clock->monotonic_time(); }
+
+    // No other thread can access the engine yet.
+    [[KVILT_COLD]] void start_ticks() KVILT_UNCHECKED {
+        const detail::MutexLock lock(state_.maintainer);
+        activity_.start(now(), state_.published.load());
+        if constexpr (has_worker) {
+            const TableStats tables = state_.tables->stats(maintainer_.current());
+            const bool has_tombstones = tables.tombstones + state_.active->erases > tables.entries / 16 ||
+                                        state_.current_view().range_tombstones != nullptr;
+            if ((!state_.manifest().kept() || (has_tombstones && tables.bytes > 1_MiB)) && start_deferred_worker())
+                tick_every(WriteActivity::tick_interval);
+            else
+                state_.work_pending.store(true);
         }
-        owed_bytes_.store(0, std::memory_order_relaxed);
-        return true;
     }
 
     [[KVILT_NOINLINE, KVILT_COLD]] Result<void> wait_for_space() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
@@ -320,36 +358,33 @@ private:
         const std::uint64_t excess = space_excess_percent_.load(std::memory_order_relaxed);
         const std::uint64_t for_debt = (std::max(debt_in_memtables(), debt_free) - debt_free) * 100;
         const std::uint64_t for_compaction = std::max(for_debt, quanta * excess * excess);
-        const std::uint64_t for_flush = quanta * flush_delay_us();
-        if (for_compaction == 0 && for_flush == 0) return;
-        const std::uint64_t us = owed_us_.load(std::memory_order_relaxed) + std::max(for_compaction, for_flush);
+        if constexpr (P::tables) pace_by_flush(quanta);
+        if (for_compaction == 0) return;
+        const std::uint64_t us = owed_us_.load(std::memory_order_relaxed) + for_compaction;
         owed_us_.store(us < sleep_us_min ? us : 0, std::memory_order_relaxed);
         if (us < sleep_us_min) return;
         note_stall();
-        [[maybe_unused]] const Stall<P> stall(state_, for_flush > for_compaction ? StallCause::memtables_full
-                                                                                 : StallCause::compaction_behind);
+        [[maybe_unused]] const Stall<P> stall(state_, StallCause::compaction_behind);
         state_.disk.environment.clock->sleep_for(from_us(std::min(us, sleep_us_max)));
     }
 
-    // The delay per quantum while no further memtable can be frozen. It rises from 0 to the longest sleep over the last
-    // eighth of the active memtable, which spreads the wait for the flush over many writes. A small memtable is
-    // flushed in about the time of one such sleep, so its writers are not delayed.
-    std::uint64_t flush_delay_us() KVILT_UNCHECKED {
-        if constexpr (P::tables) {
-            const std::size_t bytes_max = state_.options.memtable.bytes_max;
-            if (bytes_max < 8_MiB || !too_many_frozen()) return 0;
-            if (!detail::lock_unless_stuck(state_.writer)) return 0;
-            const std::lock_guard lock(state_.writer, std::adopt_lock);
-            // A memtable is frozen only when its WAL segment ends, so the rest of that segment is the room that is
-            // left.
-            const std::size_t room = state_.log->room();
-            const std::size_t ramp_bytes = bytes_max / 8;
-            if (room >= ramp_bytes || state_.active->log_bytes + state_.active->index.bytes_used() + room < bytes_max)
-                return 0;
-            const std::uint64_t percent = (ramp_bytes - room) / (ramp_bytes / 100);
-            return sleep_us_max * percent * percent * percent / 1'000'000;
-        }
-        return 0;
+    // While no further memtable can be frozen, writers get the first half of the active one at once, and three eighths
+    // in step with the flush. The last eighth is for the time that its syncs take. This spreads the wait over many
+    // writes, whatever the speed of the disk.
+    void pace_by_flush(std::uint64_t quanta) KVILT_UNCHECKED {
+        if (!is_working_.load() || !too_many_frozen() || !detail::lock_unless_stuck(state_.writer)) return;
+        // A memtable is frozen only when its WAL segment ends, so it has at least the rest of that segment.
+        const std::size_t used = state_.active->log_bytes + state_.active->index.bytes_used();
+        const std::size_t capacity = std::max(writer_.memtable_bytes_max(), used + state_.log->room());
+        state_.writer.unlock();
+        const auto is_ahead = [&, filled = static_cast<double>(used) / static_cast<double>(capacity)] {
+            return filled > 0.5 + 0.375 * maintainer_.flush_progress() && too_many_frozen();
+        };
+        if (!is_ahead()) return;
+        note_stall();
+        [[maybe_unused]] const Stall<P> stall(state_, StallCause::memtables_full);
+        for (std::uint64_t us = 0; us < quanta * sleep_us_max && is_working_.load() && is_ahead(); us += 1'000)
+            state_.disk.environment.clock->sleep_for(1ms);
     }
 
     // Uses the Writer without its lock, because no other thread can access the engine yet.
@@ -359,20 +394,21 @@ private:
         requires P::tables
     {
         if (writer_.device_full()) return {}; // a flush would fail, and waste the rest of the active segment
+        const bool is_wasteful = !state_.manifest().kept() && maintainer_.looks_wasteful();
+        if (is_wasteful) maintainer_.survey_all(Activity::light);
         if constexpr (P::durable) {
             if (maintainer_.measure_space() < writer_.usage().unflushed_bytes) return {}; // likewise
             // Writes that continue the last segment do not allocate the reserve, which a copied store may lack.
             if (state_.space.keeps_headroom() && state_.log->room() != 0 && !state_.manifest().kept())
                 state_.space.refill_reserve(writer_.usage());
             if (writer_.memtable_full() || state_.log->fragmented() || state_.bytes_replayed_again > replay_bytes_max ||
-                maintainer_.flush_frees_space()) {
+                maintainer_.flush_is_worthwhile()) {
                 KVILT_TRY(writer_.freeze());
                 KVILT_TRY(maintainer_.flush_all());
                 maintainer_.release_spare_segments();
             }
         }
-        KVILT_TRY(maintainer_.compact_overdue());
-        return maintainer_.merge_small_files();
+        return maintainer_.compact_overdue(is_wasteful);
     }
 
     KVILT_REQUIRES(maintainer_lock)
@@ -402,10 +438,8 @@ private:
         if (state_.resumes_by_itself()) return false; // leave the free space to resuming
         if constexpr (P::tables) {
             if constexpr (P::ordered) find_empty_ranges();
-            if (maintainer_.flush_frees_space()) {
-                const detail::MutexLock writing(state_.writer);
-                if (writer_.may_freeze()) KVILT_TRY(writer_.freeze());
-            }
+            if (!stopping_.load()) KVILT_TRY(look_for_garbage());
+            if (maintainer_.needs_survey() && !maintainer_.flush_due()) return !stopping_.load();
             const double excess = std::clamp(maintainer_.space_score(false) - 1, 0.0, 2.0);
             space_excess_percent_.store(static_cast<std::size_t>(100 * excess), std::memory_order_relaxed);
             if (maintainer_.flush_due()) {
@@ -420,8 +454,9 @@ private:
             if (stopping_.load()) return false; // do not delay closing; the compaction is picked again later
             if constexpr (P::durable) // a compaction must not take the space from a write that is making its last try
                 if (state_.space.state() == SpaceState::exhausted) return false;
-            if (excess > 0 || maintainer_.garbage_crowds_disk()) KVILT_TRY(maintainer_.compact_for_space(false));
-            return maintainer_.compact_slice(bytes);
+            KVILT_TRY(maintainer_.compact_for_space(activity_.current() >= Activity::paused));
+            KVILT_TRY_ASSIGN(worked, maintainer_.compact_slice(bytes));
+            return worked || maintainer_.needs_survey();
         } else if constexpr (P::durable) {
             if (P::erases_ranges && state_.range_tombstones() != nullptr && !stopping_.load()) {
                 const detail::MutexLock writing(state_.writer);
@@ -431,6 +466,22 @@ private:
             if (state_.retired_bytes.load(std::memory_order_relaxed) != 0) KVILT_TRY(release_cleaned());
         }
         return false;
+    }
+
+    Result<void> look_for_garbage() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        const double memtables =
+            static_cast<double>(written_bytes_.exchange(0)) / static_cast<double>(writer_.memtable_bytes_max());
+        const bool is_tick = activity_.update(now(), state_.published.load(), memtables);
+        maintainer_.survey(activity_.current(), is_tick);
+        if (!maintainer_.flush_is_worthwhile()) return {};
+        const detail::MutexLock writing(state_.writer);
+        if (writer_.may_freeze()) KVILT_TRY(writer_.freeze());
+        if constexpr (P::durable)
+            if (activity_.current() != Activity::busy) { // the next memtable will not need large WAL files either
+                state_.log->shrink_segments();
+                state_.log->limit_spare_bytes(0);
+            }
+        return {};
     }
 
     Result<void> release_cleaned(SegmentNumber copied_to = 0) KVILT_REQUIRES(maintainer_lock)
@@ -506,21 +557,27 @@ private:
     void work() {
         const std::size_t calls_before = wake_calls_.load();
         for (;;) {
-            while (state_.maintainer.has_waiters()) detail::os::yield();
-            if constexpr (P::durable) {
-                state_.log->remove_freed();
-                state_.log->prepare_ahead(may_grow());
-            }
-            const auto more = slice(worker_slice_bytes);
+            const auto more = worker_slice();
             record_result(more);
             report_events();
             if constexpr (P::tables)
-                if (!more.ok()) { // retry at the next wake(), but not every second
-                    const detail::MutexLock lock(state_.maintainer);
-                    set_ticking(false);
-                }
+                if (!more.ok() || !*more) schedule_ticks(!more.ok());
             if (!more.ok() || (!*more && !run_idle_work(calls_before))) return;
         }
+    }
+
+    Result<bool> worker_slice() {
+        struct Working {
+            ~Working() { flag.store(false); }
+            decltype(is_working_)& flag;
+        } const working{is_working_};
+        is_working_.store(true);
+        while (state_.maintainer.has_waiters()) detail::os::yield();
+        if constexpr (P::durable) {
+            state_.log->remove_freed();
+            state_.log->prepare_ahead(may_grow());
+        }
+        return slice(worker_slice_bytes);
     }
 
     // Whether the WAL may allocate another file. A store that uses log cleaning must stay within twice the size of its
@@ -539,7 +596,6 @@ private:
             {
                 const detail::MutexLock lock(state_.maintainer);
                 maintainer_.try_release_spare_segments();
-                if (compact_if_writes_paused()) return true;
             }
             for (Result<bool> more = true; more.ok() && *more;) {
                 while (state_.maintainer.has_waiters()) detail::os::yield();
@@ -556,30 +612,20 @@ private:
         return false;
     }
 
-    // Applies the tighter space amplification goal if nothing has been written for a second, and returns whether that
-    // started a compaction. Nothing wakes the worker when writes stop, so it ticks while that goal is exceeded.
-    KVILT_REQUIRES(maintainer_lock)
-    KVILT_EXCLUDES(writer_lock)
-    bool compact_if_writes_paused()
-        requires P::tables
-    {
-        if (stopping_.load()) return false;
-        const bool exceeded = maintainer_.space_score(true) > 1;
-        const bool was_ticking = ticking_;
-        set_ticking(exceeded);
-        if (!exceeded) return false;
-        const auto now = state_.disk.environment.clock->monotonic_time();
-        const Sequence written = state_.published.load(std::memory_order_relaxed);
-        if (std::exchange(last_written_, written) != written || !was_ticking) last_write_time_ = now;
-        if (now - last_write_time_ < idle_after) return false;
-        const auto started = maintainer_.compact_for_space(true);
-        if (!started.ok()) record_result(started);
-        return started.value_or(false);
+    // Called when the worker runs out of work. It keeps ticking while an open snapshot may be holding garbage.
+    void schedule_ticks(bool has_failed) KVILT_EXCLUDES(maintainer_lock) {
+        const detail::MutexLock lock(state_.maintainer);
+        if (has_failed) return tick_every(std::clamp<Duration>(2 * interval_, 2s, retry_interval_max));
+        if (activity_.current() == Activity::resting) state_.work_pending.store(true); // before the check for writes
+        const Sequence published = state_.published.load();
+        if (!activity_.rests_at(published) || state_.snapshots.oldest() < published) quiet_since_ = now();
+        // One more tick must follow the release of the last snapshot.
+        if (now() - quiet_since_ <= 2 * WriteActivity::tick_interval) return tick_every(WriteActivity::tick_interval);
+        tick_every(maintainer_.lacks_room() ? retry_interval_max : Duration());
     }
 
-    void set_ticking(bool ticking) KVILT_REQUIRES(maintainer_lock) {
-        if (stopping_.load() || std::exchange(ticking_, ticking) == ticking) return;
-        worker_->tick_every(ticking ? idle_after : Duration());
+    void tick_every(Duration interval) KVILT_REQUIRES(maintainer_lock) {
+        if (!stopping_.load() && std::exchange(interval_, interval) != interval) worker_->tick_every(interval);
     }
 
     // The timer's task. It needs its own thread, because a compaction can keep the worker busy for a long time.
@@ -598,11 +644,13 @@ private:
     Count owed_bytes_{0};
     Count owed_us_{0};
     Count space_excess_percent_{0}; // how far the space goal was exceeded at the last slice
-    bool ticking_ KVILT_GUARDED_BY(maintainer_lock) = false;
-    Sequence last_written_ KVILT_GUARDED_BY(maintainer_lock) = 0;
-    // When the worker first saw last_written_.
-    std::chrono::microseconds last_write_time_ KVILT_GUARDED_BY(maintainer_lock){};
-    mutable Count wake_calls_{0}; // the number of wake() calls
+    Count written_bytes_{0};        // since the last slice
+    std::size_t due_bytes_ = 0;     // with watches_clock, the value of owed_bytes_ at which it is read next
+    WriteActivity activity_{};      // guarded by the maintainer lock, unless there is only one thread
+    Duration interval_ KVILT_GUARDED_BY(maintainer_lock){};
+    Duration quiet_since_ KVILT_GUARDED_BY(maintainer_lock){};
+    typename P::Threads::template Atomic<bool> is_working_{false}; // the worker is in a slice, and calls no user code
+    mutable Count wake_calls_{0};                                  // the number of wake() calls
     typename P::Threads::template Atomic<bool> stopping_{false};
     typename P::Threads::template Atomic<bool> worker_deferred_{false};
     // Also serializes start_deferred_worker().

@@ -244,7 +244,7 @@ private:
         detail::LeanVector<Source> sources;
         sources.reserve(sources_max());
         for (const auto* memtable = view_->active; memtable != nullptr; memtable = view_->older(memtable)) {
-            if (memtable->index.count() == 0) continue;
+            if (memtable->index.count() == 0 || memtable->before >= at_) continue;
             if constexpr (P::tables)
                 sources.emplace_back(MemTableCursor<typename P::Index>(memtable->index, at_));
             else
@@ -253,7 +253,7 @@ private:
         if constexpr (P::tables)
             for (std::size_t run = 0; run < view_->tables->runs(); ++run)
                 if (view_->tables->bounds(run).sequence_lowest <= at_) // skip runs that are newer than the snapshot
-                    sources.emplace_back(*state_->tables, *view_->tables, run);
+                    sources.emplace_back(*state_->tables, *view_->tables, run, at_);
         merge_ = detail::Merge<Source>(std::move(sources));
         opened_ = true;
     }
@@ -286,6 +286,7 @@ private:
         std::optional<std::string> bound;
         if (state_->empty_ranges.any()) bound = state_->empty_ranges.skip(from, moment(), false);
         merge_.seek(bound ? Bytes(*bound) : from);
+        if (is_at_newer()) skip_newer(true, bound ? Bytes(*bound) : from);
         if (!load()) return false;
         if (shows(record_->cell)) return true;
         if (!skip_erased_keys()) return false;
@@ -295,6 +296,7 @@ private:
 
     bool first_backwards(std::optional<Bytes> end) {
         end ? merge_.seek_before(*end) : merge_.seek_last();
+        if (is_at_newer()) skip_newer(true, end);
         return next_backwards();
     }
 
@@ -332,9 +334,40 @@ private:
                 }
             }
             if (record_->sequence <= at_) return true;
-            merge_.next();
+            skip_newer();
         } while (fetch());
         return false;
+    }
+
+    bool is_at_newer() const { return merge_.valid() && merge_.record().sequence > at_; }
+
+    // Moves past the records that are newer than the snapshot, but not beyond the range. The merge must not have passed
+    // a visible version of the current key. A long stretch is walked only once for each snapshot. If it begins where
+    // the scan has `sought` the `start`, it is remembered from there, so that it includes the keys that are yet to
+    // come.
+    [[KVILT_NOINLINE]] void skip_newer(bool sought = false, std::optional<Bytes> start = {}) {
+        std::optional<Range> stretch;
+        for (std::size_t steps = 1; is_at_newer(); ++steps) {
+            const Bytes key = merge_.record().key;
+            if ((reverse_ ? key < range_.from : !range_.before_end(key)) || hides_row(key)) break;
+            if (steps % erased_max == 0) {
+                if (!stretch) stretch = Range{std::string(key), Ranges::after(key)};
+                if (const std::optional<Range> known = state_->newer_ranges.find(at_, key)) {
+                    reverse_ ? merge_.seek_before(known->from) : known->to ? merge_.seek(*known->to) : merge_.stop();
+                    continue;
+                }
+            }
+            reverse_ ? merge_.previous() : merge_.next();
+        }
+        if (!stretch || !merge_.status()) return;
+        if (reverse_) {
+            stretch->from = merge_.valid() ? Ranges::after(merge_.record().key) : std::string();
+            if (sought) stretch->to = start;
+        } else {
+            stretch->to = merge_.valid() ? std::optional<Bytes>(merge_.record().key) : std::nullopt;
+            if (sought) stretch->from = *start;
+        }
+        state_->newer_ranges.add(at_, std::move(*stretch));
     }
 
     [[KVILT_ALWAYS_INLINE]] bool hides_row(Bytes key) const noexcept {
@@ -356,6 +389,7 @@ private:
         std::size_t erased = 0;
         do {
             if (record_ != &hidden_ || erased != 0 || !skip_erased_range()) {
+                note_dead(record_->key);
                 skip_key();
                 count_erased(erased);
             }
@@ -423,6 +457,8 @@ private:
         for (std::size_t erased = 0; is_saved || merge_.valid(); count_erased(erased)) {
             bool live = std::exchange(is_saved, false);
             if (!live) {
+                if (is_at_newer()) skip_newer();
+                if (!merge_.valid()) return false;
                 key_ = merge_.record().key;
                 if (key_ < range_.from) return false;
                 if (skip_rows(key_)) continue;
@@ -438,12 +474,18 @@ private:
             }
             if (!merge_.status()) return false;
             if (live) return true;
+            note_dead(key_);
         }
         return false;
     }
 
     // After this many consecutive erased keys, looking up a known empty range is cheaper than stepping further.
     static constexpr std::size_t erased_max = 16;
+
+    void note_dead([[maybe_unused]] Bytes key) noexcept {
+        if constexpr (P::tables)
+            if (keys_to_explore_ == 0 && ++dead_keys_ % DeadKeys::steps_per_note == 0) state_->dead_keys.note(key);
+    }
 
     // Increments `erased`, the number of consecutive erased keys, and periodically tries to skip ahead.
     void count_erased(std::size_t& erased) {
@@ -510,6 +552,7 @@ private:
     bool skipped_ = false; // a range was skipped in the current run
     bool explored_ = false;
     std::size_t keys_to_explore_ = 0; // for an exploring scan: how many more erased keys to visit
+    unsigned dead_keys_ = 0;
     bool reverse_ = false;
     bool opened_ = false;
 };

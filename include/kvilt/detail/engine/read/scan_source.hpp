@@ -129,7 +129,10 @@ class MemTableOrRun {
 public:
     explicit MemTableOrRun(MemTableCursor<Index> cursor) : memtable_(std::move(cursor)) {}
     template <class Tables, class Version>
-    MemTableOrRun(const Tables& tables, const Version& version, std::size_t run) : run_(tables, version, run) {}
+    MemTableOrRun(const Tables& tables, const Version& version, std::size_t run, [[maybe_unused]] Sequence at)
+        : run_(tables, version, run) {
+        if constexpr (requires { run_.skip_files_after(at); }) run_.skip_files_after(at);
+    }
 
     void seek(Bytes key) {
         move([key](auto& cursor) { cursor.seek(key); });

@@ -23,7 +23,8 @@ enum class SpaceState : std::uint8_t {
 // 1. Memtables and SSTables are limited to small fractions of the budget: the store's own size plus the free space.
 // 2. A put starts a segment only if the disk keeps its headroom, which is enough free space to flush the whole WAL
 //    during an incremental merge. The headroom is checked but not allocated, so flushes and compactions can use it.
-// 3. A write fails for lack of space only in the state `exhausted`, and so never because of reclaimable garbage.
+// 3. A write fails for lack of space only in the state `exhausted`, and so never because of garbage that is worth
+//    reclaiming.
 // 4. The file system's estimate of the free space can be too low, for example for root, so it never fails a write by
 //    itself. Before the write fails, the headroom is allocated for a moment.
 // 5. Erases may also use a small reserve, which is allocated and so is safe from other programs.
@@ -111,10 +112,12 @@ public:
     // ---- reclamation; the caller also holds the maintainer lock
 
     // Asks for all garbage to be reclaimed, because a flush had no room.
-    void note_flush_failed() noexcept { want(unlimited, 0); }
+    void note_flush_failed() noexcept { want(unlimited, 0, false); }
 
     // The free space at which reclamation for the waiting writes may stop.
     std::size_t wanted_bytes() const noexcept { return wanted_bytes_; }
+
+    bool has_waiting_erase() const noexcept { return has_waiting_erase_; }
 
     // Makes all writes wait until end_reclaiming(), which restores the previous state and as much of the reserve as
     // fits.
@@ -155,9 +158,10 @@ private:
     };
 
     void enter(SpaceState next) noexcept { state_.store(next, std::memory_order_relaxed); }
-    KVILT_DECL void want(std::size_t free_bytes, std::size_t body_bytes) noexcept;
+    KVILT_DECL void want(std::size_t free_bytes, std::size_t body_bytes, bool grows) noexcept;
 
     KVILT_DECL Plan plan(const Usage& usage, std::size_t free_bytes, std::size_t body_bytes) const noexcept;
+    KVILT_DECL Result<void> allocate_headroom(Wal& wal, const Usage& usage, std::size_t bytes, std::size_t free);
     KVILT_DECL Result<void> start_without_headroom(Wal& wal, const Usage& usage, std::size_t body_bytes);
     KVILT_DECL bool start_segment_for_erase(Wal& wal, const Usage& usage, std::size_t body_bytes);
     KVILT_DECL bool start_in_reserve(Wal& wal, std::size_t body_bytes, std::size_t step, std::size_t kept_bytes);
@@ -179,6 +183,12 @@ private:
     std::atomic<std::size_t> budget_bytes_{unlimited};
     std::size_t wanted_bytes_ = 0;
     std::size_t waiting_body_bytes_ = 0; // the largest frame that is waiting
+    bool has_waiting_erase_ = false;
+    // The last allocation of the headroom that failed as the estimate had predicted.
+    std::size_t refused_bytes_ = 0;
+    std::size_t refused_free_bytes_ = 0;
+    std::size_t refused_table_bytes_ = 0;
+    Duration refused_until_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -48,7 +48,8 @@ KVILT_DECL Result<bool> SpaceManager::start_segment(Wal& wal, const Usage& usage
     // Allocating the headroom could make a running merge fail, so it is avoided while the estimate can be trusted.
     if (fits || is_last_try || estimate_ == Estimate::too_low) {
         const std::size_t reserve = erase_reserve_bytes(usage);
-        begun = reserve_.reserve<true>(reserve + (fits ? 0 : next.headroom_bytes + next.segment_bytes), disk_, wal);
+        begun = fits ? reserve_.reserve<true>(reserve, disk_, wal)
+                     : allocate_headroom(wal, usage, reserve + next.headroom_bytes + next.segment_bytes, free);
         if (begun) begun = wal.start_segment(body_bytes, next.segment_bytes);
         if (!fits) reserve_.shrink(reserve, disk_);
         estimate_ = begun && !fits ? Estimate::too_low : Estimate::right;
@@ -62,7 +63,8 @@ KVILT_DECL Result<bool> SpaceManager::start_segment(Wal& wal, const Usage& usage
     if (!grows && start_segment_for_erase(wal, usage, body_bytes)) return true;
     if (!is_last_try) {
         // Under a quota, for example, the estimate cannot tell when there is enough space.
-        want(estimate_ == Estimate::too_high ? unlimited : next.free_bytes_min + next.headroom_bytes / 2, body_bytes);
+        want(estimate_ == Estimate::too_high ? unlimited : next.free_bytes_min + next.headroom_bytes / 2, body_bytes,
+             grows);
         return false;
     }
     enter(SpaceState::full);
@@ -113,8 +115,9 @@ KVILT_DECL bool SpaceManager::start_segment_for_metadata(Wal& wal, std::size_t b
     return wal.start_segment(body_bytes, step) || start_in_reserve(wal, body_bytes, step, 0);
 }
 
-KVILT_DECL void SpaceManager::want(std::size_t free_bytes, std::size_t body_bytes) noexcept {
+KVILT_DECL void SpaceManager::want(std::size_t free_bytes, std::size_t body_bytes, bool grows) noexcept {
     KVILT_ASSERT(keeps_headroom());
+    has_waiting_erase_ = !grows || (has_waiting_erase_ && state() == SpaceState::wanted);
     if (state() != SpaceState::wanted) wanted_bytes_ = waiting_body_bytes_ = 0;
     wanted_bytes_ = std::max(wanted_bytes_, free_bytes);
     waiting_body_bytes_ = std::max(waiting_body_bytes_, body_bytes);
@@ -137,6 +140,22 @@ KVILT_DECL SpaceManager::Plan SpaceManager::plan(const Usage& usage, std::size_t
     headroom += headroom / 16 + 16_KiB; // for filters, indexes and the manifest
     const std::size_t missing = reserve - std::min(reserve, reserve_.bytes());
     return {segment, headroom, headroom + missing + written + segment}; // the worker prepares a spare segment
+}
+
+// Allocating megabytes takes milliseconds, so an attempt that has just failed is not repeated for every rejected put.
+// An estimate of 0 cannot show whether anything has changed.
+KVILT_DECL Result<void> SpaceManager::allocate_headroom(Wal& wal, const Usage& usage, std::size_t bytes,
+                                                        std::size_t free) {
+    const Duration now = disk_.environment.clock->monotonic_time();
+    if (now < refused_until_ && bytes >= refused_bytes_ && free != 0 && free <= refused_free_bytes_ &&
+        usage.table_bytes == refused_table_bytes_)
+        return failure(Errc::full, "write", disk_.directory + ": free some disk space", detail::os::no_space);
+    auto allocated = reserve_.reserve<true>(bytes, disk_, wal);
+    refused_bytes_ = bytes;
+    refused_free_bytes_ = free;
+    refused_table_bytes_ = usage.table_bytes;
+    refused_until_ = now + (allocated ? 0s : 1s);
+    return allocated;
 }
 
 KVILT_DECL Result<void> SpaceManager::start_without_headroom(Wal& wal, const Usage& usage, std::size_t body_bytes) {

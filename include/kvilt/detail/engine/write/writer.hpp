@@ -33,8 +33,11 @@ public:
         const RangeTombstonesPtr current = next_ != nullptr ? *tombstones_of(*next_) : published();
         const RangeTombstone added(record);
         const Sequence first_reader = std::min(state_.snapshots.oldest(), state_.published.load());
+        // A tombstone may replace another only within a memtable, because both then become durable in the same flush.
+        Sequence& first_own = state_.active->first_range_tombstone;
+        if (P::tables) first_own = std::min(first_own, added.sequence);
         RangeTombstonesPtr set(current == nullptr ? new RangeTombstones(std::vector{added})
-                                                  : new RangeTombstones(*current, added, first_reader));
+                                                  : new RangeTombstones(*current, added, first_reader, first_own));
         state_.reserve_to_retire(0, 1);
         if (next_ == nullptr) next_ = copy_current(); // the last step that may fail
         *tombstones_of(*next_) = std::move(set);
@@ -304,11 +307,14 @@ public:
 
     bool may_freeze() const { return state_.current_view().frozen < frozen_max; }
 
+    // Any thread may call this.
+    std::size_t memtable_bytes_max() const noexcept {
+        if constexpr (P::tables && P::durable) return state_.space.memtable_bytes_max();
+        return state_.options.memtable.bytes_max;
+    }
     bool memtable_full() const KVILT_REQUIRES(writer_lock) {
         const MemTableInstance<P>& active = *state_.active;
-        std::size_t bytes_max = state_.options.memtable.bytes_max;
-        if constexpr (P::tables && P::durable) bytes_max = state_.space.memtable_bytes_max();
-        return active.log_bytes + active.index.bytes_used() >= bytes_max || too_many_entries();
+        return active.log_bytes + active.index.bytes_used() >= memtable_bytes_max() || too_many_entries();
     }
 
     // Ends the active segment and starts a new one.
@@ -470,6 +476,7 @@ private:
             if (record->kind() != RecordKind::put) {
                 if constexpr (P::erases_ranges)
                     if (record->kind() == RecordKind::range_tombstone) return staged_ranges_.stage(*record);
+                if constexpr (P::tables) ++state_.active->erases;
                 if constexpr (P::ordered) state_.empty_ranges.note_erase(record->key());
             } else if (P::ordered && state_.empty_ranges.any()) [[unlikely]]
                 state_.empty_ranges.note_put(record->key());

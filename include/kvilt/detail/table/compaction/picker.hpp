@@ -61,6 +61,11 @@ struct CompactionPlan {
     std::uint32_t level = 0;            // output level
     std::optional<std::uint64_t> run{}; // the existing run that receives the output; if empty, the output is a new run
     bool rewrite = false;               // rewrite even non-overlapping inputs if doing so drops records
+    bool purge = false;                 // look each key of the only input up in the other runs; see CompactionJob
+
+    static CompactionPlan purge_of(std::size_t index, const TableFile& file) {
+        return {.inputs = {index}, .level = file.level, .run = file.run, .purge = true};
+    }
 };
 
 // Chooses compactions without modifying anything. `files` must be sorted by run_order().
@@ -71,10 +76,6 @@ public:
 
     // Plans to merge the level that is furthest over its limit into the next level, if any level is over its limit.
     KVILT_DECL std::optional<CompactionPlan> pick() const;
-
-    // Plans to rewrite, within its own run, a file in which at least a quarter of the data has expired. Older runs are
-    // tried first, because expired records can be dropped completely there.
-    KVILT_DECL std::optional<CompactionPlan> pick_expired(Deadline now) const;
 
     // Plans to merge adjacent files of a run that are each smaller than `small_bytes`. This is needed when keys are
     // written in ascending order, because such files never overlap and no other compaction would merge them. Returns
@@ -113,7 +114,6 @@ private:
         std::uint64_t runs = 0;
         std::uint64_t bytes = 0;
         std::uint64_t entries = 0;
-        std::uint64_t tombstones = 0;
         std::size_t newest = 0; // the index of the level's newest run
     };
 
@@ -127,8 +127,7 @@ private:
     KVILT_DECL std::vector<std::size_t> small_files_from(std::size_t begin, std::size_t end,
                                                          std::uint64_t small_bytes) const;
 
-    // A score above 1 means that the level is over its limit. Tombstones raise the score of every level but the last,
-    // because merging them downward frees space.
+    // A score above 1 means that the level is over its limit.
     KVILT_DECL double score_of(std::uint32_t level) const noexcept;
 
     KVILT_DECL CompactionPlan compaction_of(std::uint32_t level) const;

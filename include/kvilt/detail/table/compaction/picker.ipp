@@ -33,7 +33,6 @@ KVILT_DECL CompactionPicker::CompactionPicker(const LevelLimits& limits, std::sp
         for (const TableFile& file : files.subspan(run.begin, run.end - run.begin)) {
             level.bytes += file.bytes;
             level.entries += file.entries;
-            level.tombstones += file.tombstones;
         }
     }
 }
@@ -48,15 +47,6 @@ KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick() const {
         }
     if (!worst) return std::nullopt;
     return compaction_of(*worst);
-}
-
-KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_expired(Deadline now) const {
-    for (std::size_t run = runs_.size(); run-- > 0;)
-        for (std::size_t file = runs_[run].begin; file < runs_[run].end; ++file)
-            if (files_[file].deadlines.quarter_expired(now))
-                return CompactionPlan{
-                    .inputs = {file}, .level = runs_[run].level, .run = runs_[run].run, .rewrite = true};
-    return std::nullopt;
 }
 
 KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_small_files(std::uint64_t small_bytes) const {
@@ -175,8 +165,6 @@ KVILT_DECL double CompactionPicker::score_of(std::uint32_t level) const noexcept
     double score = static_cast<double>(current.runs) / runs_max;
     if (level != 0 && runs_max == 1 && current.runs == 1)
         score = static_cast<double>(current.bytes) / static_cast<double>(limits_.bytes_max(level));
-    if (level < last() && current.entries != 0)
-        score += static_cast<double>(current.tombstones) / static_cast<double>(current.entries);
     return score;
 }
 

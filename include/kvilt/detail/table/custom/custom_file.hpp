@@ -2,7 +2,8 @@
 #pragma once
 
 #include <kvilt/detail/core/call_policy.hpp>
-#include <kvilt/detail/table/erased_files.hpp>
+#include <kvilt/detail/table/compaction/erased_files.hpp>
+#include <kvilt/detail/table/compaction/gain.hpp>
 #include <kvilt/detail/table/table_files.hpp>
 #include <kvilt/table/file_access.hpp>
 
@@ -81,13 +82,17 @@ public:
         return approximate_size({one.from, one.to.empty() ? std::nullopt : std::optional(one.to)}).value_or(0);
     }
 
-    // Whether the tombstones call for a rewrite, by the rule of pick_erased(). Each is measured only once.
+    // Whether the tombstones make a rewrite worth its cost; see gain.hpp.
     bool is_erased_enough(const RangeTombstones& erased) {
-        for (const RangeTombstone& one : erased.elements())
-            if (one.sequence > measured_until_) covered_bytes_ += covered_bytes(one);
-        measured_until_ = std::max(measured_until_, erased.newest());
-        return detail::any_may_cover(erased, listed_) &&
-               (erased.elements().size() > range_tombstones_max || covered_bytes_ >= listed_.bytes / 4);
+        if (measured_until_ != erased.newest()) {
+            gain_bytes_ = 0;
+            for (const auto& [from, to, sequence] : fragments_covering(erased, listed_)) {
+                const Range range{std::string(from), to.empty() ? std::nullopt : std::optional<std::string>(to)};
+                gain_bytes_ += approximate_size(range).value_or(0) + range_tombstone_gain(1, erased.elements().size());
+            }
+            measured_until_ = erased.newest();
+        }
+        return static_cast<double>(gain_bytes_) >= garbage_share_min * static_cast<double>(listed_.bytes);
     }
 
 private:
@@ -134,7 +139,7 @@ private:
     std::unique_ptr<typename Policy::Reader> reader_{};
     std::atomic<bool> is_obsolete_{false};
     Sequence measured_until_ = 0;
-    std::uint64_t covered_bytes_ = 0; // by the range tombstones up to measured_until_
+    std::uint64_t gain_bytes_ = 0; // from the range tombstones up to measured_until_
 };
 
 template <class Policy>

@@ -77,8 +77,7 @@ private:
 // 1. Without the extension files_to_merge, a flush replaces every file. Compactions then finish in their first step,
 //    so that a flush never takes the inputs of one. The engine, in turn, plans no compaction during a flush.
 // 2. A new file is deleted with its last reference, except from prepare() on, when the manifest may list it.
-// 3. A file is rewritten once a quarter of it is expired or covered by range tombstones, or if there are many of those,
-//    so neither accumulates.
+// 3. A file is rewritten once its expired records or its range tombstones are worth it, so neither accumulates.
 // 4. There are no merges for space or for reads. A full disk is handled by purging one file at a time.
 template <class Policy, class ReadPoints>
 class CustomTables {
@@ -94,7 +93,6 @@ public:
     template <class Source>
     using Flush = Rewrite<Policy, Retention, Source>;
     using Job = Flush<NoRecords>;
-    using Superseded = typename Job::Superseded;
     static constexpr bool stable_values = false;
     static constexpr bool rewrites_on_flush = !table_extensions_of<Policy>.files_to_merge;
 
@@ -222,36 +220,35 @@ public:
         return nullptr;
     }
 
-    ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) const {
-        return detail::find_erased(version, erased);
-    }
     std::uint64_t covered_bytes(const Version& version, const RangeTombstone& tombstone) const {
         std::uint64_t bytes = 0;
-        for (const auto& file : version.open_files()) bytes += file->covered_bytes(tombstone);
+        for (const auto& file : version.open_files())
+            if (const std::uint64_t part = file->covered_bytes(tombstone); part >= file->listed().bytes / 4)
+                bytes += part;
         return bytes;
     }
 
     Result<TableEdit> purge(std::uint64_t number, const ReadPoints& snapshots, const Erased& erased,
-                            const Superseded& superseded = {}) {
-        if (garbage_share(number, snapshots, erased, superseded) == 0) return TableEdit();
-        return run(*purge_job(number, snapshots, erased, superseded));
+                            const Unflushed* durable = nullptr) {
+        if (garbage_share(number, snapshots, erased, durable) == 0) return TableEdit();
+        return run(*purge_job(number, snapshots, erased, durable));
     }
     // The result is exact, and takes a pass over the file. It is 1 after an error, which purge() then reports.
     double garbage_share(std::uint64_t number, const ReadPoints& snapshots, const Erased& erased,
-                         const Superseded& superseded) {
-        const auto dry_run = purge_job(number, snapshots, erased, superseded);
+                         const Unflushed* durable) {
+        const auto dry_run = purge_job(number, snapshots, erased, durable);
         return dry_run == nullptr ? 0 : dry_run->garbage_share().value_or(1);
     }
     Result<bool> has_garbage(std::uint64_t, const Range&, const ReadPoints&, const Erased&) const { return true; }
 
     // Invariant 4.
     double space_score(bool) const noexcept { return 0; }
-    bool garbage_exceeds(std::uint64_t) const noexcept { return false; }
+    Reclaimer::Garbage garbage() const noexcept { return {}; }
     std::uint64_t merge_after_reads() const noexcept { return 0; }
     std::unique_ptr<Job> plan_for_space(const auto&...) const { return nullptr; }
     std::unique_ptr<Job> plan_for_reads(const auto&...) const { return nullptr; }
     std::unique_ptr<Job> plan_partial_merge(const auto&...) const { return nullptr; }
-    std::unique_ptr<Job> plan_small_files(const auto&...) const { return nullptr; }
+    std::unique_ptr<Job> plan_reclamation(const auto&...) const { return nullptr; }
     void limit_file_bytes(std::uint64_t) const noexcept {}
 
     // ---- verification and backup
@@ -297,12 +294,12 @@ private:
     }
     // Returns null if the file is gone.
     std::unique_ptr<Job> purge_job(std::uint64_t number, const ReadPoints& snapshots, const Erased& erased,
-                                   const Superseded& superseded) {
+                                   const Unflushed* durable) {
         std::size_t at = 0;
         while (at < current_->runs() && current_->files()[at].number != number) ++at;
         if (at == current_->runs()) return nullptr;
         auto made = job(at, at + 1, snapshots, erased);
-        made->purge(superseded);
+        made->purge(durable);
         return made;
     }
     static Result<TableEdit> run(auto& whole) {

@@ -2,9 +2,9 @@
 #pragma once
 
 #include <kvilt/detail/core/merge.hpp>
+#include <kvilt/detail/table/compaction/reclaimer.hpp>
 #include <kvilt/detail/table/custom/custom_file.hpp>
 
-#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -112,8 +112,6 @@ private:
 template <class Policy, class Retention, class Source>
 class Rewrite {
 public:
-    using Superseded = std::function<bool(const Record&)>;
-
     Rewrite(RewriteContext<Policy>& context, CustomFiles<Policy> files, std::size_t begin, std::size_t end,
             Source&& source, const typename Retention::Snapshots& snapshots, RangeTombstonesPtr erased)
         : context_(context), files_(std::move(files)), begin_(begin), end_(end), source_(std::forward<Source>(source)),
@@ -126,10 +124,11 @@ public:
     void run_at_once() noexcept { is_sliced_ = false; }
 
     // Makes the job look keys up in the other files, and so drop the records that newer ones shadow.
-    void purge(Superseded superseded) {
+    void purge(const Unflushed* durable) noexcept {
         is_purge_ = true;
-        superseded_ = std::move(superseded);
+        durable_ = durable;
     }
+    bool is_purge() const noexcept { return is_purge_; }
 
     Result<bool> step(std::size_t bytes_budget) {
         if (output_ == nullptr) {
@@ -199,7 +198,7 @@ private:
         last_sequence_ = record.sequence;
         input_bytes_ += LogRecord::bytes_for(record);
         if (erased_ != nullptr && erased_->hides(record.key, record.sequence, sequence_max)) return {};
-        if (superseded_ && superseded_(record)) return {};
+        if (durable_ != nullptr && durable_->hides(record.key, record.sequence)) return {};
         for (std::size_t at = 0; is_purge_ && at < begin_; ++at) {
             KVILT_TRY_ASSIGN(is_shadowed, files_[at]->find(record.key, oldest_reader_, found_));
             if (is_shadowed) return {};
@@ -261,7 +260,7 @@ private:
     CustomWriter<Policy> writer_;
     bool is_sliced_ = true;
     bool is_purge_ = false;
-    Superseded superseded_{};
+    const Unflushed* durable_ = nullptr;
     CustomFound found_{};
     std::string last_key_{};
     Sequence last_sequence_ = sequence_max + 1;

@@ -133,6 +133,11 @@ public:
         auto job = trigger < 5   ? tables_->plan(version, snapshots_, everything)
                    : trigger < 7 ? tables_->plan_for_reads(version, snapshots_, random_.below(2'000))
                                  : tables_->plan_for_space(version, snapshots_);
+        if constexpr (BuiltInTable<T>)
+            if (job == nullptr && !everything) {
+                tables_->reclaimer().survey(tables_->sampled(snapshots_, nullptr), {});
+                job = tables_->plan_reclamation(snapshots_, {.merge_bytes_max = trigger % 2 * 1_GiB});
+            }
         if (job == nullptr) return {};
         for (;;) {
             auto done = job->step(1 + random_.below(20'000));
