@@ -133,12 +133,13 @@ public:
     /// @retval Errc::io A file operation failed.
     [[nodiscard]] KVILT_DECL Result<Backup> restore(const Path& to, std::uint64_t number = 0);
 
-    /// Reads and verifies every file of every backup. Shared files are read only once.
+    /// Reads and verifies every file of every backup. Hard links to one file are read only once. If the directory was
+    /// copied without its hard links, every copy is read.
     ///
-    /// If a shared file is missing from one backup but intact in another, verify() restores it from the intact copy. A
-    /// damaged file is renamed, so that the next add() writes a fresh copy instead of sharing it.
+    /// If a shared file is missing or damaged in one backup but intact in another, verify() restores it from the intact
+    /// copy. A damaged file is renamed, so that the next add() writes a fresh copy instead of sharing it.
     ///
-    /// @return The number of bytes verified.
+    /// @return The number of bytes verified, counting each shared file once.
     /// @retval Errc::corruption Files are damaged or missing. The message lists them and the backups that they affect.
     /// @retval Errc::not_found The backup directory does not exist.
     /// @retval Errc::locked Another operation is modifying the backup directory.
@@ -214,6 +215,10 @@ private:
     // `all`.
     KVILT_DECL std::string find_file(const Place& one, const detail::engine::BackupFile& file,
                                      const std::vector<std::uint64_t>& all) const;
+
+    // Whether both paths are known to be hard links to one file. The file lists cannot tell, because many programs
+    // that copy a directory turn each link into a file of its own.
+    KVILT_DECL bool is_same_file(const std::string& path, const std::string& other) const;
 
     // Verifies a file that is shared by the backups in `all`. Where the file is missing or damaged, replaces it with a
     // link to an intact copy. Returns the numbers of the backups that could not be repaired.

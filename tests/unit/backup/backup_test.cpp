@@ -329,3 +329,29 @@ TEST_CASE_ON(disk, "an SSTable that still has its temporary name is backed up") 
     backups.add(store).value();
     CHECK(restored(site, backups, world, 0) == content);
 }
+
+TEST_CASE_ON(disk, "verify reads every copy of a shared file whose hard links were not preserved") {
+    MemoryWorld& world = site.simulate();
+    Database store = site.open();
+    Backups backups("backups", world.environment());
+    Content content;
+    change(store, content, keys, 0);
+    store.flush().value();
+    for (int round = 1; round <= 3; ++round) backups.add(store).value();
+    const std::string table = paths_in(world, "backups/000002", "table-").front();
+    const std::string bytes = world.contents(table).value();
+    world.files().remove(table).value();
+    world.replace(table, bytes).value();
+    world.flip(table, 1000, 1).value();
+    check_refused(backups.restore("copy", 2), Errc::corruption, "so backup 2 cannot be restored");
+    backups.verify().value();
+    CHECK(restored(site, backups, world, 2) == content);
+}
+
+TEST_CASE_ON(disk, "the first backup ignores the entries that operating systems put on a new disk") {
+    MemoryWorld& world = site.simulate();
+    Database store = site.open();
+    for (const std::string name : {"", "/lost+found", "/System Volume Information", "/.Trash-1000", "/._.Trashes"})
+        world.files().create_directory("backups" + name).value();
+    CHECK(Backups("backups", world.environment()).add(store).value().number == 1);
+}

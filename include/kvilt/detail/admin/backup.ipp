@@ -255,11 +255,17 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
             KVILT_TRY(create_marked(directory, permissions));
             directories.push_back(directory);
         }
-        const std::vector<std::uint64_t> all = sharing(places, file);
+        std::vector<std::uint64_t> all = sharing(places, file);
+        const std::string from = find_file(one, file, all);
         const std::string to = detail::join_path(target, file.path);
-        KVILT_TRY_ASSIGN(copied, copy_backup_file(environment_, find_file(one, file, all), file, to, progress_));
+        KVILT_TRY_ASSIGN(copied, copy_backup_file(environment_, from, file, to, progress_));
         KVILT_TRY_ASSIGN(good, copied ? has_valid_checksums(to) : false);
         if (good) continue;
+        std::erase_if(all, [&](std::uint64_t number) { // a backup with a copy of its own may be intact
+            const std::string other = detail::join_path(path_of(number), file.path);
+            return number != one.number && environment_.files->exists(other).value_or(false) &&
+                   !is_same_file(from, other);
+        });
         if (node == no_node) return damaged(one.directory, file.path, all);
         lost.push_back(node);
         KVILT_TRY(detail::engine::remove_copy(*environment_.files, directory, paths_in(target, one.list)));
@@ -291,18 +297,26 @@ KVILT_DECL std::string Backups::find_file(const Place& one, const detail::engine
     return own;
 }
 
+KVILT_DECL bool Backups::is_same_file(const std::string& path, const std::string& other) const {
+    const auto first = environment_.files->identify(path);
+    const auto second = environment_.files->identify(other);
+    return first && second && *first == *second;
+}
+
 KVILT_DECL Result<std::vector<std::uint64_t>> Backups::find_lost(const std::vector<std::uint64_t>& all,
                                                                  const detail::engine::BackupFile& file) {
     std::vector<std::uint64_t> lost;
     std::string good;
+    detail::engine::CopyProgress unseen; // the total counts each file once
     for (const std::uint64_t number : all) {
         std::string path = detail::join_path(path_of(number), file.path);
-        KVILT_TRY_ASSIGN(there, good.empty() ? is_intact(path, file, progress_) : environment_.files->exists(path));
-        if (!there) {
+        if (!good.empty() && is_same_file(good, path)) continue;
+        KVILT_TRY_ASSIGN(intact, is_intact(path, file, good.empty() ? progress_ : unseen));
+        if (intact) {
+            good = std::move(path);
+        } else {
             lost.push_back(number);
             set_aside(path);
-        } else if (good.empty()) {
-            good = std::move(path);
         }
     }
     if (!good.empty())
@@ -453,7 +467,7 @@ KVILT_DECL Result<std::vector<std::string>> Backups::find_incomplete() const {
         else if (number_of(name) != 0 && is_backup(detail::join_path(directory_, name)))
             has_backups = true;
         else
-            has_others |= name != "LOCK";
+            has_others |= name != "LOCK" && !detail::is_made_by_system(name);
     }
     if (has_backups || !has_others) return found;
     return failure(Errc::exists, "back up", directory_ + " has other files and no backups: choose a new directory");

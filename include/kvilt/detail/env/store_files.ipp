@@ -149,10 +149,11 @@ KVILT_DECL std::optional<FileKind> kind_of_file(Bytes name) noexcept {
 }
 
 KVILT_DECL bool is_made_by_system(Bytes name) noexcept {
+    if (name.starts_with("._")) name.remove_prefix(2); // macOS keeps extended attributes in such files on exFAT
     for (const char* known : {"lost+found", "System Volume Information", "$RECYCLE.BIN", "$Recycle.Bin", "desktop.ini",
                               "Thumbs.db", ".DS_Store", ".fseventsd", ".Spotlight-V100", ".TemporaryItems", ".Trashes"})
         if (name == known) return true;
-    return false;
+    return is_numbered(name, ".Trash-", 1);
 }
 
 KVILT_DECL bool counts_as_empty(const std::vector<std::string>& names) noexcept {
