@@ -63,7 +63,9 @@ struct DatabaseOptions {
     /// While the feed is on, old WAL segments stay on disk, and each open for writing syncs a small file.
     bool change_feed = false;
     /// The disk space in bytes for the history of the change feed. Subscribers that fall further behind get
-    /// Errc::history_unavailable.
+    /// Errc::history_unavailable. Less is kept if the store needs the space. The history can exceed the limit by one
+    /// WAL segment if a commit is larger than half of the limit, or the limit is below an eighth of the memtable or 1
+    /// MiB.
     ///
     /// The store records the limit while its feed is on: if this is not set, it keeps its last one, or uses 1 GiB.
     std::optional<std::size_t> history_bytes_max{};

@@ -30,6 +30,9 @@ struct BasicHistoryOptions {
     /// a subscriber that still needs them receives `Errc::history_unavailable`. Raising it lets subscribers fall
     /// further behind, at the cost of disk space. The store records the limit: if the option is not set, it keeps its
     /// last one, or uses 1 GiB.
+    ///
+    /// History is deleted a segment at a time, and at least half of the limit remains, so one large segment can exceed
+    /// the limit. Less is retained if the store needs the disk space.
     std::optional<std::size_t> history_bytes_max{};
 
     /// If true, opening the store for writing turns its change feed on. If false, the feed stays as it is: on if it was
@@ -97,6 +100,9 @@ public:
         return begun;
     }
     bool drop_history() { return history_.drop_half(); }
+    void fit_history(std::size_t free_bytes, std::size_t merged_bytes) {
+        history_.fit_to_disk(free_bytes, merged_bytes);
+    }
 
     // Adds segments to the history just before the manifest frees them. No more frames may be appended to them.
     void keep(const std::vector<SegmentNumber>& numbers) {
@@ -164,20 +170,27 @@ public:
     // Returns the first non-empty segment numbered `from` or higher.
     //
     // The log is searched before the history, so that a segment that is moving between them is not missed. This works
-    // because a segment is added to the history before it is removed from the log.
+    // because a segment is added to the history before it is removed from the log. A segment that is deleted before it
+    // can be opened is skipped like any other that is gone, and the caller detects the gap.
     Result<Part> find_part(SegmentNumber from) const {
         Part part;
         if (auto segment = shared(from)) {
             part.number = segment->number;
             part.segment_ = std::move(segment);
         }
-        const SealedSegment kept = history_.find_from(from);
-        if (kept.number == 0 || (part.number != 0 && part.number <= kept.number)) return part;
-        KVILT_TRY_ASSIGN(mapping, history_.map(kept));
-        part.kept_ = std::move(mapping);
-        part.end_ = kept.end;
-        part.number = kept.number;
-        return part;
+        for (SealedSegment kept = history_.find_from(from);; kept = history_.find_from(kept.number + 1)) {
+            if (kept.number == 0 || (part.number != 0 && part.number <= kept.number)) return part;
+            auto mapping = history_.map(kept);
+            if (mapping) {
+                part.kept_ = std::move(*mapping);
+                part.end_ = kept.end;
+                part.number = kept.number;
+                return part;
+            }
+            // Windows has other errors for a file that is being deleted.
+            if (mapping.error() != Errc::not_found && history_.find_from(kept.number).number == kept.number)
+                return std::unexpected(std::move(mapping).error());
+        }
     }
 
 private:

@@ -362,6 +362,14 @@ struct State {
         reserve_to_retire(numbers.size(), others);
     }
 
+    // Deletes old history of the change feed if it takes the room for merging SSTables of `table_bytes`. Thread-safe.
+    void fit_history([[maybe_unused]] std::size_t table_bytes) {
+        if constexpr (P::keeps_history) {
+            if (options.read_only || log->history().bytes() == 0) return;
+            if (const auto free = disk.free_bytes()) log->fit_history(*free / options.shards, table_bytes);
+        }
+    }
+
     // Queues the segment to be freed once every reader that might see its records has finished.
     void retire_segment(SegmentNumber number, ReclaimEpoch birth_epoch = 0) KVILT_EXCLUDES(freeing) {
         {

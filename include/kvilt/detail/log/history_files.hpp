@@ -8,6 +8,7 @@
 #include <kvilt/detail/log/segment_file.hpp>
 
 #include <algorithm>
+#include <bit>
 #include <memory>
 #include <optional>
 #include <string>
@@ -42,6 +43,12 @@ struct HistorySettings {
 };
 
 // Thread-safe. Archiving is best effort and never stops the store: if a segment cannot be kept, subscribers see a gap.
+//
+// 1. Segments are deleted whole, oldest first. Each counts with its frames only, because its file is truncated.
+// 2. A limit never takes the newest history: at least half of the limit remains. A segment that is large for the limit
+//    can therefore exceed it for a while, which fit_segment_bytes() makes rare.
+// 3. History is worth less than the store's own work. It leaves room for merges (fit_to_disk()), and all of it goes
+//    before a write has to wait for space (drop_half()).
 template <ThreadsTag Threads>
 class HistoryFiles {
 public:
@@ -56,6 +63,7 @@ public:
         KVILT_TRY_ASSIGN(names, files().list(context_.directory));
         const detail::MutexLock lock(mutex_);
         kept_.clear();
+        bytes_ = 0;
         premature_.clear();
         for (const std::string& name : names) {
             const auto segment = parse_history_file(name);
@@ -67,9 +75,10 @@ public:
                 kept_.push_back(*segment);
         }
         std::sort(kept_.begin(), kept_.end(), [](const auto& a, const auto& b) { return a.number < b.number; });
+        for (const SealedSegment& one : kept_) bytes_ += one.end;
         claimed_ = settings_.is_claimed;
         if (!context_.read_only) KVILT_TRY(detail::check_replaceable(files(), path_of(std::string(timelines_file))));
-        bytes_max_ = std::max(bytes_max_, bytes(lock)); // older releases did not record their limit
+        bytes_max_ = std::max(bytes_max_, bytes_); // older releases did not record their limit
         KVILT_TRY(read_timelines());
         bytes_max_ = settings_.bytes_max.value_or(bytes_max_);
         return {};
@@ -168,12 +177,14 @@ public:
     // syncs the directory afterwards.
     void keep(SegmentNumber number, const std::string& path, Bytes bytes) {
         const SealedSegment segment{number, static_cast<std::uint32_t>(bytes.size())};
-        if (bytes.size() > bytes_max_) return;
+        if (bytes_max_ / 2 == 0) return; // trim() would keep nothing
         const auto linked = files().link(path, path_of(segment));
         if (!linked && (linked.error() == Errc::exists ? is_foreign(segment) : !copy(path_of(segment), bytes))) return;
         const detail::MutexLock lock(mutex_);
-        if (find(number) != kept_.end()) return; // already archived by an earlier, failed attempt to free it
-        kept_.push_back(segment);
+        const auto next = first_from(number);
+        if (next != kept_.end() && next->number == number) return; // archived by an earlier, failed attempt to free it
+        kept_.insert(next, segment);
+        bytes_ += segment.end;
         trim(is_on() ? bytes_max_ : 0);
     }
 
@@ -184,21 +195,34 @@ public:
         return file && (*file)->size().value_or(0) > segment.end && (*file)->resize(segment.end);
     }
 
+    // Lowers the size of new segments, so that deleting one loses only a small part of the history. The lower bounds
+    // limit the number of files per memtable.
+    std::size_t fit_segment_bytes(std::size_t usual) const noexcept {
+        if (!is_on() || bytes_max_ / 2 == 0) return usual;
+        return std::min(usual, std::bit_floor(std::max<std::size_t>({bytes_max_ / 8, usual / 8, 512_KiB})));
+    }
+
+    // Of the space that would be free without history, leaves a quarter plus `merged_bytes`, the output of a merge of
+    // everything. History may always keep an eighth, or a store that fills half of its disk would have no feed.
+    void fit_to_disk(std::size_t free_bytes, std::size_t merged_bytes) {
+        const detail::MutexLock lock(mutex_);
+        const std::size_t eighth = (free_bytes + bytes_) / 8;
+        trim(6 * eighth - std::min(5 * eighth, merged_bytes));
+    }
+
     // Deletes the older half of the history, and at least one segment. Returns false if the history is empty.
     bool drop_half() {
         const detail::MutexLock lock(mutex_);
         if (kept_.empty()) return false;
-        trim(bytes(lock) / 2);
+        trim(bytes_ / 2, 0);
         return true;
     }
 
     // Returns the first archived segment at or after `number`. If there is none, the result's number is 0.
     SealedSegment find_from(SegmentNumber number) const {
         const detail::MutexLock lock(mutex_);
-        SealedSegment first;
-        for (const SealedSegment& one : kept_)
-            if (one.number >= number && (first.number == 0 || one.number < first.number)) first = one;
-        return first;
+        const auto first = first_from(number);
+        return first == kept_.end() ? SealedSegment() : *first;
     }
 
     Result<std::unique_ptr<Mapping>> map(const SealedSegment& segment) const {
@@ -208,7 +232,7 @@ public:
 
     std::size_t bytes() const noexcept {
         const detail::MutexLock lock(mutex_);
-        return bytes(lock);
+        return bytes_;
     }
 
 private:
@@ -226,27 +250,19 @@ private:
         return detail::yields(detail::origin_of(files(), path_of(one), context_.identity), detail::Origin::other);
     }
 
-    auto find(SegmentNumber number) const noexcept KVILT_REQUIRES(mutex_) {
-        return std::find_if(kept_.begin(), kept_.end(), [&](const auto& one) { return one.number == number; });
-    }
-    std::size_t bytes(const detail::MutexLock<Mutex>&) const noexcept KVILT_REQUIRES(mutex_) {
-        std::size_t sum = 0;
-        for (const SealedSegment& one : kept_) sum += one.end;
-        return sum;
+    std::vector<SealedSegment>::const_iterator first_from(SegmentNumber number) const noexcept KVILT_REQUIRES(mutex_) {
+        return std::partition_point(kept_.begin(), kept_.end(), [&](const auto& one) { return one.number < number; });
     }
 
-    // Deletes the oldest segments until the total size is at most `bytes_max`.
-    void trim(std::size_t bytes_max) KVILT_REQUIRES(mutex_) {
-        std::size_t sum = 0;
-        for (const SealedSegment& one : kept_) sum += one.end;
-        while (sum > bytes_max) {
-            const auto oldest = std::min_element(kept_.begin(), kept_.end(),
-                                                 [](const auto& a, const auto& b) { return a.number < b.number; });
-            sum -= oldest->end;
-            static_cast<void>(detail::remove_own(files(), path_of(*oldest)));
-            kept_.erase(oldest);
+    // Deletes the oldest segments until at most `bytes_max` remain, but stops before less than `bytes_min` would.
+    void trim(std::size_t bytes_max, std::size_t bytes_min) KVILT_REQUIRES(mutex_) {
+        while (bytes_ > bytes_max && bytes_ - kept_.front().end >= bytes_min) {
+            static_cast<void>(detail::remove_own(files(), path_of(kept_.front())));
+            bytes_ -= kept_.front().end;
+            kept_.erase(kept_.begin());
         }
     }
+    void trim(std::size_t bytes_max) KVILT_REQUIRES(mutex_) { trim(bytes_max, bytes_max / 2); }
 
     // Trims the most recent files, which a killed process may have left untrimmed.
     void truncate_last() KVILT_REQUIRES(mutex_) {
@@ -322,7 +338,8 @@ private:
     mutable Mutex mutex_{};
     bool claimed_ KVILT_GUARDED_BY(mutex_) = false;
     bool unsaved_ KVILT_GUARDED_BY(mutex_) = false;
-    std::vector<SealedSegment> kept_ KVILT_GUARDED_BY(mutex_){};
+    std::vector<SealedSegment> kept_ KVILT_GUARDED_BY(mutex_){}; // oldest first
+    std::size_t bytes_ KVILT_GUARDED_BY(mutex_) = 0;             // of kept_
     std::vector<std::string> premature_ KVILT_GUARDED_BY(mutex_){};
     std::vector<Timeline> timelines_ KVILT_GUARDED_BY(mutex_){}; // oldest first
 };

@@ -511,7 +511,8 @@ protected: // for WithHistory
     // are taken only under mutex_. A file that is not recyclable may no longer be the one that is mapped.
     void release_descriptors() noexcept {
         if constexpr (requires(Memory& memory, File& file) { memory.release_descriptor(file); }) {
-            const std::size_t outgrown_below = store_.outgrown_below();
+            // A log with history recycles no file, and may have many small segments.
+            const std::size_t outgrown_below = context().keeps_history ? ~std::size_t{0} : store_.outgrown_below();
             const detail::MutexLock lock(mutex_);
             KVILT_ASSERT(active_ == nullptr);
             for (const auto& segment : segments_)

@@ -248,6 +248,7 @@ public:
     // Measures the free space, which it returns, and adapts the size of new SSTables to it.
     std::size_t measure_space() KVILT_REQUIRES(maintainer_lock) {
         if constexpr (P::durable) {
+            state_.fit_history(table_bytes());
             const std::size_t free = state_.space.measure(table_bytes() + state_.log->disk_bytes());
             state_.tables->limit_file_bytes(state_.space.table_bytes_max());
             return free;

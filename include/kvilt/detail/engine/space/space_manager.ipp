@@ -39,7 +39,9 @@ KVILT_DECL Result<bool> SpaceManager::start_segment(Wal& wal, const Usage& usage
     }
     if (free < plan(usage, free, body_bytes).free_bytes_min) {
         ReservedSpace::remove_spares(wal);
-        free = disk_.free_bytes().value_or(unlimited);
+        do { // history goes before any SSTable is rewritten for space
+            free = disk_.free_bytes().value_or(unlimited);
+        } while (free < plan(usage, free, body_bytes).free_bytes_min && wal.drop_history());
     }
     const Plan next = plan(usage, free, body_bytes);
     const bool fits = free >= next.free_bytes_min;

@@ -367,6 +367,7 @@ private:
         explicit Wal(Writer& writer) noexcept : writer_(writer), log_(*writer.state_.log) {}
 
         Result<void> start_segment(std::size_t body_bytes, std::size_t segment_bytes) override KVILT_UNCHECKED {
+            if constexpr (P::keeps_history) segment_bytes = log_.history().fit_segment_bytes(segment_bytes);
             log_.limit_segment_bytes(segment_bytes);
             return writer_.add_segment(body_bytes);
         }
