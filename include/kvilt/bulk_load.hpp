@@ -8,6 +8,7 @@
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/codec/key_argument.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/core/containers/pages.hpp>
 #include <kvilt/detail/engine/any_engines.hpp>
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/front/collection_access.hpp>
@@ -30,10 +31,10 @@ namespace kvilt::inline KVILT_ABI {
 
 /// Options for BulkLoad.
 struct BulkLoadOptions {
-    /// The memory, in bytes, for buffering entries that have not been written yet.
+    /// The most memory, in bytes, for buffering and sorting entries that have not been written yet.
     ///
-    /// Unsorted input is sorted and written in chunks of half this size, up to 512 MiB. More memory means fewer chunks
-    /// to merge.
+    /// The load may get less, because all loads into a store share a quarter of its memory budget. Unsorted input is
+    /// sorted and written in chunks of half the memory, up to 512 MiB. More memory means fewer chunks to merge.
     std::size_t memory_bytes_max = 128_MiB;
     /// If true, only the first file (64 MiB) is written through the page cache. Later files use direct I/O where the
     /// system supports it.
@@ -75,7 +76,8 @@ struct CanBulkLoad {
 /// Loaded entries replace any existing values, and if a key is added more than once, the last value wins. The store
 /// does not change until commit(), so abandoning the load, or crashing before the commit, has no effect on it.
 ///
-/// **Cost.** Entries added in key order are written once and need little memory; unsorted entries are written twice.
+/// **Cost.** Entries added in key order are written once and need little memory; unsorted entries are written twice,
+/// or more often if there are too many chunks to merge at once within the memory budget.
 /// With threads::Many, a background thread does part of the writing. Other threads can use the store during the load,
 /// though their writes wait for a few milliseconds during commit().
 ///
@@ -100,8 +102,7 @@ public:
     /// Starts a load into `store`. If the store is closed or read-only, or is a Database that wraps a store without
     /// SSTables of its own, status() and commit() report the error.
     explicit BulkLoad(S& store, const BulkLoadOptions& options = {})
-        : group_bytes_max_(std::min(options.memory_bytes_max / 2, group_bytes_most)),
-          group_bytes_(std::min(group_bytes_max_, ordered_bytes)) {
+        : group_bytes_max_(std::min(options.memory_bytes_max / 2, group_bytes_most)) {
         keep_error(detail::BackendAccess::check(store));
         if (error_) return;
         backend_ = detail::BackendAccess::ref(store);
@@ -109,6 +110,7 @@ public:
         abandoner_ = {backend_.lifetime(), [this] { return detail::CallGate::Resource(this, &abandon); }};
         if (pass) abandoner_->attach(detail::gate_of(*backend_));
         if constexpr (is_supported) keep_error(detail::maintenance_of(*backend_).begin_load(options.direct_io, runs_));
+        if (runs_) size_next_group();
     }
     /// A load cannot be copied or moved.
     BulkLoad(const BulkLoad&) = delete;
@@ -252,6 +254,8 @@ public:
             if (!error_) write_group(true);
             worker_.reset();
             if (!error_) wait_for_worker();
+            free_buffer(std::move(pairs_));
+            free_buffer(std::move(handed_.pairs));
             if (!error_) keep_error(install());
             runs_.reset();
         }
@@ -267,6 +271,8 @@ private:
     static constexpr std::size_t group_bytes_most = 512_MiB;
     // The group size for sorted input, small enough for a group to stay in the CPU cache until it is written.
     static constexpr std::size_t ordered_bytes = 1_MiB;
+    // The memory per entry for sorting a group, and then for building the filter of its SSTable.
+    static constexpr std::size_t sort_bytes = 40;
 
     // A chunk of entries that is sorted and written as a unit.
     struct Group {
@@ -329,10 +335,30 @@ private:
         if (pairs_.completion() != nullptr) [[unlikely]]
             complete_row(before);
         if (pairs_.bytes().size() != before) last_at_ = before;
-        if (pairs_.bytes().size() >= group_bytes_) [[unlikely]]
+        if (is_group_full()) [[unlikely]]
             write_group(false);
         interrupted_ = false;
     }
+
+    bool is_group_full() const noexcept {
+        return pairs_.bytes().size() + (in_order_ ? 0 : pairs_.count() * sort_bytes) >= group_bytes_;
+    }
+
+    // Reserves memory for two groups: one is filled while the worker writes the other.
+    void size_next_group() noexcept {
+        group_bytes_ =
+            runs_->reserve_memory(2 * (in_order_ ? std::min(group_bytes_max_, ordered_bytes) : group_bytes_max_)) / 2;
+    }
+
+    // A buffer that grows is in memory twice while it is copied. The margin is for the entry that ends the group.
+    void allocate_group() { pairs_.reserve_bytes(group_bytes_ + group_bytes_ / 4); }
+
+    // Gives the memory of written entries back to the system, which the allocator might not do.
+    static void discard_from(const Batch& written, std::size_t at) noexcept {
+        if (const Bytes bytes = written.bytes(); at < bytes.size())
+            detail::discard_pages(bytes.data() + at, bytes.size() - at);
+    }
+    static void free_buffer(Batch written) noexcept { discard_from(written, 0); }
 
     // Takes note of the row at offset `at`, unless it was refused.
     template <class Table>
@@ -380,8 +406,8 @@ private:
         if (in_order_ && !continues_order(end)) {
             in_order_ = false;
             wait_for_worker(); // the worker may still be appending to the sorted run
-            group_bytes_ = group_bytes_max_;
-            if (!last && pairs_.bytes().size() < group_bytes_) return; // unsorted input uses larger groups
+            size_next_group();
+            if (!last && !is_group_full()) return allocate_group(); // unsorted input uses larger groups
         }
         Batch waiting;
         for (std::size_t at = end; at < pairs_.bytes().size(); at += record_at(pairs_, at)->bytes())
@@ -393,7 +419,11 @@ private:
         std::swap(group.pairs, pairs_);
         if (!error_ && (last || !hand_over(group))) keep_error(write(group));
         std::swap(group.pairs, pairs_);
+        if (last) return;
+        size_next_group();
+        discard_from(pairs_, group_bytes_ + group_bytes_ / 4); // other loads may have started
         pairs_.clear_records();
+        allocate_group();
         waiting.for_each([&](const ext::LogRecord& record) { pairs_.add(record.record()); });
         last_at_ = 0;
     }
@@ -489,7 +519,7 @@ private:
 
     detail::BackendRef<Backend> backend_{};
     std::size_t group_bytes_max_;
-    std::size_t group_bytes_;                         // the target size of the next group
+    std::size_t group_bytes_ = 0;                     // the target size of the next group
     std::unique_ptr<detail::engine::AnyLoad> runs_{}; // one for each shard
     Batch pairs_{};                                   // the group being filled
     Batch schema_checks_{};                           // the schema checks of all groups so far; holds no records

@@ -88,7 +88,7 @@ struct Composition {
         typename R::Options replication{};
         /// The conflict policy's options.
         typename C::Options conflict{};
-        /// A memory budget in bytes for the whole store, shared by the memtables, log segments and block cache.
+        /// A memory budget in bytes for the whole store: its memtables, log segments, block cache and bulk loads.
         ///
         /// It must be at least 1 MiB per shard. It can lower the limits of the individual policies but never raises
         /// them. A smaller budget means more flushes and cache misses. With 0, an LSM store fits the limits that were

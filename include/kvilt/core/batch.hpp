@@ -172,6 +172,8 @@ public:
         return {};
     }
 
+    void reserve_bytes(std::size_t bytes) { bytes_.reserve(bytes); }
+
     // Makes room for records of `bytes` in total, and allows the commit to use them up, so that a large batch and its
     // copy in the log are never both in memory.
     void reserve_for_one_commit(std::size_t bytes) {

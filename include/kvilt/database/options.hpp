@@ -42,7 +42,7 @@ struct DatabaseOptions {
     ///
     /// A larger memtable reduces compaction work, but uses more memory and lengthens recovery.
     std::size_t memtable_bytes_max = 64_MiB;
-    /// A budget in bytes for the memtables and the WAL segments, of at least 1 MiB. With 0, the sizes that were left
+    /// A budget in bytes for the memtables, the WAL and bulk loads, of at least 1 MiB. With 0, the sizes that were left
     /// at their defaults are fitted into half of the container's or machine's memory.
     ///
     /// It caps the memtable at a twelfth of the budget, and `cache_bytes_max` at a quarter. SSTables are read through

@@ -17,8 +17,8 @@ struct Options {
     /// The target size of an SSTable in bytes, from 4 KiB to 1 GiB. A file ends at the first key boundary after it
     /// reaches this size. Larger files keep the file count down, but make each compaction rewrite more data at a time.
     ///
-    /// The default is lowered to a sixteenth of the memory that the process may use, divided by the number of shards,
-    /// but not below 4 MiB.
+    /// The default is lowered to a sixteenth of the memory that the process may use, and to a quarter of the store's
+    /// `memory_bytes_max`, each divided by the number of shards, but not below 4 MiB.
     std::size_t file_bytes_max = 64_MiB;
 
     /// The size limit of level 1 in bytes. Each deeper level may be `Ratio` times larger (see compaction::Fluid). The

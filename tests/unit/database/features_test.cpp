@@ -303,6 +303,20 @@ TEST_SUITE("database features") {
               Errc::invalid_option);
     }
 
+    TEST_CASE("loads spill within the memory budget, and the last value wins over several merge passes") {
+        MemoryWorld world;
+        Database db = open_in(world, {.memory_bytes_max = 1_MiB}).value();
+        BulkLoad even(db);
+        BulkLoad odd(db);
+        for (int stale = 4; stale >= 0; --stale)
+            for (int n = filler_count; n-- > 0;) (n % 2 == 0 ? even : odd).put(filler_key(n), filler_value(n + stale));
+        CHECK(count_files(world, "table-") >= 5 * filler_bytes / 64_KiB - 4);
+        even.commit().value();
+        odd.commit().value();
+        CHECK(is_filled(db));
+        CHECK(count_files(world, "table-") <= 2);
+    }
+
     TEST_CASE("the feed and its limit survive a power loss and opens with default options") {
         MemoryWorld first;
         open_in(first).value().put("before", "the feed", {.sync = true}).value();

@@ -38,6 +38,7 @@ TEST_CASE("a small container shrinks the default sizes of an LSM store but not t
         options.memory_bytes_max = budget;
         detail::engine::fit_defaults_to_memory<P>(options, 128_MiB);
         CHECK(options.table.file_bytes_max == 8_MiB);
+        CHECK(options.work_bytes_max == (budget == 0 ? 16_MiB : 8_MiB));
     }
 }
 

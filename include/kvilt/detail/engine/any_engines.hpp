@@ -76,6 +76,9 @@ public:
     virtual ~AnyLoad() = default;
     virtual std::size_t shards() const noexcept = 0;
     virtual Executor& executor() const noexcept = 0;
+    // Returns how much of `wanted_bytes` the caller may use for its buffers until the next call (see WorkMemory). It
+    // must free them before finish(), which uses that memory to merge.
+    virtual std::size_t reserve_memory(std::size_t wanted_bytes) noexcept = 0;
     // Returns the sequence number of the next group in each shard.
     virtual std::vector<Sequence> next_sequences(bool is_last) = 0;
     // `records` are LogRecords whose keys follow all earlier ones.

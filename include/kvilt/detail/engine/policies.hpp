@@ -5,6 +5,7 @@
 #include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/core/open_options.hpp>
 #include <kvilt/detail/engine/monitor_of.hpp>
+#include <kvilt/detail/engine/space/work_memory.hpp>
 #include <kvilt/log/concept.hpp>
 #include <kvilt/memtable/concept.hpp>
 #include <kvilt/table/concept.hpp>
@@ -96,8 +97,9 @@ struct EngineOptions : OpenOptions {
     // Set for ring nodes with SSTables and a WAL; see Writer::prepare_in_reserve(). If null, the engine keeps no
     // reserve.
     std::shared_ptr<const ReserveUsers> reserve_users{};
-    std::size_t shards = 1;  // the number of engines that share the disk
-    std::size_t engines = 1; // the number of engines that share the memory
+    std::size_t shards = 1;         // the number of engines that share the disk
+    std::size_t engines = 1;        // the number of engines that share the memory
+    std::size_t work_bytes_max = 0; // the WorkMemory of the whole store; set by fit_defaults_to_memory()
 };
 
 template <class P>
@@ -117,7 +119,7 @@ inline constexpr std::size_t memory_bytes_min = 1_MiB;
 // twelfth. Up to four memtables can exist at once: one active, two frozen, and one that is flushed but not yet freed.
 // Each needs another 50% for partly filled segments. Spare segments take another twelfth, and files awaiting deletion
 // half a twelfth. Excluding the cache, that adds up to 7.5 twelfths. The rest of the budget covers memory that is freed
-// late.
+// late. Bulk loads share a quarter (see WorkMemory): that rest, and the room for the fourth memtable.
 //
 // In a log-only store the cleaner enforces the budget, so only the initial size of on-disk segments is reduced.
 template <class P>
@@ -148,11 +150,13 @@ template <class P>
 void fit_defaults_to_memory(EngineOptions<P>& options, std::uint64_t limit_bytes) {
     EngineOptions<P> fitted;
     if constexpr (P::lsm) {
-        // Building an SSTable takes 16 bytes per key, and three times that while the array grows. For index entries,
-        // that is more than the size of the file, and no budget covers it.
+        const std::uint64_t limit = limit_bytes / options.engines;
+        const std::uint64_t budget =
+            options.memory_bytes_max != 0 ? std::min<std::uint64_t>(options.memory_bytes_max, limit) : limit / 2;
+        options.work_bytes_max = std::max<std::size_t>(budget, memory_bytes_min) / 4 * options.engines;
         if (options.table.file_bytes_max == fitted.table.file_bytes_max)
-            options.table.file_bytes_max = static_cast<std::size_t>(
-                std::clamp<std::uint64_t>(limit_bytes / 16 / options.engines, 4_MiB, fitted.table.file_bytes_max));
+            options.table.file_bytes_max =
+                engine::fit_file_bytes(fitted.table.file_bytes_max, 4 * std::min(budget, limit / 4));
     }
     if (options.memory_bytes_max != 0) return;
     const bool has_default_memtable = options.memtable.bytes_max == fitted.memtable.bytes_max;

@@ -3,6 +3,7 @@
 
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/engine/checkpoint.hpp>
+#include <kvilt/detail/engine/space/work_memory.hpp>
 #include <kvilt/detail/log/segment_file.hpp>
 #include <kvilt/detail/table/builder.hpp>
 #include <kvilt/table/filter_locator.hpp>
@@ -46,6 +47,8 @@ private:
 
     TableContext context_;
     bool tables_;
+    std::size_t file_bytes_max_ =
+        engine::fit_file_bytes(table::Options().file_bytes_max, context_.environment.files->memory_limit_bytes());
     engine::ManifestState manifest_{};
     std::optional<Builder> builder_{};
     DeadlineSummary deadlines_{};   // for the current SSTable

@@ -8,7 +8,7 @@ namespace kvilt::inline KVILT_ABI::detail::salvage {
 KVILT_DECL Result<void> ShardWriter::add(const Record& record) {
     manifest_.sequence = std::max(manifest_.sequence, record.sequence);
     if (!tables_) return add_to_segment(record);
-    if (builder_ && builder_->bytes() >= table::Options().file_bytes_max) KVILT_TRY(finish_table());
+    if (builder_ && builder_->bytes() >= file_bytes_max_) KVILT_TRY(finish_table());
     if (!builder_) {
         KVILT_TRY_ASSIGN(builder, Builder::create(context_, ++last_number_));
         builder_.emplace(std::move(builder));
@@ -48,7 +48,8 @@ KVILT_DECL Result<void> ShardWriter::finish_table() {
 }
 
 KVILT_DECL Result<void> ShardWriter::add_to_segment(const Record& record) {
-    if (segment_.size() >= std::clamp<std::size_t>(log_bytes_ / 8, 64_KiB, 64_MiB)) KVILT_TRY(finish_segment());
+    if (segment_.size() >= std::clamp<std::size_t>(log_bytes_ / 8, 64_KiB, file_bytes_max_))
+        KVILT_TRY(finish_segment());
     const std::size_t at = std::max(segment_.size(), FileHeader::bytes);
     const std::size_t body_bytes = LogRecord::bytes_for(record);
     segment_.resize(at + Frame::header_bytes + body_bytes);

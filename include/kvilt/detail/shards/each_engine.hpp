@@ -41,13 +41,14 @@ class LoadOf final : public engine::AnyLoad {
     using Run = table::detail::BulkRun<typename engine::TablesOf<P>::type, typename P::Threads>;
 
 public:
-    LoadOf(B& backend, bool direct_io) : backend_(backend) {
+    LoadOf(B& backend, bool direct_io) : backend_(backend), memory_(backend.engine_at(0).state().work_memory) {
         for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
             runs_.push_back(engine::begin_run<Run>(backend.engine_at(shard), direct_io));
     }
 
     std::size_t shards() const noexcept override { return runs_.size(); }
     Executor& executor() const noexcept override { return *backend_.engine_at(0).disk().environment.executor; }
+    std::size_t reserve_memory(std::size_t wanted_bytes) noexcept override { return memory_.resize(wanted_bytes); }
 
     std::vector<Sequence> next_sequences(bool is_last) override {
         std::vector<Sequence> sequences;
@@ -57,6 +58,8 @@ public:
     }
 
     Result<void> append(Bytes records, std::span<const Sequence> sequences) override {
+        make_room();
+        for (const auto& run : runs_) run->limit_memory(memory_.equal_bytes() / runs_.size());
         while (!records.empty()) {
             const auto& record = *reinterpret_cast<const LogRecord*>(records.data());
             const std::size_t shard = backend_.shard_index(record.key());
@@ -69,6 +72,7 @@ public:
     Result<void> write(std::span<const LogRecord* const> records, std::span<const Sequence> sequences, bool in_order,
                        const LogRecord* duplicate) override {
         if (duplicate != nullptr) return Run::two_values(duplicate->key());
+        make_room();
         if (runs_.size() == 1) return runs_[0]->write(records, sequences[0], in_order);
         if constexpr (Provides<B, Capability::sharded>) {
             std::vector<std::vector<const LogRecord*>> parts(runs_.size());
@@ -86,7 +90,12 @@ public:
     }
 
     Result<void> finish() override {
-        for (std::size_t shard = 0; shard < runs_.size(); ++shard) KVILT_TRY(runs_[shard]->finish(published(shard)));
+        make_room();
+        const std::size_t bytes = memory_.resize(memory_.equal_bytes());
+        for (std::size_t shard = 0; shard < runs_.size(); ++shard) {
+            runs_[shard]->limit_memory(bytes);
+            KVILT_TRY(runs_[shard]->finish(published(shard)));
+        }
         return {};
     }
 
@@ -103,6 +112,12 @@ public:
     }
 
 private:
+    // The history of the change feed yields to a load as it does to a compaction.
+    void make_room() {
+        for (std::size_t shard = 0; shard < runs_.size(); ++shard)
+            backend_.engine_at(shard).state().fit_history(runs_[shard]->grouped_bytes());
+    }
+
     // The marker is also removed after an error, because the caller then learns of the partial load.
     Result<void> install_marked(const Batch& schema_checks) {
         const shards::LoadMarker marker(*backend_.disk().environment.files, backend_.disk().directory);
@@ -128,6 +143,7 @@ private:
     Sequence published(std::size_t shard) const { return backend_.engine_at(shard).last_sequence(); }
 
     B& backend_;
+    engine::WorkMemory::Share memory_;
     std::vector<std::unique_ptr<Run>> runs_{}; // one for each shard
     std::vector<std::string> absent_{};
 };

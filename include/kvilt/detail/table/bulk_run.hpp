@@ -20,7 +20,7 @@ namespace kvilt::inline KVILT_ABI::table::detail {
 
 // Records arrive in sorted groups, and each group is written as a separate piece. Records that arrive already in order
 // are streamed into the first piece, however many there are. If the pieces do not overlap, they already form a sorted
-// run; otherwise finish() merges them.
+// run; otherwise finish() merges them, in several passes if there is not enough memory to read all of them at once.
 //
 // All records in a piece share one sequence number, which must exceed every committed sequence number when the run is
 // installed. Writes continue during the load, so the sequence numbers are chosen well ahead of the writers. If the
@@ -46,27 +46,49 @@ public:
         return sequence_lowest_ = sequence_highest_ = committed + ahead_;
     }
 
+    // Sets the memory for append() and finish(). The memory for write() is proportional to its group.
+    void limit_memory(std::size_t bytes) noexcept {
+        memory_bytes_ = bytes;
+        file_entries_max_ = std::max<std::size_t>(bytes / filter_bytes_per_key, 1 << 15);
+    }
+
+    // The size of the records passed to write(), which finish() may have to write again. Thread-safe.
+    std::size_t grouped_bytes() {
+        const std::lock_guard lock(mutex_);
+        return grouped_bytes_;
+    }
+
     // Appends a record whose key is greater than all previous keys. Must not be called after write().
     Result<void> append(const LogRecord& record, Sequence sequence) {
-        if (pieces_.empty()) pieces_.push_back({new_writer(SyncFiles::later, long_run_writer()), sequence, true});
-        return pieces_.front().writer->add_only_version({record.key(), sequence, record.cell()});
+        if (pieces_.empty()) {
+            pieces_.push_back({new_writer(SyncFiles::later, long_run_writer()), sequence, true});
+            is_appending_ = true;
+        }
+        Writer& writer = *pieces_.front().writer;
+        if (writer.file_entries() >= file_entries_max_) KVILT_TRY(writer.finish_file());
+        return writer.add_only_version({record.key(), sequence, record.cell()});
     }
 
     // Writes a group of records with strictly ascending keys. `in_order` means that they arrived sorted. Such a group
     // is unlikely to overlap the others, so its files are synced early.
     Result<void> write(std::span<const LogRecord* const> records, Sequence sequence, bool in_order) {
+        KVILT_TRY(end_appending());
         if (records.empty()) return {};
+        std::size_t bytes = 0;
         Piece piece{new_writer(in_order ? SyncFiles::later : SyncFiles::perhaps_never, direct_writer_), sequence,
                     in_order};
         for (std::size_t n = 0; n < records.size(); ++n) {
             if (n + prefetch_distance < records.size()) LogRecord::prefetch(records[n + prefetch_distance]);
             KVILT_TRY(piece.writer->add({records[n]->key(), sequence, records[n]->cell()}));
+            bytes += records[n]->bytes();
+            piece.record_bytes_max = std::max<std::size_t>(piece.record_bytes_max, records[n]->bytes());
         }
-        KVILT_TRY(piece.writer->finish_file());
+        KVILT_TRY(piece.writer->finish_last_file());
         Writer* older = nullptr;
         bool syncs = false;
         {
             const std::lock_guard lock(mutex_);
+            grouped_bytes_ += bytes;
             pieces_.push_back(std::move(piece));
             if (pieces_.size() > unsynced_max) {
                 Piece& one = pieces_[pieces_.size() - unsynced_max - 1];
@@ -96,7 +118,7 @@ public:
     // Combines the pieces into one sorted run with sequence numbers above `committed`, and syncs it.
     Result<void> finish(Sequence committed) {
         if (pieces_.empty()) return {};
-        KVILT_TRY(pieces_.front().writer->finish_file()); // append() leaves it open
+        KVILT_TRY(end_appending());
         const bool used_up = sequence_lowest_ <= committed;
         if (used_up) ahead_ = std::min(ahead_ * 16, ahead_most);
         if (used_up || !are_one_run()) KVILT_TRY(merge(committed));
@@ -121,14 +143,25 @@ private:
     static constexpr Sequence ahead_short = Sequence{1} << 16;
     static constexpr Sequence ahead_long = Sequence{1} << 24;
     static constexpr Sequence ahead_most = Sequence{1} << 40;
-    static constexpr std::size_t prefetch_distance = 8; // sorted records are scattered in memory
-    static constexpr std::size_t unsynced_max = 16;     // maximum number of pieces with open, unsynced files
+    static constexpr std::size_t prefetch_distance = 8;     // sorted records are scattered in memory
+    static constexpr std::size_t unsynced_max = 16;         // maximum number of pieces with open, unsynced files
+    static constexpr std::size_t filter_bytes_per_key = 48; // while the filter of a file is being built
+    static constexpr std::size_t source_bytes = 128_KiB;    // for a block of a merge input, and some of its readahead
 
     struct Piece {
         std::unique_ptr<Writer> writer;
         Sequence sequence;
         bool stays; // if false, the piece is only merge input, unless it is among the last unsynced_max
+        std::size_t record_bytes_max = 0; // set by write()
     };
+
+    Result<void> end_appending() {
+        const std::lock_guard lock(mutex_);
+        if (!std::exchange(is_appending_, false)) return appended_;
+        // A group is written again after an exception, but a half-finished file cannot be finished again.
+        appended_ = std::unexpected(Error{Errc::full, 0, "bulk load", "out of memory"});
+        return appended_ = pieces_.front().writer->finish_last_file();
+    }
 
     // The writer for a run that a single thread writes from start to finish.
     sstable::DirectWriter& long_run_writer() noexcept {
@@ -160,11 +193,42 @@ private:
     Result<void> merge(Sequence committed) {
         std::sort(pieces_.begin(), pieces_.end(),
                   [](const Piece& a, const Piece& b) { return a.sequence > b.sequence; });
-        detail::LeanVector<RunCursor<Reader>> sources;
-        for (const Piece& piece : pieces_) sources.emplace_back(piece.writer->files(), sstable::CacheUse::bypass);
-        detail::Merge<RunCursor<Reader>> records(std::move(sources));
+        const std::size_t fan_in = fan_in_max();
+        // Only neighbours are merged, which keeps the pieces in order of age, and no more of them than necessary.
+        for (std::size_t first = 0; pieces_.size() > fan_in; ++first) {
+            const std::size_t count = std::min(fan_in, pieces_.size() - fan_in + 1);
+            if (first + count > pieces_.size()) first = 0;
+            KVILT_TRY(replace(first, count,
+                              {new_writer(SyncFiles::perhaps_never, direct_writer_), pieces_[first].sequence, false}));
+            pieces_[first].writer->forget_syncs();
+        }
         const Sequence sequence = committed + ahead_;
-        Piece merged{new_writer(SyncFiles::later, long_run_writer()), sequence, true};
+        KVILT_TRY(replace(0, pieces_.size(), {new_writer(SyncFiles::later, long_run_writer()), sequence, true}));
+        sequence_lowest_ = sequence_highest_ = sequence;
+        return {};
+    }
+
+    // The number of pieces that a merge has the memory to read at once.
+    std::size_t fan_in_max() const noexcept {
+        std::size_t bytes = 0;
+        for (const Piece& piece : pieces_) bytes += std::max(source_bytes, 2 * piece.record_bytes_max);
+        return std::max<std::size_t>(memory_bytes_ / (bytes / pieces_.size()), 4);
+    }
+
+    // Merges `count` pieces into `merged`, which takes their place.
+    Result<void> replace(std::size_t first, std::size_t count, Piece merged) {
+        KVILT_TRY(write_merged(first, count, merged));
+        const auto begin = pieces_.begin() + static_cast<std::ptrdiff_t>(first);
+        *begin = std::move(merged);
+        pieces_.erase(begin + 1, begin + static_cast<std::ptrdiff_t>(count));
+        return {};
+    }
+
+    Result<void> write_merged(std::size_t first, std::size_t count, const Piece& merged) const {
+        detail::LeanVector<RunCursor<Reader>> sources;
+        for (std::size_t n = first; n < first + count; ++n)
+            sources.emplace_back(pieces_[n].writer->files(), sstable::CacheUse::bypass);
+        detail::Merge<RunCursor<Reader>> records(std::move(sources));
         std::string key_before;
         std::string value_before;
         for (records.seek_first(); records.valid(); records.next()) {
@@ -175,16 +239,12 @@ private:
                 key_before = record.key;
                 value_before = record.cell.value;
             }
-            record.sequence = sequence;
+            record.sequence = merged.sequence;
+            if (merged.writer->file_entries() >= file_entries_max_) KVILT_TRY(merged.writer->finish_file());
             KVILT_TRY(merged.writer->add(record)); // keeps only the first (newest) version of each key
         }
         KVILT_TRY(records.status());
-        KVILT_TRY(merged.writer->finish_file());
-        std::vector<Piece> one;
-        one.push_back(std::move(merged));
-        pieces_.swap(one);
-        sequence_lowest_ = sequence_highest_ = sequence;
-        return {};
+        return merged.writer->finish_last_file();
     }
 
     Tables* tables_;
@@ -193,7 +253,12 @@ private:
     sstable::WriteBehind write_behind_;
     [[KVILT_NO_UNIQUE_ADDRESS]] typename Threads::Mutex mutex_{};
     std::vector<Piece> pieces_{};
-    bool one_value_ = false; // set by refuse_two_values()
+    std::size_t grouped_bytes_ = 0;
+    std::size_t memory_bytes_ = ~std::size_t{0};
+    std::size_t file_entries_max_ = ~std::size_t{0};
+    bool is_appending_ = false; // the first piece has an unfinished file
+    Result<void> appended_{};   // the result of finishing that file
+    bool one_value_ = false;    // set by refuse_two_values()
     Sequence ahead_ = ahead_long;
     Sequence sequence_lowest_ = 0; // 0 until the first sequence number is assigned
     Sequence sequence_highest_ = 0;

@@ -135,6 +135,16 @@ public:
         return syncs ? Result<void>() : keep_unsynced(std::move(unsynced), file->bytes);
     }
 
+    // Like finish_file(), but also frees the memory that is kept for the next file.
+    Result<void> finish_last_file() {
+        KVILT_TRY(finish_file());
+        [[maybe_unused]] const auto freed = std::exchange(filter_, typename Builder::FilterBuilder());
+        return {};
+    }
+
+    // The number of records in the current file.
+    std::uint64_t file_entries() const noexcept { return builder_ ? builder_->entries() : 0; }
+
     // Completes the current file and syncs every unsynced file.
     Result<void> sync_all() {
         KVILT_TRY(finish_file());
