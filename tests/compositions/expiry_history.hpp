@@ -224,6 +224,12 @@ private:
             expire();
             const Deadline before = time_of_store();
             const std::size_t way = survives_kill ? draw.below(3) : 0;
+            // A close or a new TTL persists the time. Reads persist only the expiries that they reveal.
+            const bool keeps_time = way == 0 || expired_ % 2 == 0;
+            if (!keeps_time)
+                check_pairs(*store_, pairs_, "the store");
+            else if (way != 0)
+                store_->put(anchor, "", {.expires_at = time_point(anchor_deadline)}).value();
             if (way == 0) store_->close().value();
             if constexpr (S::template has<Capability::syncs>)
                 if (way == 2) store_->sync().value();
@@ -237,13 +243,14 @@ private:
             open();
             if (options_.loses_time) return;
             const Deadline after = time_of_store();
-            expect(after >= before, "the time of the store went back");
+            expect(after >= before || !keeps_time, "the time of the store went back");
             // After a power loss, a kill while the time was slower, and a clean close.
             const Deadline ahead = way == 2 ? 10'001'000 : way == 1 ? 600'000 : 2'000;
             expect(after <= std::max<Deadline>(before + ahead, detail::to_us(clock().wall_time())),
                    "the time of the store went forwards");
             exact_ = after;
             expire();
+            check_pairs(*store_, pairs_, "the restarted store");
         }
     }
 

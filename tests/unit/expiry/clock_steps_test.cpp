@@ -1,4 +1,4 @@
-// Checks that TTLs are exact after the system clock has been wrong.
+// Checks that TTLs are exact after the system clock has been wrong, and when the store persists its time.
 #include <kvilt/change_feed.hpp>
 #include <kvilt/copy.hpp>
 #include <kvilt/database.hpp>
@@ -7,6 +7,7 @@
 #include <doctest/doctest.h>
 
 #include "../../stores.hpp"
+#include <thread>
 
 using namespace kvilt;
 using namespace kvilt::testing;
@@ -96,4 +97,75 @@ TEST_CASE("feeds and copies convert expiry times between stores whose clocks wer
     }
     SUBCASE("a copy") { kvilt::copy(source, target).value(); }
     CHECK(target.ttl("token").value() == 1h);
+}
+
+TEST_CASE("the clock is not written while nothing expires") {
+    MemoryWorld world;
+    const Environment environment = world.environment();
+    auto db = Database::open("store", {.environment = &environment}).value();
+    db.put("expired", "", {.expires_in = 1s}).value();
+    db.put("token", "", {.expires_in = 1h}).value();
+    const auto writes_in = [&](int minutes) {
+        const std::uint64_t before = world.calls(CallKind::write);
+        for (; minutes > 0; --minutes) {
+            world.clock().advance(1min);
+            world.run_pending();
+            CHECK_FALSE(db.get("expired").value());
+            CHECK(db.ttl("token").value().has_value() == db.cursor(all()).first().value());
+        }
+        return world.calls(CallKind::write) - before;
+    };
+    writes_in(10);
+    CHECK(writes_in(40) == 0);
+    CHECK(writes_in(20) != 0);
+    CHECK(writes_in(40) == 0);
+}
+
+TEST_CASE("other reads continue while one waits for a sync of the clock") {
+    MemoryWorld world;
+    const Environment environment = world.environment();
+    auto db = Database::open("store", {.environment = &environment}).value();
+    db.put("a/expired", "", {.expires_in = 1s}).value();
+    db.put("a/live", "", {.expires_in = 1h}).value();
+    db.put("b", "", {.expires_in = 1min}).value();
+    world.clock().advance(1min);
+    int syncs = 0;
+    world.on_call([&](const Call& call) {
+        if (call.kind != CallKind::sync || call.done) return;
+        ++syncs;
+        std::thread([&] {
+            world.clock().advance(1min);
+            CHECK(db.get("a/live").value());
+            CHECK_FALSE(db.snapshot().get("a/expired").value());
+            CHECK(db.cursor(prefix("a/")).first().value());
+        }).join();
+    });
+    CHECK_FALSE(db.get("b").value());
+    world.on_call({});
+    CHECK(syncs == 1);
+}
+
+TEST_CASE("an expiry survives a crash and a step back, whatever has noticed it") {
+    enum Witness { get, scan, flush, timer };
+    for (const Witness witness : {get, scan, flush, timer}) {
+        CAPTURE(witness);
+        MemoryWorld world;
+        const Environment environment = world.environment();
+        auto db = Database::open("store", {.environment = &environment}).value();
+        db.put("token", "", {.expires_in = 1h}).value();
+        db.flush().value();
+        db.put("twin", "", {.expires_in = 1h}).value();
+        db.put("later", "", {.expires_in = 100h, .sync = true}).value();
+        step(world, 2h);
+        world.clock().advance(1s);
+        if (witness == get) CHECK_FALSE(db.get("twin").value());
+        if (witness == scan) CHECK_FALSE(db.cursor(prefix("t")).first().value());
+        if (witness == flush) db.flush().value();
+        if (witness == timer) world.run_pending();
+        for (const auto& next : {world.kill(), world.crash(CrashChoice::nothing_unsynced())}) {
+            step(*next, -2h);
+            const Environment after = next->environment();
+            CHECK_FALSE(Database::open("store", {.environment = &after}).value().get("token").value());
+        }
+    }
 }

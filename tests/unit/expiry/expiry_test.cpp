@@ -271,6 +271,7 @@ TEST_CASE("the expiry clock continues after a kill despite clock steps and runs 
     store.put("lock", "mine", {.expires_in = 1h, .sync = true}).value();
     const WallTime before = world.clock().wall_time();
     world.clock().set_wall_time(before + 5s);
+    store.put("other", "", {.expires_in = 1h}).value(); // persists the time
     CHECK(store.ttl("lock").value() == 1h - 5s);
     const auto killed = world.kill(), off = world.crash(CrashChoice::nothing_unsynced());
     const auto ttl = [&](MemoryWorld& next) {

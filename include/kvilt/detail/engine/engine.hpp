@@ -291,10 +291,12 @@ public:
         }
         const Deadline time = now();
         const Deadline shift = state_->snapshots.clock().shift();
-        if (shift == 0) [[likely]]
-            return options.deadline(time);
         const Deadline ahead = std::min(shift, time);
-        return shift_deadline(options.deadline(time - ahead), static_cast<std::int64_t>(ahead));
+        Deadline deadline = options.deadline(time - ahead);
+        if (shift != 0) [[unlikely]]
+            deadline = shift_deadline(deadline, static_cast<std::int64_t>(ahead));
+        if constexpr (P::on_disk) state_->snapshots.clock().note_deadline(time, deadline);
+        return deadline;
     }
 
     // See detail::clock_shift().

@@ -9,8 +9,8 @@
 
 namespace kvilt::inline KVILT_ABI::table::detail {
 
-// Wraps Retention and treats expired records as tombstones. `Snapshots_` extends Retention::Snapshots with the time
-// `expired_until`; a record that has expired by then is invisible to every reader. Not thread-safe.
+// Wraps Retention and treats expired records as tombstones. `Snapshots_` is engine::ExpiringReadPoints.
+// Not thread-safe.
 template <class Snapshots_>
 class ExpiringRetention {
 public:
@@ -18,12 +18,12 @@ public:
     using Snapshots = Snapshots_;
 
     explicit ExpiringRetention(const Snapshots& snapshots)
-        : retention_(snapshots), expired_until_(snapshots.expired_until), file_(expired_until_) {}
+        : retention_(snapshots), snapshots_(snapshots), file_(snapshots.expired_until) {}
 
     template <class Oldest, class Emit>
     Result<void> process(const Record& record, Oldest&& oldest, Emit&& emit) {
         Record seen = record;
-        if (DeadlineStamp::read(record.cell) <= expired_until_) seen.cell = {.kind = RecordKind::tombstone};
+        if (snapshots_.confirm_expired(DeadlineStamp::read(record.cell))) seen.cell = {.kind = RecordKind::tombstone};
         return retention_.process(seen, std::forward<Oldest>(oldest), [&](const Record& kept) {
             file_.add(DeadlineStamp::read(kept.cell), LogRecord::bytes_for(kept));
             return emit(kept);
@@ -35,13 +35,13 @@ public:
     // Summarizes the deadlines of the records emitted since the last call.
     FileDeadlines take_deadlines() noexcept {
         const FileDeadlines deadlines = file_.deadlines();
-        file_.restart(expired_until_);
+        file_.restart(snapshots_.expired_until);
         return deadlines;
     }
 
 private:
     Retention retention_;
-    Deadline expired_until_;
+    Snapshots snapshots_;
     DeadlineSummary file_;
 };
 

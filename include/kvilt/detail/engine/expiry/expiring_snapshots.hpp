@@ -16,7 +16,16 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 // The input to a flush or compaction: the snapshot sequences, and the time up to which records have expired for every
 // reader.
 struct ExpiringReadPoints : std::vector<Sequence> {
-    Deadline expired_until = 0;
+    Deadline expired_until = 0; // may not be durable, so it is only for planning
+    void* clock = nullptr;
+    void (*persist)(void* clock, Deadline time) = nullptr;
+
+    // Returns true if records with this deadline may be dropped. That can take a sync; see ExpiryClock::persist().
+    bool confirm_expired(Deadline deadline) const {
+        if (deadline > expired_until) return false;
+        if (clock != nullptr) persist(clock, deadline);
+        return true;
+    }
 };
 
 // Tracks snapshot times, while the base class tracks their sequences. Thread-safe under threads::Many.
@@ -44,12 +53,12 @@ public:
     // at the current time, and the second at a snapshot.
     [[KVILT_ALWAYS_INLINE]] bool shows(const Cell& cell) const {
         if (cell.kind != RecordKind::put) return false;
-        return cell.stamp.empty() || DeadlineStamp::read(cell) > now();
+        return cell.stamp.empty() || !confirm_expired(DeadlineStamp::read(cell), now());
     }
-    [[KVILT_ALWAYS_INLINE]] static bool shows(const Cell& cell, const Mark& at) noexcept {
+    [[KVILT_ALWAYS_INLINE]] bool shows(const Cell& cell, const Mark& at) const noexcept {
         if (cell.kind != RecordKind::put) return false;
         const Deadline deadline = DeadlineStamp::read(cell);
-        if (deadline <= at.now) return false;
+        if (confirm_expired(deadline, at.now)) return false;
         if (at.first_deadline != nullptr) *at.first_deadline = std::min(*at.first_deadline, deadline);
         return true;
     }
@@ -57,7 +66,7 @@ public:
     // Returns true if the record acts as a tombstone for every reader that sees it.
     bool hides(const LogRecord& record) const {
         if (record.kind() == RecordKind::tombstone) return true;
-        return !record.stamp().empty() && DeadlineStamp::read(record.cell()) <= expired_until();
+        return !record.stamp().empty() && confirm_expired(DeadlineStamp::read(record.cell()), expired_until());
     }
 
     Mark take(const typename Threads::template Atomic<Sequence>& published) {
@@ -102,10 +111,14 @@ public:
         return times_.empty() ? now() : times_.front();
     }
 
+    // Never writes or waits for the device.
     ExpiringReadPoints list() const {
         // Read this before listing the snapshots. A snapshot taken in between has a later time, so `until` stays valid.
         const Deadline until = expired_until();
-        return {Base::list(), until};
+        const auto persist = [](void* clock, Deadline time) {
+            static_cast<ExpiryClock<Threads>*>(clock)->persist(time);
+        };
+        return {Base::list(), until, clock_.get(), persist};
     }
 
     // Keeps expired_until() from advancing during its lifetime.
@@ -130,6 +143,13 @@ public:
     };
 
 private:
+    // May wait for a sync if it returns true.
+    [[KVILT_ALWAYS_INLINE]] bool confirm_expired(Deadline deadline, Deadline time) const noexcept {
+        if (deadline > time) return false;
+        clock_->persist(deadline);
+        return true;
+    }
+
     std::shared_ptr<ExpiryClock<Threads>> clock_{};
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable detail::CheckedMutex<typename Threads::Mutex> times_mutex_{};
     std::vector<Deadline> times_ KVILT_GUARDED_BY(times_mutex_){}; // the times of all registered snapshots, sorted

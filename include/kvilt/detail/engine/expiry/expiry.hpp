@@ -22,7 +22,7 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 //
 // 1. An expired record behaves exactly like a tombstone. It hides older versions, and it is dropped only when a
 //    tombstone could be.
-// 2. Time never moves backwards (see ExpiryClock), so an expired record never reappears.
+// 2. Time never moves back past an expiry that has taken effect (see ExpiryClock), so the record never reappears.
 // 3. A snapshot reads at a fixed time, and a record is kept until it has expired for every snapshot.
 // 4. All engines of a store share one clock. In a sharded store, the first shard holds the CLOCK file and the `expiry`
 //    format marker.
@@ -140,6 +140,7 @@ private:
 
     void tick() {
         if (!enabled() || !state_.health.healthy()) return;
+        clock().tick();
         if constexpr (!P::tables)
             if (sweep(~std::size_t{0})) clean();
         maintenance_.wake(); // to compact SSTables or free segments
@@ -153,10 +154,13 @@ private:
         std::size_t dropped = 0;
         for (bool more = true; more && bytes > 0;) {
             const std::size_t slice = std::min(bytes, slice_bytes);
-            const detail::MutexLock lock(state_.writer);
+            detail::UniqueLock lock(state_.writer);
             more = sweeper_.sweep(slice);
             dropped += sweeper_.take_dropped_bytes();
-            bytes -= slice;
+            const Deadline awaited = sweeper_.awaited();
+            lock.unlock();
+            if (clock().is_durable(awaited)) bytes -= slice;
+            clock().persist(awaited);
         }
         return dropped != 0;
     }

@@ -12,14 +12,14 @@
 #include <kvilt/env/environment.hpp>
 
 #include <algorithm>
+#include <bit>
 #include <memory>
 #include <string>
+#include <utility>
 
 namespace kvilt::inline KVILT_ABI::detail::engine {
 
-// All engines of a store share one ExpiryClock. An on-disk store persists an upper bound on every time that the clock
-// has returned. A record that has expired once therefore stays expired, even after a crash followed by a backward step
-// of the system clock. Thread-safe under threads::Many.
+// All engines of a store share one ExpiryClock. Thread-safe under threads::Many.
 //
 // The store's time is the system time plus a shift, which is normally 0.
 //
@@ -28,6 +28,15 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 // 2. If the system clock then leaps ahead by at least half of the shift, we take the step back to have been the
 //    mistake, and the shift shrinks. Any other leap counts as time that has passed, as it does during a suspend.
 // 3. Stored deadlines are in the store's time. Absolute times are converted when they enter or leave the store.
+//
+// An on-disk store persists the time from which the next process starts, at the earliest.
+//
+// 4. Before a record is hidden or dropped as expired, persist() makes its deadline durable. It therefore stays expired,
+//    even after a crash followed by a backward step of the system clock.
+// 5. The time from which a new deadline is computed is durable too, so that a crash cannot add to the record's TTL.
+// 6. Reading the time neither writes nor waits for a write: mutex_ is never held during I/O.
+//
+// docs/decisions/0114-persist-the-ttl-clock-on-demand.md
 template <ThreadsTag Threads>
 class ExpiryClock {
 public:
@@ -56,6 +65,7 @@ public:
                 KVILT_TRY(create_file(files, directory));
             } else if (!read_only) {
                 file_ = std::move(*file);
+                durable_.store(0);
             }
         } else if (!read_only) {
             KVILT_TRY(create_file(files, directory)); // the file was deleted
@@ -64,20 +74,23 @@ public:
         return {};
     }
 
-    // Creates the CLOCK file and makes it durable.
+    // Creates the CLOCK file and makes it durable. The clock must not have started.
     Result<void> create_file(FileSystem& files, const std::string& directory) {
-        const detail::MutexLock lock(mutex_);
+        const detail::MutexLock lock(file_mutex_);
         file_.reset(); // left by an attempt that failed later; Windows may refuse to replace an open file
         KVILT_TRY_ASSIGN(file, write_new_file(files, directory, {.time = stored_.time, .shift = sample()}));
         file_ = std::move(file);
+        durable_.store(0);
         boot_id_ = clock_->boot_id();
         return {};
     }
 
     // Writes a CLOCK file to a new checkpoint directory.
     Result<void> copy_to(FileSystem& files, const std::string& directory) const {
-        const detail::MutexLock lock(mutex_);
-        KVILT_TRY(write_new_file(files, directory, {.time = exact_, .shift = sample()}));
+        detail::UniqueLock lock(mutex_);
+        const Stored copy{.time = exact_, .shift = sample()};
+        lock.unlock();
+        KVILT_TRY(write_new_file(files, directory, copy));
         return {};
     }
 
@@ -90,13 +103,47 @@ public:
         return wall == last ? last : advance();
     }
 
+    // Whether no later process can start before `time`. Always true for a clock without a writable file.
+    bool is_durable(Deadline time) const noexcept { return time <= durable_.load(std::memory_order_acquire); }
+
+    // Makes is_durable(time) true, which may take a sync. `time` must not be later than a result of now().
+    void persist(Deadline time) noexcept {
+        if (!is_durable(time)) [[unlikely]]
+            renew(time);
+    }
+
+    // Must be called before a record is written whose `deadline` was computed at `time` (rule 5).
+    void note_deadline(Deadline time, Deadline deadline) noexcept {
+        if (is_durable(no_deadline) || deadline == no_deadline) return;
+        if (!is_durable(time) || !is_shift_durable()) renew(time);
+        if (!has_new_deadlines_.load(std::memory_order_relaxed)) has_new_deadlines_.store(true);
+        if (deadline <= time) return;
+        auto& latest = latest_deadlines_[std::bit_width(deadline - time) - 1];
+        if (latest.load(std::memory_order_relaxed) < deadline) latest.store(deadline, std::memory_order_relaxed);
+    }
+
+    // The timer's task. While TTLs are being written, it renews the file early, so that no caller has to. Afterwards,
+    // it writes only if the system clock steps or records expire, which then stay expired although nobody read them.
+    void tick() {
+        if (is_durable(no_deadline)) return;
+        const Deadline time = now();
+        if (const bool in_use = has_new_deadlines_.exchange(false); in_use || !is_shift_durable())
+            renew(time, ahead_us / 2);
+        for (const auto& latest : latest_deadlines_)
+            if (const Deadline deadline = latest.load(std::memory_order_relaxed); deadline <= time) persist(deadline);
+    }
+
     // Returns how far the store's time is set ahead of the system clock, as of the last now().
     Deadline shift() const noexcept { return shift_.load(std::memory_order_relaxed); }
 
     // Persists the exact time on a clean close, so that the next open does not have to jump ahead.
     void settle() {
-        const detail::MutexLock lock(mutex_);
-        if (file_ != nullptr) (void)write(*file_, {.time = read_clocks(), .shift = sample()});
+        const detail::MutexLock writing(file_mutex_);
+        if (file_ == nullptr) return;
+        detail::UniqueLock lock(mutex_);
+        const Stored last{.time = read_clocks(), .shift = sample()};
+        lock.unlock();
+        (void)write(*file_, last);
     }
 
 private:
@@ -114,7 +161,7 @@ private:
         std::uint64_t boot_id = 0;
     };
 
-    // Two upper bounds on the times that now() has returned. The first, `time`, is always valid. The second is
+    // Two upper bounds on the durable times. The first, `time`, is always valid. The second is
     // `at_boot` plus the current monotonic time. It is much tighter, but valid only until the next reboot. After a
     // process has been killed, the second bound lets the next process resume the clock where it stopped.
     struct Stored {
@@ -140,7 +187,7 @@ private:
         const Deadline wall = to_us(clock_->wall_time());
         ticks_ = to_us(clock_->monotonic_time());
         const std::uint64_t since = stored.boot_id == boot_id_ ? std::min(stored.ticks, ticks_) : 0;
-        stored_.shift = stored;
+        durable_shift_.store(stored.us);
         shift_.store(stored.us, std::memory_order_relaxed);
         absorb_leap(wall, stored.time + ticks_ - since);
         exact_ = std::max(exact_, wall + shift());
@@ -166,19 +213,40 @@ private:
     [[KVILT_NOINLINE]] Deadline advance() {
         const detail::MutexLock lock(mutex_);
         read_clocks();
-        const Deadline bound = stored_.at_boot + ticks_;
-        const bool leaped = stored_.boot_id != 0 && exact_ > bound;
-        if (file_ != nullptr && (exact_ > stored_.time || leaped || shift() != stored_.shift.us)) {
-            if (stored_.boot_id == 0 || leaped || exact_ + tick_us < bound) stored_.at_boot = exact_ + tick_us - ticks_;
-            stored_.boot_id = boot_id_;
-            stored_.time = exact_ + ahead_us;
-            stored_.shift = sample();
-            // Ignore a failed write. It could make expired records reappear only if the system clock were also set
-            // back.
-            (void)write(*file_, stored_);
-        }
+        update_durable();
         last_.store(round(exact_), std::memory_order_release);
         return round(exact_);
+    }
+
+    bool is_shift_durable() const noexcept { return shift() == durable_shift_.load(); }
+
+    // durable_ never passes the current time, so that every later version of the file covers it too.
+    void update_durable() noexcept KVILT_REQUIRES(mutex_) {
+        Deadline time = std::min(std::max<Deadline>(exact_, 1), stored_.time);
+        if (stored_.boot_id != 0) time = std::min(time, stored_.at_boot + ticks_);
+        if (!is_durable(time)) durable_.store(time, std::memory_order_release);
+    }
+
+    // Writes the file, unless it has the current shift and covers `time` with `margin_us` to spare.
+    [[KVILT_NOINLINE, KVILT_COLD]] void renew(Deadline time, Deadline margin_us = 0) noexcept {
+        const detail::MutexLock writing(file_mutex_);
+        detail::UniqueLock lock(mutex_);
+        update_durable();
+        if (file_ == nullptr || (is_durable(time) && time + margin_us <= stored_.time && is_shift_durable())) return;
+        const Deadline bound = stored_.at_boot + ticks_;
+        Stored next{exact_ + ahead_us, boot_id_, exact_ + tick_us - ticks_, sample()};
+        if (exact_ + tick_us < bound) // a kill during the write may leave either bound, so rely on the lower one
+            stored_.at_boot = next.at_boot;
+        else if (stored_.boot_id != 0 && exact_ <= bound)
+            next.at_boot = stored_.at_boot; // otherwise each restart would add a tick
+        lock.unlock();
+        // Ignore a failed write. It could make expired records reappear only if the system clock were also set back.
+        KVILT_TRY_BLOCK { (void)write(*file_, next); }
+        KVILT_CATCH(...) {}
+        lock.lock();
+        stored_ = next;
+        durable_shift_.store(next.shift.us);
+        update_durable();
     }
 
     // Resumes from the state that a killed process left behind. The result is clamped, so it is off by at most
@@ -191,24 +259,18 @@ private:
 
     // Writes two identical copies. read() uses the latest times that it finds in any intact copy.
     static Result<void> write(File& file, const Stored& stored) {
-        std::string text;
+        char text[file_bytes] = {};
         for (std::size_t copy = 0; copy < file_bytes; copy += copy_bytes) {
-            coding::append(text, stored.time);
-            coding::append(text, checksum64(Bytes(text).substr(copy), copy));
-            if (stored.boot_id != 0) {
-                coding::append(text, stored.boot_id);
-                coding::append(text, stored.at_boot);
-                coding::append(text, checksum64(Bytes(text).substr(copy), copy));
-            }
-            if (const Shift& shift = stored.shift; shift.us != 0) {
-                text.resize(copy + 40);
-                for (const std::uint64_t field : {shift.us, shift.time, shift.ticks, shift.boot_id})
-                    coding::append(text, field);
-                coding::append(text, checksum64(Bytes(text).substr(copy), copy));
-            }
-            text.resize(copy + copy_bytes);
+            const auto put = [&](std::size_t at, std::initializer_list<std::uint64_t> fields) {
+                for (const std::uint64_t field : fields) coding::store(text + copy + std::exchange(at, at + 8), field);
+                coding::store(text + copy + at, checksum64(Bytes(text + copy, at), copy));
+            };
+            put(0, {stored.time});
+            if (stored.boot_id != 0) put(16, {stored.boot_id, stored.at_boot});
+            if (const Shift& shift = stored.shift; shift.us != 0)
+                put(40, {shift.us, shift.time, shift.ticks, shift.boot_id});
         }
-        KVILT_TRY(file.write_at(0, text));
+        KVILT_TRY(file.write_at(0, {text, file_bytes}));
         return file.sync();
     }
 
@@ -251,14 +313,21 @@ private:
 
     const Clock* clock_;
     typename Threads::template Atomic<Deadline> last_{0};
-    typename Threads::template Atomic<Deadline> shift_{0}; // changes under mutex_
+    typename Threads::template Atomic<Deadline> shift_{0};             // changes under mutex_
+    typename Threads::template Atomic<Deadline> durable_{no_deadline}; // likewise
+    typename Threads::template Atomic<Deadline> durable_shift_{0};     // likewise
+    typename Threads::template Atomic<bool> has_new_deadlines_{false}; // since the last tick()
+    // Hints for tick(): the latest deadline written, for each power of two of the TTL.
+    typename Threads::template Atomic<Deadline> latest_deadlines_[64]{};
+    // Guards file_, and is acquired before mutex_.
+    [[KVILT_NO_UNIQUE_ADDRESS]] detail::CheckedMutex<typename Threads::Mutex> file_mutex_{};
+    std::unique_ptr<File> file_{};
     // Guards the fields below once the clock has started. open() and start() run before that, without the lock.
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable detail::CheckedMutex<typename Threads::Mutex> mutex_{};
     Deadline exact_ = 0;
     std::uint64_t ticks_; // the monotonic time that corresponds to exact_
     Stored stored_{};
     std::uint64_t boot_id_ = 0; // identifies the current boot
-    std::unique_ptr<File> file_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -23,7 +23,14 @@ public:
     bool sweep(std::size_t bytes) KVILT_REQUIRES(writer_lock) {
         for (std::size_t seen = 0; seen < bytes;) {
             if (cursor_.number == 0 && !choose_segment()) return false;
+            const LogCursor before = cursor_;
             if (LogRecord* const record = state_.log->next(cursor_)) {
+                const Deadline deadline = DeadlineStamp::read(record->cell());
+                if (deadline <= now_ && !state_.snapshots.clock().is_durable(deadline)) {
+                    cursor_ = before;
+                    awaited_ = now_;
+                    break;
+                }
                 seen += record->bytes();
                 visit(*record);
             } else {
@@ -32,6 +39,9 @@ public:
         }
         return true;
     }
+
+    // Returns the time that must be durable before sweep() can continue. Persist it without the writer lock.
+    Deadline awaited() const noexcept KVILT_REQUIRES(writer_lock) { return awaited_; }
 
     // Returns the total size of the records dropped since the last call.
     std::size_t take_dropped_bytes() noexcept KVILT_REQUIRES(writer_lock) { return std::exchange(dropped_bytes_, 0); }
@@ -101,6 +111,7 @@ private:
     LogCursor cursor_ KVILT_GUARDED_BY(writer_lock){}; // position in the current segment; segment 0 means none
     Deadline now_ = 0;                                 // the time when the current segment's scan began
     Deadline swept_until_ = 0;
+    Deadline awaited_ = 0;
     DeadlineSummary summary_{};
     bool blocked_ = false;
     std::size_t dropped_bytes_ KVILT_GUARDED_BY(writer_lock) = 0;
