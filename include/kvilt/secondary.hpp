@@ -70,7 +70,7 @@ using SecondaryOf = BasicDatabase<
 /// commit. It keeps that state until you call Maintenance::refresh(). Writes fail with Errc::read_only.
 ///
 /// The call copies the write-ahead log (WAL) into memory and replays it, so its time and memory grow with the writer's
-/// memtables. It needs one file descriptor per SSTable. The SSTables that the writer deletes keep their disk space
+/// memtables. The SSTables that the writer deletes keep their disk space
 /// until the secondary is refreshed or closed. See docs/guides/processes.md.
 ///
 /// @tparam S Do not specify this.

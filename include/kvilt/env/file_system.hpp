@@ -142,9 +142,17 @@ public:
     /// implementation that cannot tell returns false, as the default does.
     virtual bool overwrites_in_place() const noexcept { return false; }
     /// Gives up the file descriptor if sync() can do without it, and returns whether it did. `mapping` must be this
-    /// file's MapMode::write mapping. Afterwards, only sync() may be called, and only while `mapping` exists. No other
-    /// thread may use the file during this call. The default does nothing and returns false.
+    /// file's MapMode::write mapping. Afterwards, only sync() and keep_open() may be called, and only while `mapping`
+    /// exists. No other thread may use the file during this call. The default does nothing and returns false.
     virtual bool release_descriptor([[maybe_unused]] const Mapping& mapping) noexcept { return false; }
+    /// Asks to keep this file open for a long time, as one of arbitrarily many, such as SSTables and WAL segments.
+    ///
+    /// On POSIX systems, such files share a quarter of the process's limit on descriptors. Beyond that, a file that was
+    /// opened with OpenMode::read trades its descriptor for a mapping. Such a file must therefore be immutable, no
+    /// other thread may use it during this call, and afterwards map() may support only MapMode::read.
+    ///
+    /// @return false if the caller should close the file as soon as it can. The default returns true.
+    virtual bool keep_open() noexcept { return true; }
     /// Returns the length of the file in bytes.
     ///
     /// @retval Errc::io The length could not be determined.

@@ -59,11 +59,12 @@ struct Mapped {
 ///
 /// table::Options::cache_bytes_max limits the memory for blocks, filters and indexes together. The cache uses SIEVE
 /// eviction, so a scan does not displace frequently read blocks. This policy supports compression, and it reports a
-/// failed disk read as `Errc::io`.
+/// failed disk read as `Errc::io`. SSTables beyond the budget of File::keep_open() are read through a mapping, for
+/// which that report needs Linux 5.14 or later.
 struct Cached {
     /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "reads::Cached";
-    /// Files are not memory-mapped.
+    /// Records are read from copies of their blocks.
     static constexpr bool mapped = false;
     /// The block cache, which all SSTables of an engine share.
     template <ext::ThreadsTag Threads>
@@ -75,8 +76,7 @@ struct Cached {
 
 /// Reads uncompressed SSTables like reads::Mapped, and the blocks of compressed SSTables like reads::Cached.
 ///
-/// Filters and indexes are always mapped. The cache stays empty in a store without compressed SSTables, and each
-/// compressed SSTable keeps a file descriptor open.
+/// Filters and indexes are always mapped. The cache stays empty in a store without compressed SSTables.
 struct Mixed {
     /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "reads::Mixed";

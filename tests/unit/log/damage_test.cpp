@@ -379,6 +379,6 @@ public:
 TEST_CASE("a search for frames skips holes without reading them") {
     const std::string zeros(1_MiB, '\0');
     const SparseFile file;
-    CHECK(log::detail::frames_anywhere(zeros, file, 7, 1).bytes == 0);
+    CHECK(log::detail::frames_anywhere(zeros, &file, 7, 1).bytes == 0);
     CHECK(file.asked == std::vector<std::uint64_t>{FileHeader::bytes, SparseFile::data + 64_KiB});
 }

@@ -31,6 +31,7 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 // 6. After a failed write, nothing more is appended to the file. The next edit starts a new manifest.
 // 7. Older manifests are deleted only after CURRENT durably names the new one. keep() takes their absence as proof.
 // 8. rewrite() cancels the deferred syncs after the new manifest is durable and before it deletes the kept one.
+// 9. An edit that finds no free descriptor before CURRENT is replaced changes nothing, and does not make it broken().
 class Manifest {
 public:
     static constexpr std::uint32_t version = 4; // the newest format, which has RequiredFlags; see version_of()
@@ -156,6 +157,9 @@ private:
 
     KVILT_DECL Result<void> switch_to(std::uint32_t number, const ManifestState& state);
 
+    // Creates the file with the first free number from number_ on, and makes it durable.
+    KVILT_DECL Result<void> write_new_file(const ManifestState& state);
+
     KVILT_DECL std::string encode_header(const ManifestState& state) const;
 
     // Turns `edit` into a frame at `offset` followed by its duplicate, and returns the bytes of both.
@@ -166,7 +170,9 @@ private:
 
     KVILT_DECL bool is_only_manifest() const;
 
+    // Both replace CURRENT, but only the first syncs the directory.
     KVILT_DECL Result<void> write_current(const std::string& text);
+    KVILT_DECL Result<void> replace_current(const std::string& text);
 
     // Writes two copies of an edit, using one write and one sync. With a single copy, recovery would mistake a damaged
     // last edit for a torn tail and discard it. It would then look for files that were deleted because of that edit.

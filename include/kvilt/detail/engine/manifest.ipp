@@ -84,7 +84,8 @@ KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
     if (broken_ || offset_ >= rewrite_bytes || crowds_disk()) return rewrite(std::move(next));
     if (!only_frees) encoded.add(next.log);
     if (auto synced = sync_kept(); !synced) {
-        broken_ = true; // a failed sync cannot be retried, so the next edit starts a new manifest
+        // A failed sync cannot be retried, so the next edit starts a new manifest.
+        broken_ = !os::is_out_of_descriptors(synced.error().os_code);
         return synced;
     }
     KVILT_TRY(write_edit(encoded, state_.identity));
@@ -273,21 +274,36 @@ KVILT_DECL Result<void> Manifest::reserve(std::uint64_t end) {
 }
 
 KVILT_DECL Result<void> Manifest::switch_to(std::uint32_t number, const ManifestState& state) {
-    broken_ = true; // stays set if anything below fails or throws
-    number_ = number;
-    reserved_ = 0;
+    Manifest next({.files = files_}, directory_);
+    next.number_ = number;
+    const bool was_broken = std::exchange(broken_, true); // stays set if anything below fails or throws
+    Result<void> written = next.write_new_file(state);
+    const std::uint32_t previous = std::exchange(number_, next.number_); // never reuse one that CURRENT may name
+    if (written) written = replace_current(current_text(number_));
+    if (!written && os::is_out_of_descriptors(written.error().os_code)) { // invariant 9
+        if (next.file_ != nullptr) remove_if_possible(*files_, next.path());
+        number_ = previous;
+        broken_ = was_broken;
+        return written;
+    }
+    file_ = std::move(next.file_);
+    offset_ = next.offset_;
+    reserved_ = next.reserved_;
+    has_duplicate_frames_ = true;
+    return written ? files_->sync_directory(directory_) : written;
+}
+
+KVILT_DECL Result<void> Manifest::write_new_file(const ManifestState& state) {
     auto file = detail::recreate(*files_, path());
     for (; !file && file.error() == Errc::exists; file = detail::recreate(*files_, path())) ++number_;
     if (!file) return std::unexpected(std::move(file).error());
     file_ = std::move(*file);
-    has_duplicate_frames_ = true;
     KVILT_TRY(file_->write_at(0, encode_header(state)));
     offset_ = FileHeader::bytes;
     EditEncoder encoded;
     state.encode(encoded);
     KVILT_TRY(write_edit(encoded, state.identity));
-    KVILT_TRY(files_->sync_directory(directory_));
-    return write_current(current_text(number_));
+    return files_->sync_directory(directory_);
 }
 
 KVILT_DECL std::string Manifest::encode_header(const ManifestState& state) const {
@@ -302,13 +318,17 @@ KVILT_DECL std::string Manifest::encode_header(const ManifestState& state) const
 }
 
 KVILT_DECL Result<void> Manifest::write_current(const std::string& text) {
+    KVILT_TRY(replace_current(text));
+    return files_->sync_directory(directory_);
+}
+
+KVILT_DECL Result<void> Manifest::replace_current(const std::string& text) {
     std::string temporary = detail::join_path(directory_, "CURRENT.new");
     KVILT_TRY_ASSIGN(file, detail::create_temporary(*files_, temporary));
     KVILT_TRY(file->write_at(0, text));
     KVILT_TRY(file->sync());
     KVILT_TRY(file->close());
-    KVILT_TRY(files_->rename(temporary, current_path(directory_)));
-    return files_->sync_directory(directory_);
+    return files_->rename(temporary, current_path(directory_));
 }
 
 KVILT_DECL Bytes Manifest::encode_frames(EditEncoder& edit, std::uint64_t identity, std::uint64_t offset) const {

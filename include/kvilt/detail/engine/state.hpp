@@ -269,12 +269,13 @@ struct State {
         return {};
     }
 
-    // Whether a full disk has made the store read-only, so that each write first tries to resume it. That requires a
-    // file system that reports its free space. A ring resumes its nodes itself.
+    // Whether a full disk or a lack of descriptors has made the store read-only, so that each write first tries to
+    // resume it. The former requires a file system that reports its free space. A ring resumes its nodes itself.
     bool resumes_by_itself() const {
-        if constexpr (P::durable)
-            return !health.healthy() && options.reserve_users == nullptr && health.failed_for_space() &&
-                   disk.free_bytes().has_value();
+        if constexpr (P::on_disk)
+            return !health.healthy() && options.reserve_users == nullptr &&
+                   (health.failed_for_descriptors() ||
+                    (P::durable && health.failed_for_space() && disk.free_bytes().has_value()));
         return false;
     }
 
@@ -310,6 +311,7 @@ struct State {
         requires P::durable
     {
         auto synced = disk.manifest->sync_kept(); // first, because waiters return once the log's position advances
+        if (!synced && os::is_out_of_descriptors(synced.error().os_code)) return synced; // it can be retried
         if (synced) synced = log->sync(from);
         if (!synced) return health.enter_read_only(std::move(synced).error());
         const detail::MutexLock lock(writer);

@@ -19,7 +19,7 @@ template <ThreadsTag Threads, class Policy, class Memory>
 struct LogSegment {
     std::string path{};           // read without a lock for error messages, so it never changes
     std::string moved_to{};       // see move_to()
-    std::unique_ptr<File> file{}; // null if `listed`, to save file descriptors
+    std::unique_ptr<File> file{}; // null if `listed`, and after close_file()
     std::size_t capacity = 0;
     Memory memory{};
     Result<void> written{};   // holds the error after a failed write or sync
@@ -84,9 +84,17 @@ struct LogSegment {
     // Makes the frames up to `to` durable, and a sync mark after them. Those before `from` must be durable already. The
     // log never calls this again after it has failed.
     Result<void> sync(std::size_t from, std::size_t to) {
+        if (file == nullptr) return {}; // it was synced before it was closed
         KVILT_TRY(writer.flush());
         KVILT_TRY(memory.flush_view(from, to + Frame::header_bytes));
         return writer.sync(*file);
+    }
+
+    // Saves a descriptor. Everything that was written through it must be durable, unless the segment has failed.
+    void close_file() noexcept {
+        writer.stop();
+        file.reset();
+        recyclable = false;
     }
 
     // Decodes the frame at `offset`, which must already have been validated.
@@ -115,16 +123,20 @@ struct LogSegment {
     // pages in the page cache. This uses a system call even for a mapped file, because dirtying each page through the
     // mapping would cost a page fault and a later TLB flush. Writeback starts immediately and overlaps the rest of
     // recovery.
-    Result<void> rewrite(std::uint32_t to) {
+    Result<void> rewrite(FileSystem& files, std::uint32_t to) {
         if (listed || to <= rewritten_end) return {};
+        if (file == nullptr) {
+            KVILT_TRY_ASSIGN(opened, files.open(path, OpenMode::write));
+            file = std::move(opened);
+        }
         const std::uint32_t from = std::exchange(rewritten_end, to);
         KVILT_TRY(file->write_at(from, {memory.data() + from, to - from}));
         file->start_writeback(from, to - from);
         return {};
     }
-    Result<void> rewrite_in_steps(std::uint32_t to) {
+    Result<void> rewrite_in_steps(FileSystem& files, std::uint32_t to) {
         constexpr std::uint32_t step_bytes = 1 << 20;
-        return to < rewritten_end + step_bytes ? Result<void>() : rewrite(to);
+        return to < rewritten_end + step_bytes ? Result<void>() : rewrite(files, to);
     }
 
     // Replaces the file with a new one that has the same contents. The caller must sync the directory afterwards.

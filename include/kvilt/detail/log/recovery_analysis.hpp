@@ -27,13 +27,13 @@ struct FrameRun {
 KVILT_DECL FrameRun frames_from_start(Bytes file, std::uint64_t identity, SegmentNumber number) noexcept;
 
 // Summarizes all valid frames at or after `from`, contiguous or not. `bytes` is the 8-byte aligned contents of `file`,
-// starting at offset 0.
+// starting at offset 0. `file` only serves to skip holes, and may be null.
 //
 // The search takes linear time. Checking a candidate frame costs its length, and the total is capped at a few times the
 // file size. Stale data and zeros never reach that cap. Deliberately crafted data can, and then the rest of the file is
 // treated as having no frames. Holes, which make up most of a new segment, are skipped because reading them would make
 // the kernel allocate memory.
-KVILT_DECL FrameRun frames_anywhere(Bytes bytes, const File& file, std::uint64_t identity, SegmentNumber number,
+KVILT_DECL FrameRun frames_anywhere(Bytes bytes, const File* file, std::uint64_t identity, SegmentNumber number,
                                     std::size_t from = FileHeader::bytes);
 
 // Analyzes the live segments in `found`, together with the files in `headerless`, which lack a valid header.
@@ -127,7 +127,7 @@ private:
         const FrameRun run = frames_from_start(bytes, context_.identity, number);
         synced_ = std::max(synced_, run.synced);
         if (bounded && run.end == next->header.previous_end) return run;
-        const FrameRun later = frames_anywhere(bytes, *segment.file, context_.identity, number, run.end);
+        const FrameRun later = frames_anywhere(bytes, segment.file.get(), context_.identity, number, run.end);
         synced_ = std::max(synced_, later.synced);
         if (bounded)
             mark({number, run.end}, next->header.previous_end);
@@ -156,7 +156,7 @@ private:
         }
     }
     FrameRun frames_of(const Segment& headerless, SegmentNumber number) const {
-        return frames_anywhere(headerless.span(), *headerless.file, context_.identity, number);
+        return frames_anywhere(headerless.span(), headerless.file.get(), context_.identity, number);
     }
 
     // Returns the first few segment numbers that should exist but were not found, plus the number after the last

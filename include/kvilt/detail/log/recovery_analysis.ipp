@@ -18,15 +18,15 @@ KVILT_DECL FrameRun frames_from_start(Bytes file, std::uint64_t identity, Segmen
     return run;
 }
 
-KVILT_DECL FrameRun frames_anywhere(Bytes bytes, const File& file, std::uint64_t identity, SegmentNumber number,
+KVILT_DECL FrameRun frames_anywhere(Bytes bytes, const File* file, std::uint64_t identity, SegmentNumber number,
                                     std::size_t from) {
     constexpr std::size_t stretch_bytes = 64_KiB; // bytes to read before checking for the next hole
     FrameRun run{.end = static_cast<std::uint32_t>(from)};
     std::size_t budget = 4 * bytes.size();
     std::size_t look = from;
     for (std::size_t at = from; at + Frame::header_bytes <= bytes.size();) {
-        if (at >= look) {
-            at = static_cast<std::size_t>(std::min<std::uint64_t>(file.seek_data(at), bytes.size())) & ~7uz;
+        if (at >= look && file != nullptr) {
+            at = static_cast<std::size_t>(std::min<std::uint64_t>(file->seek_data(at), bytes.size())) & ~7uz;
             look = at + stretch_bytes;
             continue;
         }

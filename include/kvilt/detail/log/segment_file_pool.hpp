@@ -236,7 +236,7 @@ private:
         segment->header = *header;
         segment->listed = state.find_sealed(header->number) != nullptr;
         segment->recyclable = !segment->listed && !segment->shared;
-        if (segment->listed) segment->file.reset();
+        if (segment->listed || !segment->file->keep_open()) segment->close_file();
         if (header->number == state.reopened.number) segment->rewritten_end = state.reopened.offset;
         add_newer(segments, std::move(segment));
         return {};

@@ -46,11 +46,11 @@ public:
                 KVILT_TRY(visit(frame));
                 at = static_cast<std::uint32_t>(frame.end());
                 if (!context().read_only) {
-                    if (auto done = segment->rewrite_in_steps(at); !done)
+                    if (auto done = segment->rewrite_in_steps(*context().environment.files, at); !done)
                         KVILT_TRY(tolerate(scan, *segment, std::move(done)));
                 }
             }
-            if (!context().read_only) KVILT_TRY(tolerate(scan, *segment, segment->rewrite(end)));
+            if (!context().read_only) KVILT_TRY(finish_rewrite(scan, *segment));
         }
         return {};
     }
@@ -61,7 +61,7 @@ public:
         std::vector<SealedSegment> sealed;
         for (const auto& segment : segments_) {
             const std::uint32_t end = segment->end.load(std::memory_order_relaxed);
-            KVILT_TRY(tolerate(scan, *segment, segment->rewrite(end)));
+            KVILT_TRY(finish_rewrite(scan, *segment));
             if (!segment->listed && !scan.recorded && segment->written)
                 KVILT_TRY(tolerate(scan, *segment, segment->sync(0, end)));
             if (segment->written) segment->synced_end = end;
@@ -145,6 +145,7 @@ public:
         // cannot grow past that point even if writing the header fails.
         close_active();
         release_descriptors();
+        close_old_files();
         const FileHeader header{.number = next_,
                                 .identity = context().identity,
                                 .synced = synced(),
@@ -218,7 +219,7 @@ public:
         {
             const detail::MutexLock lock(mutex_);
             last = segments_.last();
-            if (last == nullptr || last->listed || !last->written) return;
+            if (last == nullptr || last->listed || last->file == nullptr || !last->written) return;
         }
         if (last.get() == active_ && !adapt_to_syncs(*last)) return;
         last->write_synced_mark(context().identity, synced());
@@ -246,6 +247,7 @@ public:
             const detail::MutexLock lock(mutex_);
             segment.written = {};
             segment.synced_end = end;
+            if (&segment != active_ && !segment.file->keep_open()) segment.close_file();
             advance_synced();
         }
         return {};
@@ -447,6 +449,16 @@ protected: // for WithHistory
         return {};
     }
 
+    // Rewrites the rest of a recovered segment, and closes its file if descriptors are scarce.
+    Result<void> finish_rewrite(const LogScan& scan, Segment& segment) {
+        const std::uint32_t end = segment.end.load(std::memory_order_relaxed);
+        KVILT_TRY(tolerate(scan, segment, segment.rewrite(*context().environment.files, end)));
+        if (segment.file == nullptr || segment.file->keep_open()) return {};
+        if (segment.written) KVILT_TRY(tolerate(scan, segment, segment.sync(0, end)));
+        segment.close_file();
+        return {};
+    }
+
     void note_sync(std::size_t bytes) noexcept KVILT_REQUIRES(syncing_) {
         const unsigned before = large_syncs_.load(std::memory_order_relaxed);
         large_syncs_.store(bytes < 256_KiB ? 0 : std::min(before + 1, 2U), std::memory_order_relaxed);
@@ -521,6 +533,26 @@ protected: // for WithHistory
         }
     }
 
+    // Gives up the descriptors that exceed the budget of File::keep_open(). The newest segments are exempt, because an
+    // LSM store soon recycles them. A file is synced before it is closed, since a later descriptor could miss a
+    // writeback error. Only the next sync() reports the outcome, and advances synced().
+    void close_old_files() noexcept {
+        constexpr SegmentNumber exempt = 3;
+        for (const auto& segment : segments_) {
+            if (next_ - segment->number <= exempt || segment->file == nullptr || segment->file->keep_open()) continue;
+            const detail::MutexLock syncing(syncing_);
+            const detail::MutexLock replacing(replacing_);
+            if constexpr (requires(Memory& memory, File& file) { memory.release_descriptor(file); })
+                if (std::exchange(segment->recyclable, false) && segment->memory.release_descriptor(*segment->file))
+                    continue;
+            const std::uint32_t end = segment->end.load();
+            if (segment->written && segment->synced_end < end)
+                if (auto done = without_throwing([&] { return segment->sync(segment->synced_end, end); }); !done)
+                    static_cast<void>(fail(*segment, std::move(done).error()));
+            segment->close_file();
+        }
+    }
+
     // Writes out buffered bytes before the next segment starts. On failure, they stay in the buffer.
     Result<void> flush_active() {
         if (active_ == nullptr || !active_->memory.appends() || has_failed(*active_)) return {};
@@ -568,7 +600,7 @@ protected: // for WithHistory
     typename Threads::template Atomic<unsigned> large_syncs_{0}; // consecutive large syncs, capped at two
     typename Threads::template Atomic<std::uint64_t> end_{0};
     typename Threads::template Atomic<std::uint64_t> synced_{0};
-    // Keeps rewrite_to_new_file() from replacing a file that verify() is reading. Acquired before mutex_.
+    // Keeps a file that verify() is reading from being replaced or closed. Acquired between syncing_ and mutex_.
     mutable detail::CheckedMutex<typename Threads::Mutex> replacing_;
 };
 

@@ -117,10 +117,10 @@ KVILT_DECL Result<void> DirectoryCopy::open_tables() {
         auto file = files_->open(path, OpenMode::read);
         for (const char* suffix : {sstable::new_table_suffix, ""})
             if (!file && file.error() == Errc::not_found) file = files_->open(path + suffix, OpenMode::read);
-        if (file)
-            tables_[table.number] = std::move(*file);
-        else if (file.error() != Errc::not_found)
-            return std::unexpected(std::move(file).error());
+        if (!file && file.error() == Errc::not_found) continue;
+        if (!file) return std::unexpected(std::move(file).error());
+        (*file)->keep_open();
+        tables_[table.number] = std::move(*file);
     }
     return {};
 }
@@ -220,7 +220,7 @@ KVILT_DECL Result<bool> DirectoryCopy::has_gap(const File& file, const Segment& 
     for (std::size_t at = segment.end; at < segment.capacity; at = file.seek_data(at + 1_MiB))
         KVILT_TRY(file.read_at(at, memory.data() + at, std::min<std::size_t>(1_MiB, segment.capacity - at)));
     const Bytes whole(memory.data(), segment.capacity);
-    if (log::detail::frames_anywhere(whole, file, state_.identity, segment.header->number, segment.end).bytes == 0)
+    if (log::detail::frames_anywhere(whole, &file, state_.identity, segment.header->number, segment.end).bytes == 0)
         return false;
     return ends_here();
 }

@@ -405,7 +405,7 @@ private:
         if constexpr (P::durable)
             for (auto& shard : shards_)
                 if (auto synced = shard->sync_to(shard->state().log->end()); !synced) {
-                    poison_all(synced.error());
+                    if (!os::is_out_of_descriptors(synced.error().os_code)) poison_all(synced.error());
                     return synced;
                 }
         return {};
@@ -443,14 +443,17 @@ private:
     Result<void> resume_after_full_disk() override {
         if constexpr (P::durable) {
             const std::lock_guard resuming(resuming_);
-            bool is_due = false;
-            for (auto& shard : shards_) is_due = is_due || shard->state().resumes_by_itself();
-            if (!is_due) return {};
+            Result<void> cause;
+            for (auto& shard : shards_)
+                if (cause && shard->state().resumes_by_itself()) cause = shard->state().health.check_no_failure();
+            if (cause) return {};
             for (auto& shard : shards_) {
-                if (!shard->state().health.failed_for_space()) KVILT_TRY(shard->state().health.check_no_failure());
+                const auto& health = shard->state().health;
+                if (!health.failed_for_space() && !health.failed_for_descriptors())
+                    KVILT_TRY(health.check_no_failure());
                 KVILT_TRY(engine::prepare_to_resume(shard->state()));
             }
-            poison_all({Errc::full, os::no_space, "write"});
+            for (auto& shard : shards_) shard->state().health.reject_writes(cause.error());
             return rewrite_failed_logs();
         }
         return {};

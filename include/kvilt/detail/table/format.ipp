@@ -21,6 +21,8 @@ KVILT_DECL void remove_table(const TableContext& context, std::uint64_t number) 
         const std::string path = table_path(context, number);
         if (!context.environment.files->exists(path + new_table_suffix).value_or(true))
             remove_if_possible(*context.environment.files, path);
+        else if (!context.environment.files->exists(path).value_or(true)) // needs no descriptor, unlike the last case
+            remove_if_possible(*context.environment.files, path + new_table_suffix);
         else
             remove_leftover_table(context, number); // one of the names may be the user's
     }

@@ -63,6 +63,7 @@ struct Process {
     std::atomic<const void*> error_category{nullptr}; // see make_error_code()
     alignas(void*) std::byte error_category_storage[2 * sizeof(void*)]{};
     std::atomic<std::int64_t> expired_leases{0};      // see WorkTimer
+    std::atomic<std::uint64_t> kept_descriptors{0};   // see PosixFile::keep_open()
     std::atomic<std::uint64_t> last_thread_id{0};     // see ThreadState
     std::atomic<std::uint64_t> thread_numbers[256]{}; // see ThreadNumber
     ScopeBlock scopes[128]{};                         // threads are assigned to these in turn

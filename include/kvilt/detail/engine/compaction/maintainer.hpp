@@ -516,7 +516,8 @@ private:
         constexpr std::uint64_t debt_memtables_max = 16;
         const std::uint64_t debt = state_.tables->debt_bytes(current()) / state_.options.memtable.bytes_max;
         if (error == Errc::full) ++merges_without_room_;
-        if (error != Errc::full && debt >= debt_memtables_max) state_.health.note_damage(error);
+        const bool passes = error == Errc::full || os::is_out_of_descriptors(error.os_code);
+        if (!passes && debt >= debt_memtables_max) state_.health.note_damage(error);
         return state_.health.note_if_damage(std::move(error));
     }
 
@@ -722,6 +723,7 @@ private:
         KVILT_REQUIRES(maintainer_lock) {
         bool stays_writable = error == Errc::full && !state_.manifest().broken();
         if constexpr (P::durable) stays_writable = stays_writable && state_.space.keeps_headroom();
+        if (os::is_out_of_descriptors(error.os_code)) stays_writable = !state_.manifest().broken();
         if (!stays_writable) return state_.health.enter_read_only(std::move(error));
         state_.tables->discard(prepared);
         return std::unexpected(std::move(error));

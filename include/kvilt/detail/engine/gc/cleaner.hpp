@@ -126,7 +126,7 @@ public:
             edited = state_.manifest().append(edit);
         }
         if (!edited) {
-            if (!state_.manifest().broken()) return edited; // the device is full, and nothing was written
+            if (!state_.manifest().broken()) return edited; // no space or no descriptor, and nothing was written
             return state_.health.enter_read_only(std::move(edited).error());
         }
         {

@@ -44,8 +44,8 @@ template <class P>
     return {};
 }
 
-// Resumes an engine that a full disk has made read-only, and does nothing to any other. Returns Errc::full if there is
-// still no room.
+// Resumes an engine if State::resumes_by_itself(), and does nothing to any other. Returns Errc::full if there is still
+// no room.
 template <class P>
 [[KVILT_NOINLINE]] Result<void> resume_after_full_disk([[maybe_unused]] State<P>& state,
                                                        [[maybe_unused]] Writer<P>& writer)
@@ -57,6 +57,11 @@ template <class P>
         if (!state.resumes_by_itself()) return {}; // another thread was first
         KVILT_TRY(prepare_to_resume(state));
         KVILT_TRY(rewrite_log(state, writer));
+        state.health.clear_failure();
+    } else if constexpr (P::on_disk) {
+        if (!state.resumes_by_itself()) return {};
+        const detail::MutexLock lock(state.maintainer);
+        KVILT_TRY(state.manifest().rewrite(state.manifest().state()));
         state.health.clear_failure();
     }
     return {};

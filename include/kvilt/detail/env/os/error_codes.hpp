@@ -39,6 +39,9 @@ inline int last_error() noexcept { return errno; }
 
 constexpr bool is_disk_full(int os_code) noexcept { return os_code == no_space || os_code == over_quota; }
 
+// The process or the system had no free file descriptor. The call has changed nothing, and may succeed later.
+constexpr bool is_out_of_descriptors(int os_code) noexcept { return os_code == EMFILE || os_code == ENFILE; }
+
 inline const char* describe(int os_code) noexcept {
 #ifdef KVILT_WINDOWS // strerror() is deprecated there, and the older C runtime does not know the newer values
     switch (os_code) {

@@ -5,6 +5,7 @@
 #include <kvilt/detail/env/posix/calls.hpp>
 #include <kvilt/detail/env/posix/mapping.hpp>
 
+#include <atomic>
 #include <fcntl.h>
 #include <limits>
 #include <sys/resource.h>
@@ -49,12 +50,13 @@ private:
     int number_ = -1;
 };
 
-// PosixThread-safe, except for close() and release_descriptor(). Handles short reads, short writes and EINTR.
+// Thread-safe, except for close(), release_descriptor() and keep_open(). Handles short reads, short writes and EINTR.
 class PosixFile final : public File {
 public:
     // `path` is for error messages.
     PosixFile(FileDescriptor descriptor, std::string path)
         : descriptor_(std::move(descriptor)), path_(std::move(path)) {}
+    ~PosixFile() override { leave_budget(); }
 
     KVILT_DECL Result<std::size_t> read_at(std::uint64_t offset, char* to, std::size_t count) const override;
 
@@ -116,6 +118,9 @@ public:
     // the descriptor, and unlike opening the file again, it needs no free descriptor and no permission.
     KVILT_DECL bool release_descriptor(const Mapping& mapping) noexcept override;
 
+    // docs/decisions/0113-share-one-budget-of-file-descriptors.md
+    KVILT_DECL bool keep_open() noexcept override;
+
     KVILT_DECL Result<std::uint64_t> size() const override;
 
     KVILT_DECL Result<void> resize(std::uint64_t bytes) override;
@@ -136,9 +141,15 @@ private:
 
     KVILT_DECL Result<void> write_zeros(std::uint64_t from, std::uint64_t to);
 
+    KVILT_DECL void leave_budget() noexcept;
+    KVILT_DECL Result<std::size_t> read_contents(std::uint64_t offset, char* to, std::size_t count) const;
+
     FileDescriptor descriptor_;
+    bool is_in_budget_ = false; // counted in Process::kept_descriptors
     std::string path_;
-    const Mapping* mapping_ = nullptr; // stands in for the descriptor after release_descriptor()
+    const Mapping* mapping_ = nullptr;                    // stands in for the descriptor after release_descriptor()
+    std::shared_ptr<const PosixMapping> contents_{};      // stands in for it if keep_open() found the budget used up
+    mutable std::atomic<std::uint64_t> last_read_end_{0}; // in contents_
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail

@@ -1,6 +1,7 @@
 // Definitions for file.hpp.
 #pragma once
 
+#include <kvilt/detail/core/process/process.hpp>
 #include <kvilt/detail/env/posix/file.hpp>
 
 #ifdef KVILT_LINUX
@@ -28,6 +29,7 @@ KVILT_DECL FileDescriptor::~FileDescriptor() {
 }
 
 KVILT_DECL Result<std::size_t> PosixFile::read_at(std::uint64_t offset, char* to, std::size_t count) const {
+    if (contents_ != nullptr) return read_contents(offset, to, count);
     std::size_t done = 0;
     while (done < count) {
         const ssize_t got = detail::retry_interrupted([&] {
@@ -100,10 +102,47 @@ KVILT_DECL bool PosixFile::release_descriptor(const Mapping& mapping) noexcept {
     if (!overwrites_in_place()) return false;
     mapping_ = &mapping;
     descriptor_ = {};
+    leave_budget();
     return true;
 }
 
+KVILT_DECL bool PosixFile::keep_open() noexcept {
+    rlimit limit{};
+    if (is_in_budget_ || !descriptor_ || ::getrlimit(RLIMIT_NOFILE, &limit) == -1) return true;
+    is_in_budget_ = true;
+    if (Process::current().kept_descriptors.fetch_add(1) < limit.rlim_cur / 4) return true;
+    leave_budget();
+    if ((::fcntl(fd(), F_GETFL) & O_ACCMODE) != O_RDONLY) return false;
+    KVILT_TRY_BLOCK {
+        auto mapping = map(MapMode::read);
+        if (!mapping) return false;
+        contents_.reset(static_cast<const PosixMapping*>(mapping->release()));
+    }
+    KVILT_CATCH(const std::bad_alloc&) { return false; }
+    contents_->advise(Mapping::Advice::random, 0, contents_->bytes());
+    descriptor_ = {};
+    return true;
+}
+
+KVILT_DECL void PosixFile::leave_budget() noexcept {
+    if (std::exchange(is_in_budget_, false)) Process::current().kept_descriptors.fetch_sub(1);
+}
+
+// Page faults would read one page at a time, so this requests the whole range, and reads ahead of sequential reads.
+KVILT_DECL Result<std::size_t> PosixFile::read_contents(std::uint64_t offset, char* to, std::size_t count) const {
+    constexpr std::size_t window_bytes = 128_KiB;
+    if (offset >= contents_->bytes()) return 0;
+    const Bytes bytes = contents_->view().substr(offset, count);
+    const std::uint64_t end = offset + bytes.size();
+    const bool is_sequential = offset - last_read_end_.exchange(end, std::memory_order_relaxed) < 4_KiB;
+    const bool reads_ahead = is_sequential && offset / window_bytes != end / window_bytes;
+    contents_->advise(Mapping::Advice::will_need, offset, bytes.size() + (reads_ahead ? 2 * window_bytes : 0));
+    if (!contents_->load(offset, bytes.size())) return failed("read", EIO);
+    return bytes.copy(to, count);
+}
+
 KVILT_DECL Result<std::uint64_t> PosixFile::size() const {
+    if (contents_ != nullptr) return contents_->bytes();
     struct stat status{};
     if (::fstat(fd(), &status) == -1) return failed("size");
     return static_cast<std::uint64_t>(status.st_size);
@@ -136,6 +175,7 @@ KVILT_DECL Result<void> PosixFile::reserve(std::uint64_t bytes) {
 }
 
 KVILT_DECL Result<std::unique_ptr<Mapping>> PosixFile::map(MapMode mode) {
+    if (contents_ != nullptr && mode == MapMode::read) return std::unique_ptr<Mapping>(new PosixMapping(contents_));
     KVILT_TRY_ASSIGN(bytes, size());
     if (bytes == 0) return std::unique_ptr<Mapping>(new PosixMapping(nullptr, 0, mode));
     const int protection = mode == MapMode::read ? PROT_READ : PROT_READ | PROT_WRITE;
@@ -145,6 +185,8 @@ KVILT_DECL Result<std::unique_ptr<Mapping>> PosixFile::map(MapMode mode) {
 }
 
 KVILT_DECL Result<void> PosixFile::close() {
+    leave_budget();
+    contents_.reset();
     if (descriptor_ && descriptor_.close() == -1 && errno != EINTR) return failed("close");
     return {};
 }

@@ -64,6 +64,9 @@ private:
     KVILT_DECL Place place_of(const std::string& path) const noexcept;
 
     KVILT_DECL FileDescriptor open_at(const std::string& path, int flags) const noexcept;
+    // Returns `opened`, the result of open_at(directory), or else base_ if that is the same directory and no descriptor
+    // was free. base_ is only a fallback, because a writeback error is reported once for each descriptor.
+    KVILT_DECL const FileDescriptor& or_base(const FileDescriptor& opened, const std::string& directory) const noexcept;
     KVILT_DECL int stat_of(const std::string& path, struct stat& status) const noexcept;
     KVILT_DECL int make_directory(const std::string& path) const noexcept;
 

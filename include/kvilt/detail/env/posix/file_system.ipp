@@ -86,7 +86,8 @@ KVILT_DECL Result<void> PosixFileSystem::create_directory(const std::string& pat
 }
 
 KVILT_DECL Result<void> PosixFileSystem::sync_directory(const std::string& path) {
-    const detail::FileDescriptor directory = open_at(path, O_RDONLY | O_DIRECTORY);
+    const detail::FileDescriptor opened = open_at(path, O_RDONLY | O_DIRECTORY);
+    const detail::FileDescriptor& directory = or_base(opened, path);
     if (!directory) return detail::os_failure("sync_directory", path, errno);
     // EINVAL means that the file system makes directory entries durable on its own and does not support this call.
     if (detail::retry_interrupted([&] { return detail::sync_all(directory.number()); }) == -1 && errno != EINVAL)
@@ -141,9 +142,10 @@ KVILT_DECL void PosixFileSystem::set_permissions(const std::string& path, const 
 
 KVILT_DECL std::uint64_t PosixFileSystem::free_bytes(const std::string& directory) const {
     const detail::FileDescriptor opened = open_at(directory, O_RDONLY | O_DIRECTORY);
+    const detail::FileDescriptor& held = or_base(opened, directory);
     struct statvfs status{};
     // File systems without a size limit report zero blocks.
-    if (!opened || ::fstatvfs(opened.number(), &status) == -1 || status.f_blocks == 0)
+    if (!held || ::fstatvfs(held.number(), &status) == -1 || status.f_blocks == 0)
         return FileSystem::free_bytes(directory);
     return std::uint64_t{status.f_bavail} * status.f_frsize;
 }
@@ -178,6 +180,11 @@ KVILT_DECL detail::FileDescriptor PosixFileSystem::open_at(const std::string& pa
     if ((flags & O_CREAT) != 0) return create_file_at(at.directory, at.name, flags);
     return detail::FileDescriptor(
         detail::retry_interrupted([&] { return ::openat(at.directory, at.name, flags | O_CLOEXEC); }));
+}
+
+KVILT_DECL const FileDescriptor& PosixFileSystem::or_base(const FileDescriptor& opened,
+                                                          const std::string& directory) const noexcept {
+    return !opened && os::is_out_of_descriptors(errno) && directory == base_path_ ? base_ : opened;
 }
 
 KVILT_DECL int PosixFileSystem::stat_of(const std::string& path, struct stat& status) const noexcept {

@@ -16,7 +16,14 @@ class PosixMapping final : public Mapping {
 public:
     // Takes ownership of an address returned by ::mmap.
     PosixMapping(char* data, std::size_t bytes, MapMode mode) noexcept : data_(data), bytes_(bytes), mode_(mode) {}
+    // Shares the pages of `owner`.
+    explicit PosixMapping(std::shared_ptr<const PosixMapping> owner) noexcept
+        : data_(owner->data_), bytes_(owner->bytes_), mode_(owner->mode_), owner_(std::move(owner)) {}
     KVILT_DECL ~PosixMapping() override;
+
+    // Faults in a range of the mapping. Returns false if reading it would raise SIGBUS, which only Linux 5.14 and later
+    // can tell.
+    KVILT_DECL bool load(std::size_t offset, std::size_t count) const noexcept;
 
     char* data() const noexcept override { return data_; }
     std::size_t bytes() const noexcept override { return bytes_; }
@@ -79,6 +86,7 @@ private:
     char* data_;
     std::size_t bytes_;
     MapMode mode_;
+    std::shared_ptr<const PosixMapping> owner_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail

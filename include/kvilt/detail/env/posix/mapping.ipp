@@ -6,7 +6,17 @@
 namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL PosixMapping::~PosixMapping() {
-    if (bytes_ != 0) ::munmap(data_, bytes_);
+    if (bytes_ != 0 && owner_ == nullptr) ::munmap(data_, bytes_);
+}
+
+KVILT_DECL bool PosixMapping::load([[maybe_unused]] std::size_t offset,
+                                   [[maybe_unused]] std::size_t count) const noexcept {
+#if defined(KVILT_LINUX) && defined(MADV_POPULATE_READ)
+    const std::size_t before = offset % static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+    return ::madvise(data_ + offset - before, before + count, MADV_POPULATE_READ) == 0 || errno != EFAULT;
+#else
+    return true;
+#endif
 }
 
 // systemd's @system-service set lacks mincore(), and a filtered call kills the process. A filter can be installed at

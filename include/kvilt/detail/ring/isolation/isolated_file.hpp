@@ -10,7 +10,7 @@
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Copies all data that it hands to an I/O thread, because the caller may stop waiting and reuse its buffer. Only
-// read_cached_at(), which never blocks, runs on the calling thread.
+// read_cached_at() and keep_open(), which transfer nothing from the device, run on the calling thread.
 class IsolatedFile final : public File {
 public:
     IsolatedFile(std::shared_ptr<NodeDisk> disk, std::shared_ptr<File> file)
@@ -63,6 +63,7 @@ public:
     bool overwrites_in_place() const noexcept override {
         return disk_->query(false, [file = file_] { return file->overwrites_in_place(); });
     }
+    bool keep_open() noexcept override { return file_->keep_open(); }
     Result<std::uint64_t> size() const override {
         return disk_->run(Kind::buffered, [file = file_] { return file->size(); });
     }

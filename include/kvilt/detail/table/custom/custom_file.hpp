@@ -39,6 +39,7 @@ public:
         if (!pages || pages->bytes != listed.bytes || pages->header.identity != directory.context().identity ||
             pages->header.number != static_cast<std::uint32_t>(listed.number))
             return sstable::PagedFile::corruption(path, "the header or the size does not match the manifest");
+        (*file)->keep_open();
         auto opened = std::make_shared<CustomFile>(directory.context(), listed, std::move(*file), std::move(*pages));
         const auto open_reader = [&] { return Policy::Reader::open(std::as_const(opened->input_), options); };
         KVILT_TRY_ASSIGN(reader, detail::call_policy("open SSTable", open_reader));

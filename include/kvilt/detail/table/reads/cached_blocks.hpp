@@ -34,6 +34,7 @@ public:
     Result<std::uint64_t> open(const TableContext& context, const std::string& path) {
         KVILT_TRY_ASSIGN(file, context.environment.files->open(path, OpenMode::read));
         file_ = std::move(file);
+        file_->keep_open();
         codecs_ = &detail::codecs_of<Compression>(context.codecs);
         KVILT_TRY_ASSIGN(bytes, file_->size());
         file_bytes_ = bytes;

@@ -1,0 +1,167 @@
+// Checks that a store of any size fits in few file descriptors, and that a lack of them leaves no trace.
+#include <kvilt/database.hpp>
+#include <kvilt/secondary.hpp>
+#include <kvilt/testing/memory_world.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../../stores.hpp"
+#include "../env/temporary_directory.hpp"
+#include <filesystem>
+#ifndef _WIN32
+#include <sys/resource.h>
+#endif
+
+using namespace kvilt;
+using namespace kvilt::testing;
+
+namespace {
+
+std::string padded(int number) { return std::to_string(number) + std::string(1'500, 'v'); }
+
+// Ignores errors, and returns the keys of the writes that succeeded.
+template <class S>
+std::vector<int> use_every_file(S& store, MemoryWorld& world) {
+    std::vector<int> written;
+    for (int n = 0; n < 8; ++n) {
+        if (store.put(std::to_string(n), padded(n))) written.push_back(n);
+        if constexpr (!std::same_as<S, test_stores::UnloggedTree>)
+            if (n % 4 == 0) static_cast<void>(store.sync());
+        if constexpr (std::same_as<S, Database>)
+            if (n == 2) static_cast<void>(store.put("ttl", "", {.expires_in = 1h}));
+        if (n % 4 == 3) static_cast<void>(store.compact());
+        world.run_pending();
+    }
+    return written;
+}
+
+// Makes each call that needs a descriptor fail in turn, either alone or with all later calls of its kind.
+template <class Open>
+void fail_each_open(Open open) {
+    MemoryWorld start({.file_bytes_max = 64_MiB});
+    for (int run = 0; run < 3; ++run) { // runs that only read let the next one keep the manifest
+        const Environment environment = start.environment();
+        auto store = open(environment).value();
+        if (run == 0) store.put("old", "value").value();
+        store.close().value();
+    }
+    const auto is_reached = [&](const Fault& fault) {
+        INFO(std::string(name_of(*fault.kind)), " ", fault.call, " ", fault.for_ever);
+        const auto world = start.kill();
+        const Environment environment = world->environment();
+        world->inject(fault);
+        auto store = open(environment);
+        const std::vector<int> written = store ? use_every_file(*store, *world) : std::vector<int>();
+        const bool reached = world->calls(*fault.kind) >= fault.call;
+        world->clear_faults();
+        if (!store) CHECK(store.error().os_code == fault.os_code);
+        if (!store) store = open(environment);
+        if (fault.kind != CallKind::sync_directory) CHECK(store.value().stats().writable);
+        store.value().put("new", "value").value();
+        store->compact().value();
+        store->verify().value();
+        const auto next = world->kill();
+        const Environment after = next->environment();
+        const auto reopened = open(after).value();
+        for (const char* key : {"old", "new"}) CHECK(reopened.get(key).value() == "value");
+        for (const int n : written) CHECK(reopened.get(std::to_string(n)).value() == padded(n));
+        return reached;
+    };
+    for (const CallKind kind : {CallKind::open, CallKind::create, CallKind::list, CallKind::sync_directory,
+                                CallKind::open_directory, CallKind::lock})
+        for (const bool lasts : {false, true})
+            for (Fault fault{.kind = kind, .os_code = lasts ? EMFILE : ENFILE, .for_ever = lasts}; is_reached(fault);)
+                ++fault.call;
+}
+
+template <class S>
+typename S::Options with_tiny_segments() {
+    return {.log = {.segment_bytes_min = 4_KiB, .segment_bytes_max = 4_KiB}};
+}
+
+} // namespace
+
+TEST_CASE("a Database recovers by itself from each open that finds no descriptor") {
+    for (const bool has_feed : {false, true})
+        fail_each_open([&](const Environment& environment) {
+            return Database::open("store", {.change_feed = has_feed, .environment = &environment});
+        });
+}
+
+TEST_CASE_TEMPLATE("a store recovers by itself from each open that finds no descriptor", S, test_stores::HashLog,
+                   test_stores::HashShards<test_stores::ExpiringTree>, test_stores::UnloggedTree) {
+    typename S::Options options;
+    if constexpr (S::template has<Capability::durable>) options = with_tiny_segments<S>();
+    if constexpr (requires { options.partition.shards; }) options.partition.shards = 2;
+    fail_each_open([&](const Environment& environment) { return S::open("store", options, environment); });
+}
+
+#ifndef _WIN32
+namespace {
+
+struct FewDescriptors {
+    FewDescriptors() {
+        REQUIRE(::getrlimit(RLIMIT_NOFILE, &before) == 0);
+        const rlimit few{64, before.rlim_max};
+        REQUIRE(::setrlimit(RLIMIT_NOFILE, &few) == 0);
+    }
+    ~FewDescriptors() { ::setrlimit(RLIMIT_NOFILE, &before); }
+
+    rlimit before{};
+};
+
+} // namespace
+
+TEST_CASE_TEMPLATE("a store and its secondary may have more files than the process has descriptors", S,
+                   test_stores::HashLog, test_stores::ArtLog, test_stores::ExpiringTree) {
+    constexpr int keys = 400;
+    const TemporaryDirectory directory;
+    const FewDescriptors limit;
+    auto options = with_tiny_segments<S>();
+    if constexpr (S::template has<Capability::sstables>) options.table.file_bytes_max = 4_KiB;
+    const auto check_all = [&](const auto& store) {
+        CHECK(Environment::system().files->list(directory.path()).value().size() > 64);
+        for (int n = 0; n < keys; ++n) CHECK(store.get(std::to_string(n)).value() == padded(n));
+        store.verify().value();
+    };
+    const TemporaryDirectory original;
+    {
+        auto store = S::open(original.path(), options).value();
+        for (int n = 0; n < keys; ++n) store.put(std::to_string(n), padded(n)).value();
+        store.sync().value();
+        store.verify().value();
+        std::filesystem::copy(original.path(), directory.path()); // as after a kill
+    }
+    options.read_only = true;
+    check_all(S::open(directory.path(), options).value());
+    options.read_only = false;
+    auto store = S::open(directory.path(), options).value();
+    store.compact().value();
+    check_all(store);
+    const auto secondary = open_secondary<S>(directory.path(), options).value();
+    for (int n = 0; n < keys; ++n) store.put(std::to_string(n), padded(-n)).value();
+    store.compact().value(); // deletes the secondary's files
+    check_all(secondary);
+    store.close().value();
+}
+
+TEST_CASE("a file beyond the budget of descriptors can be read and mapped after it is removed") {
+    const TemporaryDirectory directory;
+    const FewDescriptors limit;
+    FileSystem& files = *Environment::system().files;
+    const auto writable = files.open(directory / "file", OpenMode::create).value();
+    writable->write_at(0, "contents").value();
+    std::vector<std::unique_ptr<File>> kept;
+    while (kept.size() < 100)
+        CHECK(kept.emplace_back(files.open(directory / "file", OpenMode::read).value())->keep_open());
+    CHECK_FALSE(writable->keep_open());
+    files.remove(directory / "file").value();
+    char text[16];
+    CHECK(Bytes(text, kept.back()->read_at(3, text, sizeof text).value()) == "tents");
+    CHECK(kept.back()->read_at(9, text, sizeof text).value() == 0);
+    const auto mapping = kept.back()->map(MapMode::read).value();
+    kept.clear();
+    CHECK(mapping->view() == "contents");
+    CHECK(writable->keep_open());
+}
+#endif
