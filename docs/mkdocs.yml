@@ -137,6 +137,7 @@ nav:
   - Design:
       - Architecture: design/architecture.md
       - Write path: design/write_path.md
+      - Flushes and compactions: design/maintenance.md
       - Read path: design/read_path.md
       - Quorum write: design/quorum_write.md
       - Commits on a ring: design/ring_commits.md
