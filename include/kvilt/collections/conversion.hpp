@@ -183,9 +183,14 @@ Conversion conversion_by(Function function) {
                       "custom ValueCodec are stored without a schema, so old rows could not be told from new ones.");
         auto convert = [function = std::move(function)](Bytes stored, std::string& result,
                                                         void* transaction) -> Result<void> {
-            KVILT_TRY_ASSIGN(decoded, ValueCodec<Old>::decode(stored));
-            KVILT_TRY_ASSIGN(value, Result<New>(collections::call_with<Second>(function, decoded, transaction)));
-            ValueCodec<New>::append(result, value);
+            auto decoded = ValueCodec<Old>::decode(stored); // left in place, because moving a row is not cheap
+            if (!decoded.ok()) return std::unexpected(std::move(decoded).error());
+            if constexpr (std::is_same_v<Returned, New>) {
+                ValueCodec<New>::append(result, collections::call_with<Second>(function, *decoded, transaction));
+            } else {
+                KVILT_TRY_ASSIGN(value, Result<New>(collections::call_with<Second>(function, *decoded, transaction)));
+                ValueCodec<New>::append(result, value);
+            }
             return {};
         };
         return {codec::describe_value_type<Old>(), codec::describe_value_type<New>(), std::move(convert),

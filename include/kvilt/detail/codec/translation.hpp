@@ -63,6 +63,16 @@ public:
         return run(first_, from, to, 0) && from.done();
     }
 
+    // Whether run() only copies a valid value.
+    bool is_identity() const noexcept {
+        using Kind = TranslationStep::Kind;
+        for (const TranslationStep& step : steps_)
+            if (step.kind != Kind::copy && step.kind != Kind::blob && step.kind != Kind::all &&
+                step.kind != Kind::optional && step.kind != Kind::repeat && step.kind != Kind::times)
+                return false;
+        return true;
+    }
+
 private:
     using Step = TranslationStep;
 

@@ -184,8 +184,9 @@ public:
     // Implements EntriesOf.
     static Result<void> entries_of_encoded(Bytes encoded, Bytes row_key, const std::string* prefixes,
                                            std::vector<IndexEntry>* entries) {
-        KVILT_TRY_ASSIGN(row, decode_value<Row>(encoded));
-        (Indexes::assign_entries(*entries++, row, *prefixes++, row_key), ...);
+        auto row = decode_value<Row>(encoded);
+        if (!row.ok()) return std::unexpected(std::move(row).error());
+        (Indexes::assign_entries(*entries++, *row, *prefixes++, row_key), ...);
         return {};
     }
 

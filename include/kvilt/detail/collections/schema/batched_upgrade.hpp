@@ -135,12 +135,12 @@ public:
     Result<void> stage(Stage staged, void* transaction) {
         const SchemaHistory& history = *table_.history;
         const Stage target = table_.entry.stage();
+        std::string row, scratch;
         const auto stage_row = [&](Bytes key, const Cell& stored, std::optional<Bytes> newest) -> Result<void> {
             if (!history.is_before(stored.value, staged)) newest = stored.value;
             if (!newest) return {}; // it expired before the second cursor was opened
-            auto migrated = history.upgrade(*newest, transaction);
+            auto migrated = history.upgrade_into(row, scratch, *newest, transaction);
             if (!migrated) return failed_conversion(table_.entry, key, std::move(migrated).error());
-            std::string& row = *migrated;
             if (!pending_.empty()) KVILT_TRY(entries_of_(row, key, prefixes_.data(), entries_.data()));
             for (PendingIndex& one : pending_)
                 for (const IndexEntry& entry : entries_[one.position]) add_to_digest(one, entry);
@@ -268,11 +268,12 @@ private:
 
     // Visits the entries that the pending indexes must have. Calls no migration function.
     Result<void> for_each_entry(VisitEntry visit) {
+        std::string row, scratch;
         const auto visit_row = [&](Bytes key, const Cell& stored, std::optional<Bytes> staged) -> Result<void> {
             const Bytes newest = staged && table_.predates_migration(stored.value) ? *staged : stored.value;
             if (table_.predates_migration(newest)) return {}; // it expired before the second cursor was opened
-            KVILT_TRY_ASSIGN(row, table_.is_tagged ? table_.history->upgrade(newest) : Result<std::string>(newest));
-            KVILT_TRY(entries_of_(row, key, prefixes_.data(), entries_.data()));
+            if (table_.is_tagged) KVILT_TRY(table_.history->upgrade_into(row, scratch, newest, nullptr));
+            KVILT_TRY(entries_of_(table_.is_tagged ? Bytes(row) : newest, key, prefixes_.data(), entries_.data()));
             for (PendingIndex& one : pending_)
                 for (const IndexEntry& entry : entries_[one.position]) KVILT_TRY(visit(one, entry, stored));
             return {};

@@ -88,19 +88,26 @@ public:
     // has a retired schema that the program can no longer convert, which can happen with rows from the change feed.
     // Fails with Errc::invalid_argument if a function changed the primary key.
     Result<std::string> upgrade(Bytes stored, void* transaction = nullptr) const {
+        std::string value, converted;
+        KVILT_TRY(upgrade_into(value, converted, stored, transaction));
+        return value;
+    }
+
+    // Like upgrade(), but reuses the memory of the result `value` and of the scratch buffer `converted`.
+    Result<void> upgrade_into(std::string& value, std::string& converted, Bytes stored, void* transaction) const {
         KVILT_TRY_ASSIGN(found, locate(stored));
-        std::string value;
         value.reserve(2 * stored.size()); // enough for most rows
-        std::string converted;
         Bytes body = found.row.body;
-        for (const Route* route = found.route;; value.clear()) {
+        for (const Route* route = found.route;;) {
+            value.clear();
             coding::append(value, route->target_tag);
-            if (route == &*known_[own_].route) return std::move(value.append(body));
-            if (!route->translation.run(body, value)) return untranslatable(*route, body);
-            if (route->conversion == nullptr) {
-                if (route != found.route && key_) KVILT_TRY(check_key_stays(found, Bytes(value).substr(tag_bytes)));
-                return value;
-            }
+            if (route->copies || route == &*known_[own_].route)
+                value.append(body);
+            else if (!route->translation.run(body, value))
+                return untranslatable(*route, body);
+            if (route->conversion == nullptr)
+                return route != found.route && key_ ? check_key_stays(found, Bytes(value).substr(tag_bytes))
+                                                    : Result<void>();
             if (route->conversion->takes_transaction && transaction == nullptr)
                 return failure(Errc::history_unavailable, "decode row",
                                entry_.name +
@@ -150,6 +157,7 @@ private:
         std::uint32_t target_tag;
         const Conversion* conversion; // applied to the translated value; nullptr if that is already final
         bool lossy;                   // the rows have unknown fields that no conversion removes
+        bool copies; // the translation would only validate a value that a function has encoded or is about to decode
     };
     struct Known {
         std::uint32_t tag;
@@ -281,9 +289,14 @@ private:
         if (!translation)
             return refuse(translation.error().subject +
                           ": open it with a migration function from the old type, which is " + shape);
-        return Route{std::move(source), std::move(*translation),
-                     conversion == nullptr ? tag_of(type.text) : conversion->tag, conversion,
-                     conversion == nullptr && resolver.drops_fields()};
+        const auto is_function = [](const Conversion* one) { return one != nullptr && one->edits.empty(); };
+        const bool copies = (is_function(producer) || is_function(conversion)) && translation->is_identity();
+        return Route{std::move(source),
+                     std::move(*translation),
+                     conversion == nullptr ? tag_of(type.text) : conversion->tag,
+                     conversion,
+                     conversion == nullptr && resolver.drops_fields(),
+                     copies};
     }
 
     // Returns nullptr if rows of this schema need no further migration.
