@@ -74,6 +74,10 @@ struct ValueCodec<T> {
     static constexpr std::uint32_t unnamed_schema = detail::codec::unnamed_schema_of<T>();
     /// Whether `T` contains a time that another standard library counts differently. decode() accepts both forms.
     static constexpr bool has_library_ticks = detail::codec::library_ticks_in<T> != 0;
+    /// @cond
+    // Whether decode_into() also accepts a used object.
+    static constexpr bool overwrites = detail::codec::Overwrites<detail::codec::ValuePart<T>>;
+    /// @endcond
 
     /// Appends the schema hash and the encoding of `value` to `to`.
     static void append(std::string& to, const T& value) {

@@ -141,25 +141,57 @@ struct VisitorArgument<std::string> {
 template <class T>
 using ScanDecoded = typename VisitorArgument<T>::Decoded;
 
+// Decodes each value of a scan over the previous one, so that its strings and vectors keep their memory.
+template <class T>
+class ReusedValue {
+public:
+    [[KVILT_ALWAYS_INLINE]] T&& decode(Bytes bytes, Result<void>& status) {
+        if (bytes.size() > bytes_max_) {
+            bytes_max_ = bytes.size();
+        } else if (bytes_max_ > 2 * bytes.size() + 64) { // a visitor that keeps this value would keep too much memory
+            value_.emplace();
+            bytes_max_ = bytes.size();
+        }
+        ValueCodec<T>::decode_into(bytes, *value_, status);
+        return std::move(*value_);
+    }
+
+private:
+    std::optional<T> value_{std::in_place};
+    std::size_t bytes_max_ = 0; // the longest encoding that value_ has held
+};
+
+template <class T>
+concept ReusesMemory =
+    !std::is_trivially_destructible_v<T> && DecodesInPlace<T> && requires { requires ValueCodec<T>::overwrites; };
+
 // The loop of ScanRange::for_each(). It is always inlined so that, when `direction` is a constant, the compiler can
 // remove the direction check from each step.
 template <class Key, class Value, class Leased, class Visitor>
 [[KVILT_ALWAYS_INLINE]] inline Result<void> visit_entries(Leased& leased, Direction direction, Visitor& visit) {
     using KeyOrBytes = std::conditional_t<std::is_void_v<Key>, Bytes, Key>;
     VisitorArgument<KeyOrBytes> keys;
-    VisitorArgument<Value> values;
+    std::conditional_t<ReusesMemory<Value>, ReusedValue<Value>, VisitorArgument<Value>> values;
     Result<void> result;
     bool stopped = false;
     leased.repeat([&](auto& cursor) KVILT_INLINE_LAMBDA {
         if (!detail::step(cursor, direction)) return false;
         auto key = decode_key<ScanDecoded<KeyOrBytes>>(cursor.key());
         if (!key.ok()) return detail::set_error(result, key.error()), false;
-        auto value = decode_value<ScanDecoded<Value>>(cursor.value());
-        if (!value.ok()) return detail::set_error(result, value.error()), false;
-        if constexpr (std::is_void_v<Key>)
-            return detail::wants_more(visit, values.from(*value)) || (stopped = true, false);
-        else
-            return detail::wants_more(visit, keys.from(*key), values.from(*value)) || (stopped = true, false);
+        const auto pass = [&](Value&& value) KVILT_INLINE_LAMBDA {
+            if constexpr (std::is_void_v<Key>)
+                return detail::wants_more(visit, std::move(value)) || (stopped = true, false);
+            else
+                return detail::wants_more(visit, keys.from(*key), std::move(value)) || (stopped = true, false);
+        };
+        if constexpr (ReusesMemory<Value>) {
+            Value&& value = values.decode(cursor.value(), result);
+            return result.ok() && pass(std::move(value));
+        } else {
+            auto value = decode_value<ScanDecoded<Value>>(cursor.value());
+            if (!value.ok()) return detail::set_error(result, value.error()), false;
+            return pass(values.from(*value));
+        }
     });
     return stopped || !result.ok() ? std::move(result) : leased.status();
 }
@@ -228,7 +260,9 @@ public:
             const Cursor& cursor = range_->cursor_;
             if (!cursor.is_open()) [[unlikely]]
                 detail::throw_handle_is_closed();
-            if constexpr (std::is_void_v<Key>)
+            if constexpr (std::is_void_v<Key> && detail::DecodesInPlace<Value>)
+                return decoded_row(cursor.value());
+            else if constexpr (std::is_void_v<Key>)
                 return decoded(decode_value<Value>(cursor.value()));
             else if constexpr (detail::DecodesInPlace<Value>)
                 return decoded_in_place(cursor);
@@ -249,6 +283,13 @@ public:
         friend bool operator==(const BasicIterator& a, const BasicIterator& b) { return a.done() == b.done(); }
 
     private:
+        static Value decoded_row(Bytes bytes) {
+            Value row = Value();
+            Result<void> status;
+            ValueCodec<Value>::decode_into(bytes, row, status);
+            status.value();
+            return row;
+        }
         static value_type decoded_in_place(const Cursor& cursor) {
             value_type entry(std::piecewise_construct,
                              std::forward_as_tuple(decoded(decode_key<detail::ScanDecoded<Key>>(cursor.key()))),
@@ -284,7 +325,8 @@ public:
     /// Calls `visit(key, value)` for each element, or `visit(value)` if `Key` is `void`.
     ///
     /// The visitor can return Visit::stop to end the scan early, or return `void` to visit every element. A visitor
-    /// that takes a `std::string` by reference avoids an allocation per element, which an iterator cannot.
+    /// that takes a `std::string` or a plain struct by reference avoids allocations for each element, which an iterator
+    /// cannot.
     ///
     /// @retval Errc::invalid_argument Iteration has already started.
     /// @retval Errc::incompatible A key or value was stored as a different type.

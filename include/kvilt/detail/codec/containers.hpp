@@ -3,6 +3,8 @@
 
 #include <kvilt/detail/codec/value_parts.hpp>
 
+#include <vector>
+
 namespace kvilt::inline KVILT_ABI::detail::codec {
 
 template <class T>
@@ -49,6 +51,7 @@ std::optional<std::size_t> read_count(ValueReader& from) {
 template <Sequence T>
 struct ValuePart<T> {
     using Element = typename T::value_type;
+    static constexpr bool overwrites = std::same_as<T, std::vector<Element>>; // others may have more state
     static constexpr std::size_t bytes_min = 1;
     static constexpr void write_schema(auto& to) {
         static_cast<void>(NeedsValueCodec<Element>());

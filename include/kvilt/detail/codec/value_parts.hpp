@@ -59,10 +59,16 @@ concept UserValue = HasValueCodec<T> && !BuiltInValueCodec<T>;
 template <class T>
 concept PartOfValue = std::default_initializable<T> && (UserValue<T> || BuiltInValue<T>);
 
+// Whether read() leaves no trace of a previous value, even one that was changed or moved from. A part declares this
+// with `static constexpr bool overwrites`. A described struct cannot, because it may have fields that are not stored.
+template <class P>
+concept Overwrites = requires { requires P::overwrites; };
+
 // The ValuePart for a type with a user-defined codec. The codec names its schema by declaring
 // `static constexpr std::string_view schema`, which is optional only outside collections.
 template <class T>
 struct UserValuePart {
+    static constexpr bool overwrites = true;
     static constexpr std::size_t bytes_min = 1;
     static constexpr void write_schema(auto& to) {
         if constexpr (requires { to.defaults; }) static_cast<void>(NeedsCodecName<ValueCodec<T>>()); // for a catalogue
@@ -93,6 +99,7 @@ using Part =
 
 template <Scalar T>
 struct ValuePart<T> {
+    static constexpr bool overwrites = true;
     static constexpr std::size_t bytes_min = stored_bytes<T>;
 
     static constexpr void write_schema(auto& to) {
@@ -124,6 +131,7 @@ struct ValuePart<T> {
 
 template <>
 struct ValuePart<std::string> {
+    static constexpr bool overwrites = true;
     static constexpr std::size_t bytes_min = 1;
     static constexpr void write_schema(auto& to) { to += "string"; }
     static void append(auto& to, const std::string& value) {
@@ -136,8 +144,7 @@ struct ValuePart<std::string> {
         const bool is_short = !rest.empty() && static_cast<std::uint8_t>(rest.front()) < 0x80; // a one-byte varint
         const Bytes text = from.bytes(is_short ? from.fixed<std::uint8_t>() : from.varint());
         if (!from.ok()) return false;
-        value.clear(); // cheaper than an assignment, which has to check for overlap
-        value.append(text);
+        coding::assign(value, text);
         return true;
     }
 };
@@ -145,6 +152,7 @@ struct ValuePart<std::string> {
 // The schema includes the tick period, in seconds.
 template <Time T>
 struct ValuePart<T> {
+    static constexpr bool overwrites = true;
     using Count = ValuePart<CountOf<T>>;
     static constexpr LibraryTicks ticks = std::signed_integral<CountOf<T>>
                                               ? library_ticks(T::period::num, T::period::den, stored_bytes<CountOf<T>>)
@@ -190,6 +198,7 @@ struct ValuePart<T> {
 
 template <PartOfValue T>
 struct ValuePart<std::optional<T>> {
+    static constexpr bool overwrites = true;
     static constexpr std::size_t bytes_min = 1;
     static constexpr void write_schema(auto& to) {
         to += "optional(";
@@ -218,6 +227,7 @@ struct ValuePart<std::monostate> {
 
 template <PartOfValue... Ts>
 struct ValuePart<std::variant<Ts...>> {
+    static constexpr bool overwrites = true;
     using Value = std::variant<Ts...>;
     static constexpr std::size_t bytes_min = 1;
     static constexpr void write_schema(auto& to) {
@@ -267,6 +277,7 @@ private:
 
 template <PartOfValue... Ts>
 struct ValuePart<std::tuple<Ts...>> {
+    static constexpr bool overwrites = (Overwrites<Part<Ts>> && ...);
     static constexpr std::size_t bytes_min = (std::size_t{0} + ... + Part<Ts>::bytes_min);
     static constexpr void write_schema(auto& to) {
         to += '(';
@@ -283,6 +294,7 @@ struct ValuePart<std::tuple<Ts...>> {
 
 template <PartOfValue A, PartOfValue B>
 struct ValuePart<std::pair<A, B>> {
+    static constexpr bool overwrites = Overwrites<Part<A>> && Overwrites<Part<B>>;
     static constexpr std::size_t bytes_min = Part<A>::bytes_min + Part<B>::bytes_min;
     static constexpr void write_schema(auto& to) { ValuePart<std::tuple<A, B>>::write_schema(to); }
     static void append(auto& to, const std::pair<A, B>& value) {
@@ -296,6 +308,7 @@ struct ValuePart<std::pair<A, B>> {
 
 template <PartOfValue T, std::size_t count>
 struct ValuePart<std::array<T, count>> {
+    static constexpr bool overwrites = Overwrites<Part<T>>;
     static constexpr std::size_t bytes_min = count * Part<T>::bytes_min;
     static constexpr void write_schema(auto& to) {
         to += "array(";
@@ -363,6 +376,9 @@ private:
 // The schema contains the names and types of the fields, but not the name of the struct.
 template <StructOfValueParts T>
 struct ValuePart<T> {
+    static constexpr bool overwrites = PlainStruct<T> && with_members<T>([](auto... members) {
+                                           return (Overwrites<Part<typename decltype(members)::type>> && ...);
+                                       });
     static constexpr std::size_t bytes_min = with_members<T>(
         [](auto... members) { return (std::size_t{0} + ... + Part<typename decltype(members)::type>::bytes_min); });
 

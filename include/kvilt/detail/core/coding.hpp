@@ -30,6 +30,17 @@ void append(auto& to, Integer value) {
     to.append(reinterpret_cast<const char*>(&value), sizeof value);
 }
 
+// Cheaper than to.assign(from), because it assumes that the two do not overlap.
+inline void assign(std::string& to, Bytes from) {
+    if (to.size() != from.size()) {
+        to.clear();
+        to.resize_and_overwrite(from.size(),
+                                [from](char* bytes, std::size_t) noexcept { return from.copy(bytes, from.size()); });
+    } else {
+        from.copy(to.data(), from.size());
+    }
+}
+
 constexpr std::uint64_t byte_swap(std::uint64_t value) noexcept { return std::byteswap(value); }
 
 // Returns a key's head: its first eight bytes as a big-endian number, padded with zeros. Heads sort like their keys,
@@ -49,6 +60,22 @@ constexpr std::uint64_t byte_swap(std::uint64_t value) noexcept { return std::by
     const std::size_t last = a.size() - 8;
     return load<std::uint64_t>(a.data()) == load<std::uint64_t>(b.data()) &&
            load<std::uint64_t>(a.data() + last) == load<std::uint64_t>(b.data() + last);
+}
+
+// Equivalent to a.compare(b), with an inline fast path for keys of at least 16 bytes that differ in their first 32. The
+// rows of a table have more than 16 bytes in common.
+[[KVILT_ALWAYS_INLINE]] inline int compare_keys(Bytes a, Bytes b) noexcept {
+    const std::size_t shorter = a.size() < b.size() ? a.size() : b.size();
+    const std::size_t end = shorter < 32 ? shorter : 32;
+    std::uint64_t left = 0, right = 0;
+    const auto differ = [&](std::size_t at) KVILT_INLINE_LAMBDA {
+        left = load<std::uint64_t>(a.data() + at);
+        right = load<std::uint64_t>(b.data() + at);
+        return left != right;
+    };
+    if (shorter >= 16 && (differ(0) || differ(8) || differ(end - 16) || differ(end - 8)))
+        return byte_swap(left) < byte_swap(right) ? -1 : 1;
+    return a.compare(b);
 }
 
 inline constexpr std::size_t varint_bytes_max = 10;
@@ -95,7 +122,7 @@ public:
 
     Bytes bytes(std::size_t count) noexcept {
         if (rest_.size() < count) return fail<Bytes>();
-        const Bytes taken = rest_.substr(0, count);
+        const Bytes taken(rest_.data(), count);
         rest_.remove_prefix(count);
         return taken;
     }

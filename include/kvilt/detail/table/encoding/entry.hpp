@@ -27,18 +27,7 @@ inline std::size_t common_prefix(Bytes a, Bytes b) noexcept {
     return at;
 }
 
-// Has the sign of a.compare(b). Most adjacent keys differ within 16 bytes, which this compares without a call.
-[[KVILT_ALWAYS_INLINE]] inline int compare_keys(Bytes a, Bytes b) noexcept {
-    if (a.size() >= 16 && b.size() >= 16) {
-        auto left = coding::load<std::uint64_t>(a.data()), right = coding::load<std::uint64_t>(b.data());
-        if (left == right) {
-            left = coding::load<std::uint64_t>(a.data() + 8);
-            right = coding::load<std::uint64_t>(b.data() + 8);
-        }
-        if (left != right) return coding::byte_swap(left) < coding::byte_swap(right) ? -1 : 1;
-    }
-    return a.compare(b);
-}
+using coding::compare_keys;
 
 inline bool zeros(Bytes bytes) noexcept {
     return std::all_of(bytes.begin(), bytes.end(), [](char byte) { return byte == 0; });
