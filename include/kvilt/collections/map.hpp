@@ -454,7 +454,7 @@ public:
             detail::collections::MapSource<S>{backend_, at_, collection_}, this->row_prefix(), named...);
     }
 
-    /// Returns the number of entries, like `query().count()`. This reads every entry, so it takes linear time.
+    /// Returns the number of entries, like `query().count()`. At worst, this reads every entry.
     ///
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,

@@ -413,7 +413,8 @@ public:
 
     /// Counts the results, in time proportional to their number. A key with siblings counts once.
     ///
-    /// A query on an index reads only the index, unless it continues a page of a multi-valued one.
+    /// A query on an index reads only the index, unless it continues a page of a multi-valued one. Outside
+    /// transactions, a local store counts an SSTable block in one step unless it has TTLs or changed entries.
     ///
     /// @retval Errc::invalid_argument The token passed to after() came from a different query.
     /// @retval Errc::closed The store is closed.
@@ -430,7 +431,7 @@ public:
             KVILT_TRY(rows.status());
         } else if constexpr (!Source::is_index) {
             auto rows = source_.scan(scope(rows_max_), std::move(selection));
-            while (count < rows_max_ && rows.skip(direction())) ++count;
+            count = rows.count(direction(), rows_max_);
             KVILT_TRY(rows.status());
         } else {
             KVILT_TRY_ASSIGN(counted, source_.count_entries(scope(rows_max_), std::move(selection), direction()));

@@ -547,7 +547,7 @@ public:
             detail::collections::TableSource<S, all>{backend_, at_, collection_}, this->row_prefix(), named...);
     }
 
-    /// Returns the number of rows, like `query().count()`. This reads every row, so it takes linear time.
+    /// Returns the number of rows, like `query().count()`. At worst, this reads every row.
     ///
     /// @retval Errc::closed The store is closed.
     /// @retval other The common read errors (see Map): Errc::incompatible, Errc::not_found, Errc::io, Errc::corruption,

@@ -192,6 +192,25 @@ TEST_CASE("an error in one source ends the merge and a new seek restarts it") {
     CHECK(merge.status().has_value());
 }
 
+TEST_CASE("a source that has won many steps in a row yields to an equal key and reports its error") {
+    std::vector<Item> many;
+    for (int n = 100; n < 200; ++n) many.push_back({std::to_string(n), 1, 0});
+    const std::vector<Item> few{{"130", 2, 1}, {"160", 0, 1}};
+    std::vector<Item> all(many.begin(), many.begin() + 90);
+    all.insert(all.end(), few.begin(), few.end());
+    std::sort(all.begin(), all.end());
+    kvilt::detail::LeanVector<LookAheadSource> sources;
+    sources.emplace_back(many, std::size_t{90});
+    sources.emplace_back(few);
+    kvilt::detail::Merge<LookAheadSource> merge(std::move(sources));
+    merge.seek_first();
+    for (const Item& item : all) {
+        REQUIRE((merge.valid() && at(merge, item)));
+        merge.next();
+    }
+    CHECK((!merge.valid() && !merge.status()));
+}
+
 TEST_CASE("a merge without sources is empty") {
     kvilt::detail::Merge<VectorSource> merge({});
     merge.seek_first();

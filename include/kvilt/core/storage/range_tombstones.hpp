@@ -89,6 +89,13 @@ public:
     /// @cond
     // Returns, in key order, the fragments that overlap [first, last] and have a tombstone newer than `sequence`.
     KVILT_DECL detail::LeanVector<detail::ErasedFragment> fragments(Bytes first, Bytes last, Sequence sequence) const;
+
+    // Returns a bound, at most `end`, such that no tombstone covers a key from `from` up to the bound.
+    Bytes uncovered_until(Bytes from, Bytes end) const noexcept {
+        const std::size_t next = pieces_up_to(from);
+        if (next != 0 && !pieces_[next - 1].sequences.empty()) return from;
+        return next != pieces_.size() && pieces_[next].from < end ? Bytes(pieces_[next].from) : end;
+    }
     /// @endcond
 
 private:

@@ -51,6 +51,33 @@ template <class C>
     return cursor.prev();
 }
 
+// Counts some of the entries that a cursor has not counted yet: at most `count_max`, which is at least 1. Returns 0 at
+// the end or on an error. The cursor must not be moved in any other way, and has no current entry.
+//
+// A cursor that can do better than stepping has a member of this name. A call does a bounded amount of work, so that it
+// does not hold up a thread that closes the store.
+template <class C>
+concept CountsEntries = requires(C& cursor) { cursor.count_some(1); };
+
+template <class C>
+[[KVILT_ALWAYS_INLINE]] inline std::uint64_t count_some(C& cursor, [[maybe_unused]] std::uint64_t count_max) {
+    if constexpr (CountsEntries<C>)
+        return cursor.count_some(count_max);
+    else
+        return cursor.next();
+}
+
+// Counts up to `count_max` entries of a new cursor. The caller checks its status().
+template <class C>
+std::uint64_t count_entries(C& cursor, Direction direction, std::uint64_t count_max) {
+    // With a limit, the direction decides which keys a transaction has read.
+    const bool steps_back = direction == Direction::backward && count_max != ~std::uint64_t{0};
+    std::uint64_t count = 0;
+    for (std::uint64_t more = 1; more != 0 && count < count_max; count += more)
+        more = steps_back ? std::uint64_t{cursor.prev()} : detail::count_some(cursor, count_max - count);
+    return count;
+}
+
 // Returns the part of `range` that a scan in `direction` covers if it starts just before the key `gap`. If `gap` is
 // std::nullopt, returns the whole range.
 inline Range remainder(Range range, Direction direction, std::optional<Bytes> gap) {

@@ -184,6 +184,15 @@ public:
                (stored.size() >= sizeof(std::uint32_t) && coding::load<std::uint32_t>(stored.data()) == plain_tag_);
     }
 
+    // After a migration, a row of the program's type differs from a plain one only in its tag. If `stored` is such a
+    // row, assigns the plain form to `plain` and returns true.
+    bool try_retag(Bytes stored, std::string& plain) const {
+        if (stored.size() < sizeof own_tag_ || coding::load<std::uint32_t>(stored.data()) != own_tag_) return false;
+        coding::assign(plain, stored);
+        set_tag(plain, type_tag_);
+        return true;
+    }
+
     KVILT_DECL bool knows(Bytes stored) const noexcept;
 
     // If the row's schema is unknown, reloads the definition, because another program may have just recorded it.
@@ -280,6 +289,8 @@ private:
     bool unrecorded_ = false;           // open() could not record the program's schema
     // The tag of rows that can be decoded without an upgrade. If the program has migrations, it matches no tag.
     std::uint64_t plain_tag_ = ~std::uint64_t{0};
+    std::uint32_t type_tag_ = 0; // the tag that ValueCodec expects
+    std::uint32_t own_tag_ = 0;  // the tag that the program writes
     CollectionUse use_;
     std::uint64_t opened_generation_ = 0;
     std::string opened_name_{};

@@ -127,7 +127,9 @@ KVILT_DECL Collection::Collection(Catalogue catalogue, std::shared_ptr<const Dec
                                   CollectionUse use)
     : catalogue_(std::move(catalogue)), program_(std::move(program)), rows_(rows_of(stored.entry)),
       tagged_(is_tagged(program_->type.text)), use_(std::move(use)) {
-    if (program_->migration == 0) plain_tag_ = tag_of(program_->type.text);
+    type_tag_ = tag_of(program_->type.text);
+    own_tag_ = tag_of(program_->type.text, program_->migration);
+    if (program_->migration == 0) plain_tag_ = type_tag_;
     for (const CatalogueIndex& index : program_->indexes) {
         const CatalogueIndex* const found = stored.entry.find_index(index);
         KVILT_ASSERT(found != nullptr && found->state == IndexState::readable); // or queries would miss rows

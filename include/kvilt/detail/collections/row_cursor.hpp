@@ -20,7 +20,9 @@ public:
     void seek(Bytes key) { cursor_.seek(std::string(prefix_).append(key)); }
     [[KVILT_ALWAYS_INLINE]] bool next() { return cursor_.next(); }
     bool prev() { return cursor_.prev(); }
-    bool skip(detail::Direction direction) { return cursor_.skip(direction); }
+    std::uint64_t count(detail::Direction direction, std::uint64_t count_max) {
+        return cursor_.count(direction, count_max);
+    }
     Bytes key() const noexcept {
         Bytes key = cursor_.key();
         key.remove_prefix(prefix_.size());

@@ -107,16 +107,15 @@ struct TableSource {
     Result<std::optional<std::uint64_t>> count_entries(const QueryScope& scope, Range range,
                                                        detail::Direction direction) const {
         std::uint64_t count = 0;
-        const auto count_all = [&](auto cursor, auto is_exact) {
-            while (count < scope.rows_max && is_exact() && detail::step(cursor, direction)) ++count;
-            return cursor.status();
-        };
         if constexpr (std::is_void_v<Row>) {
-            KVILT_TRY(count_all(entries(scope, std::move(range), at.at()), [] { return true; }));
+            auto cursor = entries(scope, std::move(range), at.at());
+            count = detail::count_entries(cursor, direction, scope.rows_max);
+            KVILT_TRY(cursor.status());
         } else {
             SeenRows seen(scope.is_whole(range));
-            KVILT_TRY(
-                count_all(unseen(entries(scope, std::move(range), at.at()), seen), [&] { return seen.is_complete(); }));
+            auto cursor = unseen(entries(scope, std::move(range), at.at()), seen);
+            while (count < scope.rows_max && seen.is_complete() && detail::step(cursor, direction)) ++count;
+            KVILT_TRY(cursor.status());
             if (!seen.is_complete()) return std::optional<std::uint64_t>();
         }
         if constexpr (!is_snapshot<S>) KVILT_TRY(collection->check_index(position));

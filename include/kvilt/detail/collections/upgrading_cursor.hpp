@@ -43,10 +43,10 @@ public:
     void seek(Bytes key) { cursor_.seek(key); }
     [[KVILT_ALWAYS_INLINE]] bool next() { return load(cursor_.next()); }
     bool prev() { return load(cursor_.prev()); }
-    // Takes a step without looking at the row, after which value() must not be called.
-    bool skip(detail::Direction direction) {
-        const bool found = detail::step(cursor_, direction);
-        return (!needs_check_ || check()) && found;
+    // Like count_entries(), but converts no row.
+    std::uint64_t count(detail::Direction direction, std::uint64_t count_max) {
+        const std::uint64_t counted = failed_ ? 0 : detail::count_entries(cursor_, direction, count_max);
+        return !needs_check_ || check() ? counted : 0;
     }
     Bytes key() const noexcept { return cursor_.key(); }
     Bytes value() const noexcept {
@@ -76,11 +76,12 @@ private:
     }
 
     [[KVILT_NOINLINE]] bool upgrade() {
+        is_upgraded_ = true;
+        if (collection_->try_retag(cursor_.value(), upgraded_)) return true;
         const bool is_moving = collection_->definition().entry.staging != 0;
         auto upgraded = collection_->upgrade(is_moving ? row_key() : std::string(), cursor_.value());
         if (!upgraded.ok()) return fail(std::move(upgraded).error());
         upgraded_ = std::move(*upgraded);
-        is_upgraded_ = true;
         return true;
     }
 

@@ -9,6 +9,7 @@
 #include <algorithm>
 #include <bit>
 #include <cstddef>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -49,6 +50,9 @@ struct Player {
 //
 // If one source fails, the merge ends, because the unreadable records might shadow records in the other sources. A step
 // costs log2(k) comparisons for k sources. Not thread-safe.
+//
+// Runs often hold disjoint stretches of keys. Once a source has won many forward steps in a row, it is therefore only
+// compared with the runner-up, until it reaches that key. The tree stays valid meanwhile, because it holds no winner.
 template <class Source>
 class Merge {
 public:
@@ -98,15 +102,27 @@ public:
     // Ends the merge until the next seek.
     void stop() noexcept { valid_ = false; }
 
+    // Lets the current source of a forward merge pass the records that precede both `end` and all other sources.
+    // skip(Source&, Bytes end) returns the number of steps that it has taken, which is also the result.
+    template <class Skip>
+    std::uint64_t skip_in_source(Bytes end, Skip skip) {
+        if (count_ > 1 && streak_ != streak_max) return 0;
+        const std::uint64_t steps = skip(*winner_, runner_up_ ? std::min(end, *runner_up_) : end);
+        if (!winner_->valid()) replay();
+        return steps;
+    }
+
     bool valid() const noexcept { return valid_; }
     decltype(auto) record() const { return std::as_const(*winner_).record(); } // valid until the merge moves
     std::size_t source() const noexcept { return winner_index_; } // the index of the source that has the record
+    const Source& current_source() const noexcept { return *winner_; }
     const Result<void>& status() const noexcept { return status_; }
 
 private:
     using Player = detail::Player;
     static constexpr std::uint64_t highest = Player::highest;
     static constexpr std::size_t no_source = Player::no_source;
+    static constexpr unsigned streak_max = 12;
 
     // Returns the player for a source's current record. Padding leaves beyond the last source are always exhausted.
     Player player(std::size_t at) {
@@ -133,6 +149,7 @@ private:
     // its match, and the winner moves up. The number of leaves is a power of two, so all paths have the same length.
     void build(bool forwards) {
         forwards_ = forwards;
+        streak_ = 0;
         status_ = {};
         if (count_ > 1) {
             std::fill(next_players_.begin(), next_players_.end(), Player{});
@@ -153,7 +170,20 @@ private:
 #ifdef KVILT_ENABLE_ASSERTS
         merge_steps.fetch_add(1, std::memory_order_relaxed);
 #endif
-        count_ == 1 ? set_winner() : replay_path();
+        if (count_ == 1) return set_winner();
+        streak_ == streak_max ? continue_streak() : replay_path();
+    }
+    [[KVILT_NOINLINE]] void begin_streak() {
+        runner_up_.reset();
+        for (std::size_t at = 0; at < count_; ++at)
+            if (at != winner_index_ && has_record(at) && (!runner_up_ || sources_[at].record().key < *runner_up_))
+                runner_up_ = sources_[at].record().key;
+        next_players_[winner_index_] = {};
+    }
+    [[KVILT_NOINLINE]] void continue_streak() {
+        if (winner_->valid() && (!runner_up_ || coding::compare_keys(record().key, *runner_up_) < 0)) return;
+        streak_ = 0;
+        replay_path();
     }
     // Replays the matches on the path from the previous winner, which has just moved, to the root.
     void replay_path() {
@@ -163,7 +193,8 @@ private:
             winner = player(moved);
         for (std::size_t node = (moved + leaves_) / 2; node > 0; node /= 2) match(losers_[node], winner);
         set_winner(winner);
-        peek_next(moved);
+        streak_ = (streak_ + unsigned{forwards_}) * unsigned{winner.source == moved}; // branch-free, like match()
+        streak_ == streak_max ? begin_streak() : peek_next(moved);
     }
     // Branch-free: with sources of similar size, the outcome is random and a branch would often be mispredicted.
     [[KVILT_ALWAYS_INLINE]] void match(Player& loser, Player& winner) const {
@@ -213,8 +244,10 @@ private:
     LeanVector<Player> losers_; // indexed by node, starting at 1; empty for a single source
     // For each source, the Player that it will have after its next step, or no_source if that is not known yet.
     LeanVector<Player> next_players_;
-    Source* winner_;               // points into sources_
-    std::size_t winner_index_ = 0; // redundant, but deriving it takes a multiplication on each step's critical path
+    Source* winner_;                   // points into sources_
+    std::size_t winner_index_ = 0;     // redundant, but deriving it takes a multiplication on each step's critical path
+    std::optional<Bytes> runner_up_{}; // the smallest key of the other sources, while streak_ equals streak_max
+    unsigned streak_ = 0;              // the forward steps that the winner has won in a row
     bool forwards_ = true;
     bool valid_ = false;
     Result<void> status_{};

@@ -75,6 +75,7 @@ public:
     virtual void seek(Bytes target) = 0;
     virtual bool next() = 0;
     virtual bool prev() = 0;
+    virtual std::uint64_t count_some(std::uint64_t) { return next(); }
     virtual Result<void> status() const = 0;
     // Returns the value with its deadline, for copying. A transaction's cursors omit the deadline. So does a
     // closed cursor, so check status() afterwards.

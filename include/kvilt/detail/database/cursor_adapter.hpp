@@ -117,6 +117,14 @@ public:
         uncopied = nullptr;
         return cursor_.prev() && show(cursor_.key(), cursor_.value());
     }
+    std::uint64_t count_some([[maybe_unused]] std::uint64_t count_max) override {
+        if constexpr (CountsEntries<Cursor>) {
+            const Use use(resource_);
+            return use ? cursor_.count_some(count_max) : 0;
+        } else {
+            return next();
+        }
+    }
     Result<void> status() const override {
         if (const Use use{resource_}) return cursor_.status();
         return store_is_closed();

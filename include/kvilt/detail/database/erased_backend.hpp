@@ -31,6 +31,7 @@ public:
     void seek(Bytes key) { cursor_->seek(key); }
     bool next() { return cursor_->next(); }
     bool prev() { return cursor_->prev(); }
+    std::uint64_t count_some(std::uint64_t count_max) { return cursor_->count_some(count_max); }
     Bytes key() const noexcept { return cursor_->key; }
     [[KVILT_ALWAYS_INLINE]] Bytes value() const noexcept {
         if (cursor_->uncopied != nullptr) [[unlikely]]

@@ -26,6 +26,13 @@ public:
     Cell cell() const noexcept { return current_->cell(); }
     Result<void> status() const { return current_->status(); }
 
+    std::uint64_t count_some(std::uint64_t count_max) {
+        for (;; ++current_) {
+            const std::uint64_t count = current_->count_some(count_max);
+            if (count != 0 || current_ == &scans_.back() || !current_->status()) return count;
+        }
+    }
+
 private:
     friend detail::CursorBase<ConcatenatedScan>;
     using Direction = detail::Direction;

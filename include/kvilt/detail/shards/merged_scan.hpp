@@ -25,6 +25,15 @@ public:
     Cell cell() const noexcept { return scans_[heap_.front()].cell(); }
     Result<void> status() const { return status_; }
 
+    // Counting needs no order, so it finishes one shard after another.
+    std::uint64_t count_some(std::uint64_t count_max) {
+        for (; !scans_.empty(); scans_.pop_back()) {
+            const std::uint64_t count = scans_.back().count_some(count_max);
+            if (count != 0 || !check_status(scans_.size() - 1)) return count;
+        }
+        return 0;
+    }
+
 private:
     friend detail::CursorBase<MergedScan>;
     using Direction = detail::Direction;

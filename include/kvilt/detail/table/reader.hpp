@@ -199,6 +199,20 @@ private:
     TableReader(const TableContext& context, const TableFile& file, std::shared_ptr<Cache> cache)
         : context_(context), file_(file), blocks_(std::move(cache)) {}
 
+    // Whether every entry is a put without a TTL, and the only version of its key.
+    bool is_all_live() const noexcept {
+        return single_version() && file_.tombstones == 0 && file_.deadlines.first == 0;
+    }
+
+    // For each block, the number of its entries if all are live in that sense, or 0 until a cursor has counted them.
+    // The array is allocated on first use.
+    using LiveCount = typename Threads::template Atomic<std::uint16_t>;
+    LiveCount* live_counts() const {
+        const std::lock_guard lock(loading_);
+        if (live_counts_ == nullptr) live_counts_.reset(new LiveCount[parts_.index.blocks()]());
+        return live_counts_.get();
+    }
+
     Result<std::uint64_t> verify_file() const {
         Blocks blocks{std::shared_ptr<Cache>()};
         FileParts parts;
@@ -350,6 +364,7 @@ private:
     mutable typename Threads::template Atomic<bool> loaded_{false};
     mutable typename Threads::template Atomic<int> hit_score_{0}; // only a hint, so updates may be lost
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable typename Threads::Mutex loading_{};
+    mutable std::unique_ptr<LiveCount[]> live_counts_{}; // the pointer is guarded by loading_
     std::atomic<bool> obsolete_{false};
 };
 

@@ -117,6 +117,40 @@ public:
         return peeked_end_ == nullptr ? nullptr : &peeked_;
     }
 
+    bool is_at_block_start() const noexcept { return at_ == 0 && (!in_group_ || group_.is_at_first()); }
+
+    // Moves from the start of a block to the last entry of that or a later block, provided that all entries on the way
+    // are puts without a TTL, have distinct keys below `end` and are visible at `at`. Returns the number of calls of
+    // next() that this replaces, which is at most `steps_max`. If that is 0, the cursor has stayed or failed.
+    [[KVILT_NOINLINE]] std::uint64_t skip_live_blocks(Bytes end, Sequence at, std::uint64_t steps_max) {
+        const TableFile& file = reader_->file();
+        const bool is_all_before_end = file.key_last < end;
+        const auto ends_in_time = [&](std::size_t number) {
+            if (number + 1 >= blocks()) return number < blocks() && is_all_before_end;
+            return is_all_before_end || reader_->parts_.index.separator(number + 1) < end;
+        };
+        if (file.sequence_highest > at || !ends_in_time(number_)) return 0;
+        std::uint64_t entries = 0;
+        std::size_t number = number_;
+        if (number == 0 && is_all_before_end && reader_->is_all_live() && file.entries - 1 <= steps_max) {
+            entries = file.entries;
+            number = blocks();
+        }
+        constexpr std::size_t blocks_max = 256;
+        auto* const known = entries == 0 ? reader_->live_counts() : nullptr;
+        for (const std::size_t first = number; number - first < blocks_max && ends_in_time(number); ++number) {
+            std::uint16_t live = known[number].load(std::memory_order_relaxed);
+            if (live == 0) known[number].store(live = count_live_entries(number), std::memory_order_relaxed);
+            if (!valid_) return 0;
+            if (live == not_all_live || entries + live - 1 > steps_max) break;
+            entries += live;
+        }
+        if (entries == 0) return 0;
+        in_group_ = false;
+        open_last_entry(number);
+        return entries - 1;
+    }
+
     bool valid() const noexcept { return valid_; }
 
     // Requires valid(). The record is valid until the cursor moves.
@@ -169,6 +203,31 @@ private:
         const std::size_t count = std::min(left, 2 * walked);
         const std::size_t first = forwards ? here : here - count;
         reader_->blocks_.read_ahead(reader_->parts_, first, first + count);
+    }
+
+    // Computes an element of TableReader::live_counts(), and may open the block for that. Returns 0 on an error.
+    static constexpr std::uint16_t not_all_live = 0xffff;
+    std::uint16_t count_live_entries(std::size_t number) {
+        const FileParts& parts = reader_->parts_;
+        if (reader_->is_all_live() && !parts.footer.has_groups())
+            return static_cast<std::uint16_t>(parts.index.handle(number).count);
+        if (number != number_) {
+            read_ahead(number, blocks() - number, true);
+            if (!open_block(number)) return 0;
+        }
+        std::size_t entries = 0;
+        bool is_live = true;
+        std::string last;
+        block_.for_each([&](const Record& record) {
+            ++entries;
+            is_live &= record.cell.kind == RecordKind::put && record.cell.stamp.empty();
+            if (parts.footer.single_version) return;
+            is_live &= record.key != last;
+            last = record.key;
+        });
+        // A key that continues in the next block is also that block's separator.
+        if (number + 1 < blocks() && parts.index.separator(number + 1) == last) is_live = false;
+        return is_live && entries < not_all_live ? static_cast<std::uint16_t>(entries) : not_all_live;
     }
 
     std::size_t blocks() const noexcept { return reader_->parts_.index.blocks(); }

@@ -68,6 +68,10 @@ public:
     }
 
     const Record* peek_next(bool forwards) noexcept { return cursor_->peek_next(forwards); }
+    bool is_at_block_start() const noexcept { return cursor_->is_at_block_start(); }
+    std::uint64_t skip_live_blocks(Bytes end, Sequence at, std::uint64_t steps_max) {
+        return cursor_->skip_live_blocks(end, at, steps_max);
+    }
 
     bool valid() const noexcept { return cursor_ && cursor_->valid(); }
     const Record& record() const { return cursor_->record(); } // valid until the cursor moves

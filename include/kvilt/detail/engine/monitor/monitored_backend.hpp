@@ -30,6 +30,10 @@ public:
     bool prev() { return step<detail::Direction::backward>(); }
     // For a wrapper that is itself called out of line.
     [[KVILT_ALWAYS_INLINE]] bool next_inlined() { return step<detail::Direction::forward>(); }
+    std::uint64_t count_some(std::uint64_t count_max) {
+        const auto count = [&] { return Cursor::count_some(count_max); };
+        return monitor_ == nullptr ? count() : timed(count);
+    }
 
 private:
     template <detail::Direction direction>
@@ -47,8 +51,12 @@ private:
     }
     template <detail::Direction direction>
     [[KVILT_ALWAYS_INLINE]] bool timed_step() {
+        return timed([this]() KVILT_INLINE_LAMBDA { return detail::step<Cursor>(*this, direction); });
+    }
+    template <class Move>
+    [[KVILT_ALWAYS_INLINE]] auto timed(Move move) {
         typename Monitor::Timer timer(monitor_->sampler(), std::exchange(call_, StoreCall::scan_step));
-        const bool more = detail::step<Cursor>(*this, direction);
+        const auto more = move();
         const bool waited = timer.finish();
         if (waited || !more) [[unlikely]] {
             if (const Result<void> status = Cursor::status(); !status) monitor_->count_error(status.error().code);

@@ -80,6 +80,25 @@ public:
     Result<void> status() const { return merge_.status(); }
     Sequence last_visible() const noexcept { return at_; }
 
+    // See detail::count_some(), and docs/decisions/0115-count-rows-by-the-block.md.
+    std::uint64_t count_some(std::uint64_t count_max) {
+        constexpr int steps_max = 64;
+        std::uint64_t count = 0;
+        if (!merge_.status()) return 0;
+        for (int steps = 0; steps < steps_max && count < count_max && this->next(); ++steps) {
+            ++count;
+            if constexpr (P::lsm) {
+                if (rows_ != KeySpace::all || !range_.to || !merge_.current_source().is_at_block_start()) continue;
+                const std::uint64_t skipped = merge_.skip_in_source(*range_.to, [&](Source& run, Bytes end) {
+                    if (erased_ != nullptr) end = erased_->uncovered_until(record_->key, end);
+                    return run.skip_live_blocks(end, at_, count_max - count);
+                });
+                if (!fetch() || skipped != 0) return count + skipped;
+            }
+        }
+        return count;
+    }
+
     // The WAL frames and blocks that a scan verified most recently. Adjacent keys usually share them. Large frames are
     // never forgotten, because the keys of large commits may be interleaved.
     struct Verified {
@@ -325,7 +344,7 @@ private:
     [[KVILT_ALWAYS_INLINE]] bool find_visible() {
         do {
             if (record_->key.empty() || first_byte(record_->key) >= checked_from_) {
-                if (!range_.before_end(record_->key)) return false;
+                if (range_.to && coding::compare_keys(record_->key, *range_.to) >= 0) return false;
                 if (skip_rows(record_->key)) continue;
                 if (record_->sequence <= at_ && is_erased(*record_)) {
                     hidden_ = {record_->key, record_->sequence, {.kind = RecordKind::tombstone}};

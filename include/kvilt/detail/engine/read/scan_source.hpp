@@ -166,6 +166,14 @@ public:
     }
     const Record* peek_next(bool forwards) { return memtable_ ? nullptr : run_.peek_next(forwards); }
 
+    // Only for table::Lsm: see TableReader::Cursor.
+    bool is_at_block_start() const noexcept { return !memtable_ && run_.is_at_block_start(); }
+    std::uint64_t skip_live_blocks(Bytes end, Sequence at, std::uint64_t steps_max) {
+        const std::uint64_t steps = run_.skip_live_blocks(end, at, steps_max);
+        remember(run_);
+        return steps;
+    }
+
     bool valid() const noexcept { return record_ != nullptr; }
     const Record& record() const noexcept { return *record_; }
     Result<void> status() const { return memtable_ ? memtable_->status() : run_.status(); }
