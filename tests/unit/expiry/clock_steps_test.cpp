@@ -2,6 +2,7 @@
 #include <kvilt/change_feed.hpp>
 #include <kvilt/copy.hpp>
 #include <kvilt/database.hpp>
+#include <kvilt/secondary.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
 #include <doctest/doctest.h>
@@ -15,6 +16,13 @@ using namespace kvilt::testing;
 namespace {
 
 void step(MemoryWorld& world, std::chrono::seconds by) { world.clock().set_wall_time(world.clock().wall_time() + by); }
+
+void idle(MemoryWorld& world, std::chrono::seconds time) {
+    for (; time > 0s; --time) {
+        world.clock().advance(1s);
+        world.run_pending();
+    }
+}
 
 void run_ahead_once(MemoryWorld& world, auto& store, std::chrono::seconds by) {
     store.put("expired", "", {.expires_in = 10s}).value();
@@ -167,5 +175,63 @@ TEST_CASE("an expiry survives a crash and a step back, whatever has noticed it")
             const Environment after = next->environment();
             CHECK_FALSE(Database::open("store", {.environment = &after}).value().get("token").value());
         }
+    }
+}
+
+TEST_CASE("an expiry that only a secondary has seen survives a small step back") {
+    MemoryWorld world;
+    const Environment environment = world.environment();
+    auto db = Database::open("store", {.environment = &environment}).value();
+    db.put("token", "", {.expires_in = 100s}).value();
+    db.put("later", std::string(10'000, 'v'), {.expires_in = 130s}).value();
+    db.flush().value();
+    idle(world, 102s);
+    auto secondary = open_secondary("store", {.environment = &environment}).value();
+    CHECK_FALSE(secondary.get("token").value());
+    step(world, -10s);
+    SUBCASE("in the same secondary") {
+        db.put("other", "").value();
+        db.flush().value();
+        CHECK(secondary.refresh().value());
+    }
+    SUBCASE("in a new one") {
+        idle(world, 2s);
+        secondary = open_secondary("store", {.environment = &environment}).value();
+    }
+    CHECK_FALSE(secondary.get("token").value());
+    idle(world, 300s);
+    const std::uint64_t writes = world.calls(CallKind::write);
+    world.clock().set_wall_time(world.clock().wall_time() - 20ms);
+    idle(world, 30s);
+    CHECK(world.calls(CallKind::write) == writes);
+}
+
+TEST_CASE("a failed write of the clock is repeated") {
+    MemoryWorld world;
+    const Environment environment = world.environment();
+    auto db = Database::open("store", {.environment = &environment}).value();
+    db.put("token", "", {.expires_in = 1h, .sync = true}).value();
+    idle(world, 2s);
+    world.clock().advance(1h);
+    world.inject({.kind = CallKind::write, .path = "CLOCK"});
+    CHECK_FALSE(db.get("token").value());
+    world.clock().advance(2s);
+    SUBCASE("by the timer") { world.run_pending(); }
+    SUBCASE("by a read") { CHECK_FALSE(db.get("token").value()); }
+    const auto next = world.crash(CrashChoice::nothing_unsynced());
+    step(*next, -2h);
+    const Environment after = next->environment();
+    CHECK_FALSE(Database::open("store", {.environment = &after}).value().get("token").value());
+}
+
+TEST_CASE("the timer syncs the clock for TTLs that are written seldom but regularly") {
+    MemoryWorld world;
+    const Environment environment = world.environment();
+    auto db = Database::open("store", {.environment = &environment}).value();
+    for (int n = 0; n < 6; ++n) {
+        const std::uint64_t syncs = world.calls(CallKind::sync);
+        db.put("token", "", {.expires_in = 1h}).value();
+        if (n >= 2) CHECK(world.calls(CallKind::sync) == syncs);
+        idle(world, 15s);
     }
 }

@@ -175,6 +175,7 @@ public:
     virtual Stats stats() const = 0;
     virtual Result<bool> refresh() { return false; }           // only a secondary can fall behind
     virtual bool apply_foreign_commit(Bytes) { return false; } // see Engine; false if the store is of another kind
+    virtual Deadline raise_clock(Deadline) { return 0; }       // see Engine
 
     // These deliver through a reference, so that their result types need not be complete in every file with a Database.
     virtual Result<void> describe_files(engine::StoreFiles& files) = 0;

@@ -295,6 +295,10 @@ public:
                        "the database wraps a store without a monitor: use Database::open() with {.metrics = true}, "
                        "declare the store as kvilt::Monitored<S>, or call stats()");
     }
+    Deadline raise_clock([[maybe_unused]] Deadline floor) override {
+        if constexpr (reaches_engines) return backend_.engine_at(0).raise_clock(floor);
+        return 0;
+    }
     bool apply_foreign_commit([[maybe_unused]] Bytes records) override {
         if constexpr (reaches_engines && Provides<B, Capability::sstables, Capability::durable> &&
                       !Provides<B, Capability::sharded>)

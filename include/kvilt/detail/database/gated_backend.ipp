@@ -220,6 +220,10 @@ public:
         if (const CallGate::Pass pass{gate}) return real_->refresh();
         return store_is_closed();
     }
+    Deadline raise_clock(Deadline floor) final {
+        if (const CallGate::Pass pass{gate}) return real_->raise_clock(floor);
+        return 0;
+    }
     bool apply_foreign_commit(Bytes records) final {
         if (const CallGate::Pass pass{gate}) return real_->apply_foreign_commit(records);
         return false;

@@ -299,6 +299,12 @@ public:
         return deadline;
     }
 
+    // See ExpiryClock::raise_to().
+    Deadline raise_clock([[maybe_unused]] Deadline floor) {
+        if constexpr (expires) return state_->snapshots.clock().raise_to(floor);
+        return 0;
+    }
+
     // See detail::clock_shift().
     std::int64_t clock_shift() const
         requires expires

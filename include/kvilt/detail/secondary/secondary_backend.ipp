@@ -60,6 +60,7 @@ KVILT_DECL Result<bool> SecondaryBackend::refresh() {
     const auto in_use = collections::CollectionsInUse::at(collections_in_use_);
     const std::lock_guard lock(mutex_);
     if (next->catalogue_hash != previous->catalogue_hash) in_use->invalidate();
+    next->store->raise_clock(previous->store->raise_clock(0)); // expired records stay expired
     newest_ = std::move(next);
     return true;
 }

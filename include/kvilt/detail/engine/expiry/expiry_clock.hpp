@@ -35,6 +35,8 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 //    even after a crash followed by a backward step of the system clock.
 // 5. The time from which a new deadline is computed is durable too, so that a crash cannot add to the record's TTL.
 // 6. Reading the time neither writes nor waits for a write: mutex_ is never held during I/O.
+// 7. A failed write stops nobody, because it matters only if the system clock is also set back. The time counts as
+//    durable, and the write is repeated, at most once a second, by the timer or by the callers of rules 4 and 5.
 //
 // docs/decisions/0114-persist-the-ttl-clock-on-demand.md
 template <ThreadsTag Threads>
@@ -98,9 +100,20 @@ public:
     // calls read its cache line without writing to it.
     Deadline now() {
         if (!started()) return 0;
-        const Deadline wall = round(to_us(clock_->wall_time()) + shift());
+        const Deadline wall = round(shifted_wall_time());
         const Deadline last = last_.load(std::memory_order_acquire);
         return wall == last ? last : advance();
+    }
+
+    // Moves the time forward to `floor`, and returns now(). A floor that would need a shift is ignored: only the
+    // writer may choose the shift, or its new records would expire early here.
+    Deadline raise_to(Deadline floor) {
+        if (!started()) return 0;
+        {
+            const detail::MutexLock lock(mutex_);
+            if (read_clocks() < floor && floor + jitter_us < shifted_wall_time() + slewed_us_max) exact_ = floor;
+        }
+        return advance();
     }
 
     // Whether no later process can start before `time`. Always true for a clock without a writable file.
@@ -108,14 +121,14 @@ public:
 
     // Makes is_durable(time) true, which may take a sync. `time` must not be later than a result of now().
     void persist(Deadline time) noexcept {
-        if (!is_durable(time)) [[unlikely]]
+        if (!is_durable(time) || is_retry_due()) [[unlikely]]
             renew(time);
     }
 
     // Must be called before a record is written whose `deadline` was computed at `time` (rule 5).
     void note_deadline(Deadline time, Deadline deadline) noexcept {
         if (is_durable(no_deadline) || deadline == no_deadline) return;
-        if (!is_durable(time) || !is_shift_durable()) renew(time);
+        if (!is_durable(time) || is_outdated()) renew(time);
         if (!has_new_deadlines_.load(std::memory_order_relaxed)) has_new_deadlines_.store(true);
         if (deadline <= time) return;
         auto& latest = latest_deadlines_[std::bit_width(deadline - time) - 1];
@@ -127,7 +140,8 @@ public:
     void tick() {
         if (is_durable(no_deadline)) return;
         const Deadline time = now();
-        if (const bool in_use = has_new_deadlines_.exchange(false); in_use || !is_shift_durable())
+        // While a step back is slewed away, a new secondary can learn the time only from the file.
+        if (expects_deadlines(time) || is_outdated() || time > shifted_wall_time() + jitter_us)
             renew(time, ahead_us / 2);
         for (const auto& latest : latest_deadlines_)
             if (const Deadline deadline = latest.load(std::memory_order_relaxed); deadline <= time) persist(deadline);
@@ -148,6 +162,8 @@ public:
 
 private:
     static constexpr Deadline tick_us = 1'000;
+    static constexpr Deadline jitter_us = 50'000; // more than the resolution of any system clock
+    static constexpr Deadline retry_us = 1'000'000;
     static constexpr std::uint64_t slower_by = 20; // run 1/20 slower while the system clock is behind
     static constexpr Deadline slewed_us_max = ahead_us + ahead_us / 2;
     static constexpr std::size_t copy_bytes = 512; // one sector, which a device writes atomically
@@ -218,7 +234,24 @@ private:
         return round(exact_);
     }
 
-    bool is_shift_durable() const noexcept { return shift() == durable_shift_.load(); }
+    Deadline shifted_wall_time() const { return to_us(clock_->wall_time()) + shift(); }
+    bool is_retry_due() const noexcept { return retry_at_.load() <= last_.load(); }
+    bool is_outdated() const noexcept { return shift() != durable_shift_.load() || is_retry_due(); }
+
+    // Whether TTLs are being written. After a pause of about a minute or less between such writes, we wait twice as
+    // long for the next one, unless everything has expired.
+    bool expects_deadlines(Deadline time) noexcept {
+        constexpr Deadline pause_us_max = 65'000'000;
+        if (has_new_deadlines_.exchange(false)) {
+            if (const Deadline pause = time - last_use_.exchange(time); pause <= pause_us_max)
+                in_use_until_.store(std::max(in_use_until_.load(), time + 2 * pause));
+            return true;
+        }
+        if (time >= in_use_until_.load()) return false;
+        for (const auto& latest : latest_deadlines_)
+            if (latest.load(std::memory_order_relaxed) > time) return true;
+        return false;
+    }
 
     // durable_ never passes the current time, so that every later version of the file covers it too.
     void update_durable() noexcept KVILT_REQUIRES(mutex_) {
@@ -227,12 +260,13 @@ private:
         if (!is_durable(time)) durable_.store(time, std::memory_order_release);
     }
 
-    // Writes the file, unless it has the current shift and covers `time` with `margin_us` to spare.
+    // Writes the file, unless it is up to date and covers `time` with `margin_us` to spare.
     [[KVILT_NOINLINE, KVILT_COLD]] void renew(Deadline time, Deadline margin_us = 0) noexcept {
         const detail::MutexLock writing(file_mutex_);
         detail::UniqueLock lock(mutex_);
         update_durable();
-        if (file_ == nullptr || (is_durable(time) && time + margin_us <= stored_.time && is_shift_durable())) return;
+        if (file_ == nullptr || (is_durable(time) && time + margin_us <= stored_.time && !is_outdated())) return;
+        retry_at_.store(no_deadline);
         const Deadline bound = stored_.at_boot + ticks_;
         Stored next{exact_ + ahead_us, boot_id_, exact_ + tick_us - ticks_, sample()};
         if (exact_ + tick_us < bound) // a kill during the write may leave either bound, so rely on the lower one
@@ -240,10 +274,11 @@ private:
         else if (stored_.boot_id != 0 && exact_ <= bound)
             next.at_boot = stored_.at_boot; // otherwise each restart would add a tick
         lock.unlock();
-        // Ignore a failed write. It could make expired records reappear only if the system clock were also set back.
-        KVILT_TRY_BLOCK { (void)write(*file_, next); }
+        bool is_written = false;
+        KVILT_TRY_BLOCK { is_written = write(*file_, next).has_value(); }
         KVILT_CATCH(...) {}
         lock.lock();
+        if (!is_written) retry_at_.store(round(read_clocks()) + retry_us);
         stored_ = next;
         durable_shift_.store(next.shift.us);
         update_durable();
@@ -313,10 +348,13 @@ private:
 
     const Clock* clock_;
     typename Threads::template Atomic<Deadline> last_{0};
-    typename Threads::template Atomic<Deadline> shift_{0};             // changes under mutex_
-    typename Threads::template Atomic<Deadline> durable_{no_deadline}; // likewise
-    typename Threads::template Atomic<Deadline> durable_shift_{0};     // likewise
-    typename Threads::template Atomic<bool> has_new_deadlines_{false}; // since the last tick()
+    typename Threads::template Atomic<Deadline> shift_{0};              // changes under mutex_
+    typename Threads::template Atomic<Deadline> durable_{no_deadline};  // likewise
+    typename Threads::template Atomic<Deadline> durable_shift_{0};      // likewise
+    typename Threads::template Atomic<bool> has_new_deadlines_{false};  // since the last tick()
+    typename Threads::template Atomic<Deadline> retry_at_{no_deadline}; // see rule 7
+    typename Threads::template Atomic<Deadline> last_use_{0};           // see expects_deadlines()
+    typename Threads::template Atomic<Deadline> in_use_until_{0};       // likewise
     // Hints for tick(): the latest deadline written, for each power of two of the TTL.
     typename Threads::template Atomic<Deadline> latest_deadlines_[64]{};
     // Guards file_, and is acquired before mutex_.
