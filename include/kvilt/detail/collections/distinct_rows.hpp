@@ -6,6 +6,7 @@
 #pragma once
 
 #include <kvilt/detail/backend/cursor.hpp>
+#include <kvilt/detail/backend/work_bytes.hpp>
 #include <kvilt/detail/collections/collection.hpp>
 #include <kvilt/detail/collections/index_entry.hpp>
 #include <kvilt/detail/core/containers/key_set.hpp>
@@ -20,26 +21,33 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 // The keys of the rows that a cursor has passed.
 class SeenRows {
 public:
-    explicit SeenRows(bool from_start) noexcept : is_complete_(from_start) {}
+    template <class Backend>
+    SeenRows(const Backend& backend, bool from_start)
+        : bytes_max_(detail::fit_buffer_bytes(backend, bytes_max)), is_complete_(from_start) {}
 
     // Whether the set has every row that matches behind the cursor.
     bool is_complete() const noexcept { return is_complete_; }
 
     // Returns false if the row has been seen before.
     bool add(Bytes row_key) {
-        if (bytes_ > bytes_max) forget();
+        if (bytes_ > bytes_max_) forget();
         if (!keys_.insert(row_key)) return false;
         bytes_ += row_key.size() + 24;
         return true;
     }
 
-    void forget() noexcept { *this = SeenRows(false); }
+    void forget() noexcept {
+        keys_ = detail::KeySet();
+        bytes_ = 0;
+        is_complete_ = false;
+    }
 
 private:
     static constexpr std::size_t bytes_max = 32_MiB; // about a million rows
 
     detail::KeySet keys_{};
     std::size_t bytes_ = 0;
+    std::size_t bytes_max_;
     bool is_complete_;
 };
 

@@ -69,7 +69,7 @@ struct TableSource {
         } else if constexpr (std::is_void_v<Row>) {
             return rows_of(scope, [&](auto pinned) { return entries(scope, std::move(range), pinned); });
         } else {
-            auto seen = std::make_unique<SeenRows>(scope.is_whole(range));
+            auto seen = std::make_unique<SeenRows>(*backend, scope.is_whole(range));
             auto rows =
                 rows_of(scope, [&](auto pinned) { return unseen(entries(scope, std::move(range), pinned), *seen); });
             return DistinctCursor<decltype(rows), Row, Key, Index>(std::move(rows), std::move(seen), *collection,
@@ -112,7 +112,7 @@ struct TableSource {
             count = detail::count_entries(cursor, direction, scope.rows_max);
             KVILT_TRY(cursor.status());
         } else {
-            SeenRows seen(scope.is_whole(range));
+            SeenRows seen(*backend, scope.is_whole(range));
             auto cursor = unseen(entries(scope, std::move(range), at.at()), seen);
             while (count < scope.rows_max && seen.is_complete() && detail::step(cursor, direction)) ++count;
             KVILT_TRY(cursor.status());

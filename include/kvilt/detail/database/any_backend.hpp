@@ -122,6 +122,7 @@ public:
     virtual AnyCursor* shard_cursor(std::size_t shard, Range&& range, const void* snapshot) const = 0;
     virtual std::size_t shard_count() const = 0;
     virtual std::size_t shard_index(Bytes key) const = 0;
+    virtual std::size_t work_bytes_max() const { return 0; }
     virtual const void* take_snapshot() const = 0;
     virtual void release_snapshot(const void* snapshot) const noexcept = 0;
 

@@ -173,6 +173,10 @@ public:
         if (const CallGate::Pass pass{gate}) return real_->clock_shift();
         return 0; // asking at close() could write to the disk, so callers check afterwards that the store is open
     }
+    std::size_t work_bytes_max() const final {
+        if (const CallGate::Pass pass{gate}) return real_->work_bytes_max();
+        return 0;
+    }
     WriteCount write_count() final {
         if (const CallGate::Pass pass{gate}) return real_->write_count();
         return last_write_count_;

@@ -71,6 +71,7 @@ public:
     KVILT_DECL detail::AnyCursor* shard_cursor(std::size_t shard, Range&& range, const void* snapshot) const override;
     std::size_t shard_count() const override { return newest()->store->shard_count(); }
     std::size_t shard_index(Bytes key) const override { return newest()->store->shard_index(key); }
+    std::size_t work_bytes_max() const override { return newest()->store->work_bytes_max(); }
     KVILT_DECL const void* take_snapshot() const override;
     KVILT_DECL void release_snapshot(const void* snapshot) const noexcept override;
     KVILT_DECL detail::AnyTransaction* begin_transaction() override;

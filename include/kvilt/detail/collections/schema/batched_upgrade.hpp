@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
+#include <kvilt/detail/backend/work_bytes.hpp>
 #include <kvilt/detail/collections/erase_rows.hpp>
 #include <kvilt/detail/collections/index_entry.hpp>
 #include <kvilt/detail/collections/row_errors.hpp>
@@ -67,10 +68,11 @@ Result<std::vector<ScannedRow>> scan_chunk(const Backend& backend, const std::st
                                            std::size_t rows_max = 4'096) {
     std::vector<ScannedRow> chunk;
     PrefixScan<Backend> rows(backend, first, from);
+    const std::size_t bytes_max = detail::fit_buffer_bytes(backend, 8_MiB);
     for (std::size_t bytes = 0; rows.valid(); rows.next()) {
         chunk.push_back({std::string(rows.key()), {std::string(rows.value()), DeadlineStamp::read(rows.cell())}});
         bytes += rows.key().size() + rows.value().size();
-        if (chunk.size() == rows_max || bytes >= 8_MiB) break;
+        if (chunk.size() == rows_max || bytes >= bytes_max) break;
     }
     KVILT_TRY(rows.status());
     return chunk;
