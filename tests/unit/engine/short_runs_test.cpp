@@ -425,17 +425,12 @@ TEST_CASE("a synced write succeeds if the kept manifest is replaced just before 
     write_and_idle<CleanedWithTtl>(world);
     const std::string kept = manifest_path(world);
     CleanedWithTtl store = open<CleanedWithTtl>(world);
-    CallKind kind = CallKind::open;
     std::string path = kept;
-    SUBCASE("before the manifest is opened") {}
-    SUBCASE("after the manifest is opened") { kind = CallKind::sync; }
-    SUBCASE("after CURRENT is opened") {
-        kind = CallKind::sync;
-        path = "store/CURRENT";
-    }
+    SUBCASE("before the manifest is synced") {}
+    SUBCASE("before CURRENT is synced") { path = "store/CURRENT"; }
     bool replaced = false;
     world.on_call([&](const Call& call) {
-        if (call.kind != kind || call.path != path || std::exchange(replaced, true)) return;
+        if (call.kind != CallKind::sync || call.path != path || std::exchange(replaced, true)) return;
         store.put("first TTL", "", {.expires_in = 1h}).value(); // rewrites the manifest, as another thread could
     });
     CHECK(store.put("new", "2", {.sync = true}).has_value());

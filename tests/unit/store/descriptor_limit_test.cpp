@@ -1,4 +1,5 @@
 // Checks that a store of any size fits in few file descriptors, and that a lack of them leaves no trace.
+#include <kvilt/bulk_load.hpp>
 #include <kvilt/database.hpp>
 #include <kvilt/secondary.hpp>
 #include <kvilt/testing/memory_world.hpp>
@@ -145,6 +146,35 @@ TEST_CASE_TEMPLATE("a store and its secondary may have more files than the proce
     store.close().value();
 }
 
+TEST_CASE("the first sync after keeping the manifest needs no descriptor") {
+    const TemporaryDirectory directory;
+    Database::open(directory.path()).value().put("old", "").value();
+    for (int run = 0; run < 2; ++run) Database::open(directory.path()).value().close().value();
+    auto db = Database::open(directory.path()).value();
+    db.put("new", "").value();
+    const FewDescriptors limit;
+    std::vector<std::unique_ptr<File>> all;
+    while (auto file = Environment::system().files->open(directory / "CURRENT", OpenMode::read))
+        all.push_back(std::move(*file));
+    const Result<void> synced = db.put("newer", "", {.sync = true});
+    all.clear();
+    CHECK(synced);
+}
+
+TEST_CASE("the unsynced files of a sharded bulk load count towards the budget of descriptors") {
+    using S = test_stores::HashShards<test_stores::ExpiringTree>;
+    const TemporaryDirectory directory;
+    const FewDescriptors limit;
+    S::Options options;
+    options.partition.shards = 4;
+    options.table.file_bytes_max = 4_KiB;
+    auto store = S::open(directory.path(), options).value();
+    BulkLoad load(store);
+    for (int n = 1'000; n < 1'400; ++n) load.put(std::to_string(n), padded(n));
+    load.commit().value();
+    CHECK(store.get("1399").value() == padded(1'399));
+}
+
 TEST_CASE("a file beyond the budget of descriptors can be read and mapped after it is removed") {
     const TemporaryDirectory directory;
     const FewDescriptors limit;
@@ -160,6 +190,8 @@ TEST_CASE("a file beyond the budget of descriptors can be read and mapped after 
     CHECK(Bytes(text, kept.back()->read_at(3, text, sizeof text).value()) == "tents");
     CHECK(kept.back()->read_at(9, text, sizeof text).value() == 0);
     const auto mapping = kept.back()->map(MapMode::read).value();
+    if (!kvilt::detail::has_system_call_filter())
+        CHECK(Bytes(text, kept.back()->read_cached_at(1, text, sizeof text)) == "ontents");
     kept.clear();
     CHECK(mapping->view() == "contents");
     CHECK(writable->keep_open());

@@ -12,6 +12,7 @@
 #include <atomic>
 #include <cstring>
 #include <memory>
+#include <mutex>
 #include <new>
 #include <optional>
 #include <string>
@@ -107,7 +108,7 @@ public:
 
     // Syncs the manifest, CURRENT and the directory, if keep() has deferred that. Call this before reporting a write as
     // durable, because these files may have been copied here and never synced. Any thread may call this without a lock,
-    // even during append() or rewrite().
+    // even during append() or rewrite(). keep() has opened the files, so this needs no free descriptor.
     KVILT_DECL Result<void> sync_kept() const noexcept;
 
     // Returns true if keep() has succeeded on this object.
@@ -178,6 +179,14 @@ private:
     // last edit for a torn tail and discard it. It would then look for files that were deleted because of that edit.
     KVILT_DECL Result<void> write_edit(EditEncoder& edit, std::uint64_t identity);
 
+    // The syncs that keep() has deferred.
+    struct Unsynced {
+        std::atomic<std::uint32_t> number{0}; // of the kept manifest; 0 once nothing is left to sync
+        std::mutex mutex{};                   // guards `files`, and is never held during I/O
+        std::shared_ptr<File> files[2]{};     // the manifest and CURRENT, until close_kept()
+    };
+    KVILT_DECL void close_kept() const noexcept;
+
     FileSystem* files_;
     std::string directory_;
     std::uint32_t number_ = 0;
@@ -190,8 +199,7 @@ private:
     bool edited_ = false;
     bool deferred_ = false;
     bool has_duplicate_frames_ = false;
-    // Allocated by keep(). Holds the manifest's number while syncs are deferred, and 0 afterwards.
-    std::unique_ptr<std::atomic<std::uint32_t>> unsynced_{};
+    std::unique_ptr<Unsynced> unsynced_{}; // allocated by keep()
     ManifestState state_{};
 };
 

@@ -100,7 +100,7 @@ KVILT_DECL Result<void> Manifest::rewrite(ManifestState state) {
     first_edit_end_ = offset_;
     state_ = std::move(state);
     broken_ = deferred_ = false;
-    if (unsynced_ != nullptr) unsynced_->store(0);
+    if (unsynced_ != nullptr) unsynced_->number.store(0);
     remove_old_manifests();
     return {};
 }
@@ -119,10 +119,16 @@ KVILT_DECL bool Manifest::keep(const ManifestState& state) {
     std::string stored(wanted.size(), '\0');
     if (!detail::yields((*file)->read_at(0, stored.data(), stored.size()), stored.size()) || stored != wanted)
         return false;
+    auto second = files_->open(path(), OpenMode::write); // a sync of file_ could take the error of a concurrent edit
+    auto current = files_->open(current_path(directory_), OpenMode::write);
+    if (!second || !current) return false;
     file_ = std::move(*file);
     if (!reserve(offset_)) return false; // the file may be sparse if the store was copied
     first_edit_end_ = offset_;
-    unsynced_ = std::make_unique<std::atomic<std::uint32_t>>(number_);
+    unsynced_ = std::make_unique<Unsynced>();
+    unsynced_->number.store(number_);
+    unsynced_->files[0] = std::move(*second);
+    unsynced_->files[1] = std::move(*current);
     return true;
 }
 
@@ -141,21 +147,35 @@ KVILT_DECL bool Manifest::is_only_manifest() const {
 }
 
 KVILT_DECL Result<void> Manifest::sync_kept() const noexcept {
-    const std::uint32_t number = unsynced_ == nullptr ? 0 : unsynced_->load();
+    const std::uint32_t number = unsynced_ == nullptr ? 0 : unsynced_->number.load();
     if (number == 0) return {};
     KVILT_TRY_BLOCK {
-        for (const std::string& name : {path_of(number), current_path(directory_)}) {
-            auto file = files_->open(name, OpenMode::write);
-            if (!file && unsynced_->load() == 0) return {}; // a concurrent rewrite() may have deleted it (invariant 8)
-            if (!file) return std::unexpected(std::move(file).error());
+        for (const int n : {0, 1}) {
+            std::unique_lock lock(unsynced_->mutex);
+            std::shared_ptr<File> file = unsynced_->files[n];
+            lock.unlock();
+            if (file == nullptr) { // a rewrite() is replacing CURRENT, or has failed to
+                auto opened = files_->open(n == 0 ? path_of(number) : current_path(directory_), OpenMode::write);
+                if (!opened && unsynced_->number.load() == 0) return {}; // it may have deleted the file (invariant 8)
+                if (!opened) return std::unexpected(std::move(opened).error());
+                file = std::move(*opened);
+            }
             // A concurrent rewrite() may replace the file after it is opened, and has then synced the replacement.
-            if (auto synced = (*file)->sync(); !synced && synced.error() != Errc::not_found) return synced;
+            if (auto synced = file->sync(); !synced && synced.error() != Errc::not_found) return synced;
         }
         KVILT_TRY(files_->sync_directory(directory_));
     }
     KVILT_CATCH(...) { return failure(Errc::full, "sync manifest", {}, detail::os::no_memory); }
-    unsynced_->store(0);
+    unsynced_->number.store(0);
+    close_kept();
     return {};
+}
+
+KVILT_DECL void Manifest::close_kept() const noexcept {
+    if (unsynced_ == nullptr) return;
+    std::shared_ptr<File> closed[2];
+    const std::lock_guard lock(unsynced_->mutex);
+    std::swap(closed, unsynced_->files);
 }
 
 KVILT_DECL std::uint32_t Manifest::version_of(const Formats& formats) noexcept {
@@ -328,6 +348,7 @@ KVILT_DECL Result<void> Manifest::replace_current(const std::string& text) {
     KVILT_TRY(file->write_at(0, text));
     KVILT_TRY(file->sync());
     KVILT_TRY(file->close());
+    close_kept(); // Windows may refuse to replace an open file
     return files_->rename(temporary, current_path(directory_));
 }
 

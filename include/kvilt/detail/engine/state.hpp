@@ -311,7 +311,6 @@ struct State {
         requires P::durable
     {
         auto synced = disk.manifest->sync_kept(); // first, because waiters return once the log's position advances
-        if (!synced && os::is_out_of_descriptors(synced.error().os_code)) return synced; // it can be retried
         if (synced) synced = log->sync(from);
         if (!synced) return health.enter_read_only(std::move(synced).error());
         const detail::MutexLock lock(writer);

@@ -192,6 +192,10 @@ private:
 
     Result<void> keep_unsynced(std::unique_ptr<File> file, std::uint64_t bytes) {
         if (sync_files_ == SyncFiles::later) file->start_writeback(0, bytes);
+        if (!file->keep_open()) { // beyond the budget of descriptors
+            KVILT_TRY(file->sync());
+            return file->close();
+        }
         unsynced_.push_back(std::move(file));
         return unsynced_.size() > unsynced_max ? sync_first() : Result<void>();
     }

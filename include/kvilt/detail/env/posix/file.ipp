@@ -43,8 +43,8 @@ KVILT_DECL Result<std::size_t> PosixFile::read_at(std::uint64_t offset, char* to
     return done;
 }
 
-KVILT_DECL std::size_t PosixFile::read_cached_at([[maybe_unused]] std::uint64_t offset, [[maybe_unused]] char* to,
-                                                 [[maybe_unused]] std::size_t count) const noexcept {
+KVILT_DECL std::size_t PosixFile::read_cached_at(std::uint64_t offset, char* to, std::size_t count) const noexcept {
+    if (contents_ != nullptr) return contents_->copy_resident(offset, to, count);
 #if defined(KVILT_LINUX) && defined(RWF_NOWAIT)
     const iovec buffer{to, count};
     if (const ssize_t got = ::preadv2(fd(), &buffer, 1, static_cast<off_t>(offset), RWF_NOWAIT); got > 0)

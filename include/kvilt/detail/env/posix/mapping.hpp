@@ -25,6 +25,9 @@ public:
     // can tell.
     KVILT_DECL bool load(std::size_t offset, std::size_t count) const noexcept;
 
+    // Implements File::read_cached_at().
+    KVILT_DECL std::size_t copy_resident(std::uint64_t offset, char* to, std::size_t count) const noexcept;
+
     char* data() const noexcept override { return data_; }
     std::size_t bytes() const noexcept override { return bytes_; }
 

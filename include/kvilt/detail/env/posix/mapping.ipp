@@ -9,6 +9,20 @@ KVILT_DECL PosixMapping::~PosixMapping() {
     if (bytes_ != 0 && owner_ == nullptr) ::munmap(data_, bytes_);
 }
 
+KVILT_DECL std::size_t PosixMapping::copy_resident(std::uint64_t offset, char* to, std::size_t count) const noexcept {
+    if (offset >= bytes_ || has_system_call_filter()) return 0; // see read_ahead()
+    const auto page_bytes = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+    const std::size_t end = offset + std::min<std::size_t>(count, bytes_ - offset);
+    std::size_t at = offset;
+    while (at < end) {
+        const std::size_t first = at & ~(page_bytes - 1);
+        const std::size_t last = std::min(end, first + 64 * page_bytes); // few enough for is_resident() to be exact
+        if (!is_resident(first, last, page_bytes)) break;
+        at = last;
+    }
+    return view().copy(to, at - offset, offset);
+}
+
 KVILT_DECL bool PosixMapping::load([[maybe_unused]] std::size_t offset,
                                    [[maybe_unused]] std::size_t count) const noexcept {
 #if defined(KVILT_LINUX) && defined(MADV_POPULATE_READ)
