@@ -32,7 +32,8 @@ struct BasicHistoryOptions {
     /// last one, or uses 1 GiB.
     ///
     /// History is deleted a segment at a time, and at least half of the limit remains, so one large segment can exceed
-    /// the limit. Less is retained if the store needs the disk space.
+    /// the limit. Less is retained if the store needs the disk space. A nearly empty segment counts as up to
+    /// 64 KiB, which bounds the number of files.
     std::optional<std::size_t> history_bytes_max{};
 
     /// If true, opening the store for writing turns its change feed on. If false, the feed stays as it is: on if it was
@@ -99,7 +100,7 @@ public:
         while (!begun && begun.error() == Errc::full && drop_history()) begun = Base::rotate(body_bytes);
         return begun;
     }
-    bool drop_history() { return history_.drop_half(); }
+    std::size_t drop_history() { return history_.drop_half(); }
     void fit_history(std::size_t free_bytes, std::size_t merged_bytes) {
         history_.fit_to_disk(free_bytes, merged_bytes);
     }
@@ -135,11 +136,11 @@ public:
             freed.swap(freed_);
         }
         Base::remove_freed();
-        for (auto& segment : freed) {
-            const SealedSegment archived{segment->number, segment->end.load()};
-            segment.reset(); // Windows cannot truncate a mapped file
-            history_.truncate(archived);
-        }
+        if (freed.empty() || this->context().read_only) return;
+        std::vector<SealedSegment> archived;
+        for (const auto& segment : freed) archived.push_back({segment->number, segment->end.load()});
+        freed.clear(); // Windows cannot truncate a mapped file
+        history_.tidy(std::move(archived));
     }
 
     std::size_t disk_bytes() const noexcept { return Base::disk_bytes() + history_.bytes(); }

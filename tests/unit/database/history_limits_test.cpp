@@ -29,6 +29,13 @@ struct StoreWithFeed {
         db.flush().value();
     }
     std::string position() { return subscribe(db).value().position(); }
+    std::vector<std::size_t> history_sizes() {
+        std::vector<std::size_t> sizes;
+        const auto names = world.files().list("db").value();
+        for (const std::string& name : names)
+            if (name.starts_with("history-")) sizes.push_back(world.contents("db/" + name).value().size());
+        return sizes;
+    }
 
     MemoryWorld world;
     Environment environment;
@@ -75,4 +82,30 @@ TEST_CASE("history on a small disk leaves room for a merge") {
         CHECK(store.world.used_bytes() < capacity - 2_MiB);
         CHECK(subscribe(store.db, recent).ok());
     }
+}
+
+TEST_CASE("history that could not be deleted or truncated stays readable and is trimmed later") {
+    for (const CallKind kind : {CallKind::open, CallKind::remove}) {
+        StoreWithFeed store({}, 100_KiB);
+        const std::string first = store.position();
+        store.world.inject(
+            {.kind = kind, .os_code = kind == CallKind::open ? EMFILE : EACCES, .for_ever = true, .path = "history-"});
+        for (int n = 0; n < 6; ++n) store.write(30'000);
+        store.world.clear_faults();
+        CHECK(subscribe(store.db, first).ok());
+        store.write(30'000);
+        store.world.run_pending();
+        CHECK(store.history_sizes().size() == 3);
+        for (const std::size_t bytes : store.history_sizes()) CHECK(bytes < 31'000);
+    }
+}
+
+TEST_CASE("tiny flushes leave a bounded number of history files") {
+    StoreWithFeed store({}, 1_MiB);
+    for (int n = 0; n < 270; ++n) {
+        store.db.put("key", "").value();
+        store.db.flush().value();
+        store.world.run_pending();
+    }
+    CHECK(store.history_sizes().size() == 256);
 }

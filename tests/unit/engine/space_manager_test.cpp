@@ -30,7 +30,7 @@ struct ManagedDisk final : SpaceManager::Wal {
     }
     void limit_spare_bytes(std::size_t) override {}
     void remove_freed() override {}
-    bool drop_history() override { return false; }
+    std::size_t drop_history() override { return history_bytes /= 2; } // the disk does not show the gain
 
     Result<bool> put() { return space.start_segment(*this, usage, 100, true); }
     Result<bool> erase() { return space.start_segment(*this, usage, 100, false); }
@@ -50,6 +50,7 @@ struct ManagedDisk final : SpaceManager::Wal {
     SpaceManager space{{.memtable_bytes_max = 64_MiB}, disk, reserve};
     SpaceManager::Usage usage{};
     int files = 0;
+    std::size_t history_bytes = 0;
 };
 
 } // namespace
@@ -95,4 +96,12 @@ TEST_CASE("a put does not wait forever if the free space is overestimated") {
     CHECK(managed.space.wanted_bytes() == SpaceManager::unlimited);
     managed.reclaim(false);
     CHECK(managed.put().error() == Errc::full);
+}
+
+TEST_CASE("dropped history counts as free space before the file system reports it") {
+    ManagedDisk managed;
+    managed.usage.unflushed_bytes = 4_MiB;
+    managed.history_bytes = 8_MiB;
+    CHECK(managed.put().value());
+    CHECK(managed.history_bytes == 4_MiB);
 }

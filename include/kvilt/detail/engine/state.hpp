@@ -366,8 +366,8 @@ struct State {
 
     // Deletes old history of the change feed if it takes the room for merging SSTables of `table_bytes`. Thread-safe.
     void fit_history([[maybe_unused]] std::size_t table_bytes) {
-        if constexpr (P::keeps_history) {
-            if (options.read_only || log->history().bytes() == 0) return;
+        if constexpr (P::keeps_history && P::tables) {
+            if (options.read_only || space.is_underestimated() || log->history().bytes() == 0) return;
             if (const auto free = disk.free_bytes()) log->fit_history(*free / options.shards, table_bytes);
         }
     }

@@ -5,6 +5,7 @@
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/erase.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
+#include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/log/segment_file.hpp>
 
 #include <algorithm>
@@ -45,10 +46,13 @@ struct HistorySettings {
 // Thread-safe. Archiving is best effort and never stops the store: if a segment cannot be kept, subscribers see a gap.
 //
 // 1. Segments are deleted whole, oldest first. Each counts with its frames only, because its file is truncated.
+//    Towards the size limit, a tiny one counts for more, which bounds the number of files (trim_to_limit()).
 // 2. A limit never takes the newest history: at least half of the limit remains. A segment that is large for the limit
 //    can therefore exceed it for a while, which fit_segment_bytes() makes rare.
 // 3. History is worth less than the store's own work. It leaves room for merges (fit_to_disk()), and all of it goes
 //    before a write has to wait for space (drop_half()).
+// 4. A file that cannot be deleted stays in the history, and no newer one goes in its place. Failed deletions and
+//    truncations are repeated whenever the log has freed segments (tidy()).
 template <ThreadsTag Threads>
 class HistoryFiles {
 public:
@@ -90,7 +94,7 @@ public:
         for (const std::string& path : premature_) static_cast<void>(detail::remove_own(files(), path));
         premature_.clear();
         truncate_last();
-        trim(bytes_max_);
+        trim_to_limit();
     }
 
     // Starts a new timeline. Nothing may commit or subscribe until save_timeline() has succeeded.
@@ -134,7 +138,7 @@ public:
         unsaved_ = false;
         timelines_.clear();
         KVILT_TRY(files().sync_directory(context_.directory));
-        trim(0);
+        trim_to_limit();
         return {};
     }
 
@@ -177,7 +181,7 @@ public:
     // syncs the directory afterwards.
     void keep(SegmentNumber number, const std::string& path, Bytes bytes) {
         const SealedSegment segment{number, static_cast<std::uint32_t>(bytes.size())};
-        if (bytes_max_ / 2 == 0) return; // trim() would keep nothing
+        if (bytes_max_ / 2 == 0) return; // the limit would keep nothing
         const auto linked = files().link(path, path_of(segment));
         if (!linked && (linked.error() == Errc::exists ? is_foreign(segment) : !copy(path_of(segment), bytes))) return;
         const detail::MutexLock lock(mutex_);
@@ -185,14 +189,21 @@ public:
         if (next != kept_.end() && next->number == number) return; // archived by an earlier, failed attempt to free it
         kept_.insert(next, segment);
         bytes_ += segment.end;
-        trim(is_on() ? bytes_max_ : 0);
+        trim_to_limit();
     }
 
-    // Trims the unused tail of an archived segment's file. Returns true if there was anything to trim.
-    bool truncate(const SealedSegment& segment) const {
-        if (is_foreign(segment)) return false;
-        auto file = files().open(path_of(segment), OpenMode::write);
-        return file && (*file)->size().value_or(0) > segment.end && (*file)->resize(segment.end);
+    // Truncates the files of `segments`, which the log has freed, and repeats earlier work that failed (rule 4).
+    void tidy(std::vector<SealedSegment> segments) {
+        {
+            const detail::MutexLock lock(mutex_);
+            trim_to_limit();
+            for (const SealedSegment& one : std::exchange(untruncated_, {})) segments.push_back(one);
+        }
+        for (const SealedSegment& one : segments) {
+            if (truncate(one).ok()) continue;
+            const detail::MutexLock lock(mutex_);
+            untruncated_.push_back(one);
+        }
     }
 
     // Lowers the size of new segments, so that deleting one loses only a small part of the history. The lower bounds
@@ -207,15 +218,21 @@ public:
     void fit_to_disk(std::size_t free_bytes, std::size_t merged_bytes) {
         const detail::MutexLock lock(mutex_);
         const std::size_t eighth = (free_bytes + bytes_) / 8;
-        trim(6 * eighth - std::min(5 * eighth, merged_bytes));
+        const std::size_t bytes_max = 6 * eighth - std::min(5 * eighth, merged_bytes);
+        if (bytes_ <= bytes_max) return;
+        const Duration now = context_.environment.clock->monotonic_time();
+        if (now < frees_due_) return;
+        const std::uint64_t before = files().free_bytes(context_.directory);
+        const std::size_t dropped = trim(bytes_max, bytes_max / 2);
+        // ZFS and btrfs report freed space only after their next commit. Until then, each call would delete more.
+        if (dropped != 0 && files().free_bytes(context_.directory) < before + dropped / 2)
+            frees_due_ = now + std::chrono::seconds(35);
     }
 
-    // Deletes the older half of the history, and at least one segment. Returns false if the history is empty.
-    bool drop_half() {
+    // Deletes the older half of the history, and at least one segment. Returns the bytes that it could delete.
+    std::size_t drop_half() {
         const detail::MutexLock lock(mutex_);
-        if (kept_.empty()) return false;
-        trim(bytes_ / 2, 0);
-        return true;
+        return trim(bytes_ / 2, 0);
     }
 
     // Returns the first archived segment at or after `number`. If there is none, the result's number is 0.
@@ -255,18 +272,51 @@ private:
     }
 
     // Deletes the oldest segments until at most `bytes_max` remain, but stops before less than `bytes_min` would.
-    void trim(std::size_t bytes_max, std::size_t bytes_min) KVILT_REQUIRES(mutex_) {
-        while (bytes_ > bytes_max && bytes_ - kept_.front().end >= bytes_min) {
-            static_cast<void>(detail::remove_own(files(), path_of(kept_.front())));
-            bytes_ -= kept_.front().end;
-            kept_.erase(kept_.begin());
+    // Each counts as at least `file_bytes_min`. Returns the bytes deleted.
+    std::size_t trim(std::size_t bytes_max, std::size_t bytes_min, std::size_t file_bytes_min = 0)
+        KVILT_REQUIRES(mutex_) {
+        const auto charge = [&](const SealedSegment& one) { return std::max<std::size_t>(one.end, file_bytes_min); };
+        const std::size_t before = bytes_;
+        std::size_t left = 0;
+        for (const SealedSegment& one : kept_) left += charge(one);
+        for (auto one = kept_.begin(); left > bytes_max && left - charge(*one) >= bytes_min;) {
+            left -= charge(*one);
+            const auto removed = detail::remove_own(files(), path_of(*one));
+            if (removed || removed.error() == Errc::not_found) {
+                bytes_ -= one->end;
+                one = kept_.erase(one);
+            } else if (detail::os::is_out_of_descriptors(removed.error().os_code)) {
+                break;
+            } else {
+                ++one; // one file that is in use must not let the history grow without limit
+            }
         }
+        return before - bytes_;
     }
-    void trim(std::size_t bytes_max) KVILT_REQUIRES(mutex_) { trim(bytes_max, bytes_max / 2); }
+
+    // Allows one file per 4 KiB of the limit, but at least 256, and at most 16,384 per started GiB.
+    void trim_to_limit() KVILT_REQUIRES(mutex_) {
+        const std::size_t limit = is_on() ? bytes_max_ : 0;
+        trim(limit, limit / 2, std::min(limit / 256, std::clamp<std::size_t>(limit / 16'384, 4_KiB, 64_KiB)));
+    }
+
+    // Trims the unused tail of an archived segment's file. Returns true if there was anything to trim.
+    Result<bool> truncate(const SealedSegment& segment) const {
+        KVILT_TRY_ASSIGN(origin, detail::origin_of(files(), path_of(segment), context_.identity));
+        if (origin != detail::Origin::store) return false;
+        KVILT_TRY_ASSIGN(file, files().open(path_of(segment), OpenMode::write));
+        KVILT_TRY_ASSIGN(size, file->size());
+        if (size > segment.end) KVILT_TRY(file->resize(segment.end));
+        return size > segment.end;
+    }
 
     // Trims the most recent files, which a killed process may have left untrimmed.
     void truncate_last() KVILT_REQUIRES(mutex_) {
-        for (auto one = kept_.rbegin(); one != kept_.rend() && truncate(*one);) ++one;
+        for (auto one = kept_.rbegin(); one != kept_.rend(); ++one) {
+            const Result<bool> truncated = truncate(*one);
+            if (!truncated.ok()) untruncated_.push_back(*one);
+            if (!truncated.value_or(false)) break;
+        }
     }
 
     // The fallback for file systems without hard links.
@@ -340,6 +390,8 @@ private:
     bool unsaved_ KVILT_GUARDED_BY(mutex_) = false;
     std::vector<SealedSegment> kept_ KVILT_GUARDED_BY(mutex_){}; // oldest first
     std::size_t bytes_ KVILT_GUARDED_BY(mutex_) = 0;             // of kept_
+    std::vector<SealedSegment> untruncated_ KVILT_GUARDED_BY(mutex_){};
+    Duration frees_due_ KVILT_GUARDED_BY(mutex_){}; // see fit_to_disk()
     std::vector<std::string> premature_ KVILT_GUARDED_BY(mutex_){};
     std::vector<Timeline> timelines_ KVILT_GUARDED_BY(mutex_){}; // oldest first
 };

@@ -45,7 +45,7 @@ public:
         virtual Result<void> start_segment(std::size_t body_bytes, std::size_t segment_bytes) = 0;
         virtual void limit_spare_bytes(std::size_t bytes) = 0;
         virtual void remove_freed() = 0;
-        virtual bool drop_history() = 0;
+        virtual std::size_t drop_history() = 0; // returns the bytes deleted
 
     protected:
         ~Wal() = default;
@@ -75,6 +75,7 @@ public:
 
     SpaceState state() const noexcept { return state_.load(std::memory_order_relaxed); }
     bool is_short() const noexcept { return state() != SpaceState::available; }
+    bool is_underestimated() const noexcept { return estimate_ == Estimate::too_low; }
     bool has_waiting_writes() const noexcept {
         return state() == SpaceState::wanted || state() == SpaceState::reclaiming;
     }
@@ -177,8 +178,8 @@ private:
     std::atomic<SpaceState> state_{SpaceState::available};
     SpaceState before_reclaiming_ = SpaceState::available;
     std::atomic<bool> keeps_headroom_{false};
-    std::atomic<bool> drops_{false};      // see announce_drop()
-    Estimate estimate_ = Estimate::right; // as of the last attempt to start a segment
+    std::atomic<bool> drops_{false};                  // see announce_drop()
+    std::atomic<Estimate> estimate_{Estimate::right}; // as of the last attempt to start a segment
     std::atomic<std::size_t> free_share_bytes_{unlimited};
     std::atomic<std::size_t> budget_bytes_{unlimited};
     std::size_t wanted_bytes_ = 0;

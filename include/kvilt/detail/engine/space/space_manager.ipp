@@ -39,9 +39,13 @@ KVILT_DECL Result<bool> SpaceManager::start_segment(Wal& wal, const Usage& usage
     }
     if (free < plan(usage, free, body_bytes).free_bytes_min) {
         ReservedSpace::remove_spares(wal);
-        do { // history goes before any SSTable is rewritten for space
-            free = disk_.free_bytes().value_or(unlimited);
-        } while (free < plan(usage, free, body_bytes).free_bytes_min && wal.drop_history());
+        free = disk_.free_bytes().value_or(unlimited);
+        // History goes before any SSTable is rewritten for space. ZFS and btrfs are late to report what that frees.
+        while (!is_underestimated() && free < plan(usage, free, body_bytes).free_bytes_min) {
+            const std::size_t dropped = wal.drop_history();
+            if (dropped == 0) break;
+            free += dropped;
+        }
     }
     const Plan next = plan(usage, free, body_bytes);
     const bool fits = free >= next.free_bytes_min;

@@ -373,9 +373,9 @@ private:
         }
         void limit_spare_bytes(std::size_t bytes) override { log_.limit_spare_bytes(bytes); }
         void remove_freed() override { log_.remove_freed(); }
-        bool drop_history() override {
+        std::size_t drop_history() override {
             if constexpr (P::keeps_history) return log_.drop_history();
-            return false;
+            return 0;
         }
 
     private:
