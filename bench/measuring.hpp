@@ -5,6 +5,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <ctime>
 #include <filesystem>
 #include <fstream>
 #include <stdexcept>
@@ -35,6 +36,9 @@ private:
 
     std::chrono::steady_clock::time_point began_ = now();
 };
+
+// The user and system time that all threads of this process have used.
+inline double cpu_seconds() { return static_cast<double>(std::clock()) / CLOCKS_PER_SEC; }
 
 // A new directory below `parent`, or below the system's directory for temporary files if `parent` is empty. Removed
 // with its content at the end.

@@ -103,10 +103,38 @@ public:
     virtual RowTotals read_team(std::uint64_t team) = 0;
     virtual std::uint64_t count_city(std::uint64_t city) = 0;
     virtual std::uint64_t count_all() = 0;
+    virtual std::uint64_t sum_visits() = 0;
+
+    // These throw unless Description::upkeep is set. migrate() appends '!' to every note, and only this session can use
+    // the table afterwards.
+    virtual void erase_below(std::uint64_t id);
+    virtual void migrate();
 
     // Begins a transaction that lasts as long as the session, in which only read_team() may be called. Its snapshot is
     // taken no later than the first read.
     virtual void begin_reading() = 0;
+};
+
+// Log lines without indexes, whose key is a device and a line number. Only one session at a time.
+class SeriesSession {
+public:
+    using Lines = std::function<Bytes(std::uint64_t number)>;
+
+    SeriesSession() = default;
+    SeriesSession(const SeriesSession&) = delete;
+    SeriesSession& operator=(const SeriesSession&) = delete;
+    virtual ~SeriesSession() = default;
+
+    // Adds the lines from `begin` to before `end` in the engine's cheapest way, which need not be atomic.
+    virtual void append(std::uint64_t device, std::uint64_t begin, std::uint64_t end, const Lines& lines) = 0;
+    // Erases the lines before `end`.
+    virtual void trim(std::uint64_t device, std::uint64_t end) = 0;
+    virtual RowTotals read(std::uint64_t device) = 0;
+
+    // The snapshot lasts as long as the session, and is taken no later than the first read from it.
+    virtual void take_snapshot() = 0;
+    // Reads the line with the highest number of the last device.
+    virtual RowTotals latest_in_snapshot() = 0;
 };
 
 struct Document {

@@ -25,4 +25,10 @@ std::unique_ptr<ExpirySession> Engine::expiry() {
     throw std::logic_error("this engine was opened without expiry, or has none");
 }
 
+std::unique_ptr<SeriesSession> Engine::series() { throw std::logic_error("this engine has no time series"); }
+
+void RowSession::erase_below(std::uint64_t) { throw std::logic_error("this engine does not erase rows in bulk"); }
+
+void RowSession::migrate() { throw std::logic_error("this engine does not migrate rows"); }
+
 } // namespace bench

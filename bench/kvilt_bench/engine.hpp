@@ -97,6 +97,7 @@ class RowSession;
 class DocumentSession;
 class TicketSession;
 class ExpirySession;
+class SeriesSession;
 
 // An open store in a directory of its own. It must outlive its sessions.
 class Engine {
@@ -117,9 +118,12 @@ public:
     virtual std::unique_ptr<DocumentSession> documents();
     virtual std::unique_ptr<TicketSession> tickets();
     virtual std::unique_ptr<ExpirySession> expiry();
+    virtual std::unique_ptr<SeriesSession> series();
 
     // Returns when the engine has finished its background work, so that reads find the store as it is in the long run.
     virtual void wait_until_idle() = 0;
+    // Like wait_until_idle(), but asks for nothing, not even a flush.
+    virtual void wait_for_background_work() {}
     // Brings the store into its best state for reads, if the engine has a call for that.
     virtual void compact() { wait_until_idle(); }
 
@@ -157,6 +161,7 @@ struct Description {
     bool transactions = false;
     bool rows = false;
     bool relational = false; // maintains multi-valued indexes and assigns ids
+    bool upkeep = false;     // has time series, and erases and migrates rows in bulk
     bool secondaries = false;
     bool expiry = false;
     bool loads = false;

@@ -85,7 +85,9 @@ void run_one(MeasuredStore& store, const Workload& workload, SliceState* slices)
     first.read_bytes = bytes_read() - read_bytes_before;
     if (workload.is(Trait::writes)) {
         const Stopwatch watch;
+        const double cpu_before = cpu_seconds();
         store.engine().wait_until_idle();
+        if (first.cpu_seconds != 0) first.cpu_seconds += cpu_seconds() - cpu_before;
         first.settle_seconds += watch.seconds();
         first.written_bytes = bytes_written() - before;
         if (first.disk_bytes == 0) first.disk_bytes = idle_bytes_on_disk(store.directory());
@@ -139,6 +141,12 @@ void wait_until_at_rest(MeasuredStore& store) {
         before = bytes_on_disk(store.directory());
         std::this_thread::sleep_for(std::chrono::seconds(3));
     }
+}
+
+void leave_idle(MeasuredStore& store, double seconds) {
+    const double scale = std::min(1.0, static_cast<double>(store.options.entries) / 1e6);
+    if (store.description.ours) std::this_thread::sleep_for(std::chrono::duration<double>(seconds * scale));
+    store.engine().wait_for_background_work();
 }
 
 double bytes_on_disk(const std::string& directory) {

@@ -13,6 +13,7 @@ struct Measurements {
     std::string workload{};
     double operations = 0;
     double seconds = 0;
+    double cpu_seconds = 0; // of all threads, including the background work that follows; 0 if not measured
     double p50_ns = 0;
     double p99_ns = 0;
     double p999_ns = 0;
@@ -69,6 +70,7 @@ struct Measurements {
         visit("threads", self.threads);
         visit("descriptors", self.descriptors);
         visit("resident_bytes", self.resident_bytes);
+        visit("cpu_seconds", self.cpu_seconds);
     }
 };
 

@@ -72,6 +72,8 @@ How to read the figures:
   written first.
 - "space" is the size of the blocks on disk, divided by the bytes of the entries in the store.
 - "memory" is the peak of the process (VmHWM). It includes mapped files, whose memory the kernel can take back.
+- "CPU" is the processor time of all threads per operation. It includes the background work after a workload with *.
+- Idle periods have their stated length from a million entries on, and are shorter in proportion below that.
 - "misses" is the geometric mean of the miss ratios of all traces at all cache sizes.
 )";
 

@@ -50,6 +50,7 @@ std::string row(const Results& results, const Result& result) {
     if (const auto speedup = results.over_baseline(result))
         line += printed("  %.2f of baseline", speedup->estimate) + printed(" (%.2f", speedup->low) +
                 printed(" to %.2f)", speedup->high);
+    if (middle.cpu_seconds > 0) line += "  CPU " + duration(middle.cpu_seconds * 1e9 / middle.operations);
     if (middle.heap_bytes > 0)
         line += printed("  heap %.2f MB", middle.heap_bytes / 1e6) +
                 printed(", reported %.2f MB", middle.cache_bytes / 1e6);

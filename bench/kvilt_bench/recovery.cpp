@@ -5,6 +5,22 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+void bench::crash_after(const std::function<void()>& work) {
+    const pid_t child = ::fork();
+    if (child == 0) {
+        try {
+            work();
+            ::kill(::getpid(), SIGKILL);
+        } catch (const std::exception& error) {
+            std::fprintf(stderr, "%s\n", error.what());
+        }
+        ::_exit(1);
+    }
+    int ended = 0;
+    if (child < 0 || ::waitpid(child, &ended, 0) != child || !WIFSIGNALED(ended) || WTERMSIG(ended) != SIGKILL)
+        throw std::runtime_error("the process that fills the store did not end as it should");
+}
+
 namespace bench::work {
 
 namespace {
@@ -16,29 +32,17 @@ std::uint64_t entries_in_log(const MeasuredStore& store) {
     return std::min<std::uint64_t>(store.options.entries, bytes / static_cast<std::uint64_t>(store.entry_bytes()));
 }
 
-[[noreturn]] void fill_and_die(MeasuredStore& store, std::uint64_t count) {
-    try {
-        store.open();
-        const auto session = store.engine().session();
-        const Permutation order(count, 1);
-        for (std::uint64_t n = 0; n < count; ++n) session->put(Key(order(n)).bytes(), store.values.of(order(n), 0));
-        ::kill(::getpid(), SIGKILL);
-    } catch (const std::exception& error) {
-        std::fprintf(stderr, "%s\n", error.what());
-    }
-    ::_exit(1);
-}
-
 } // namespace
 
-// fork() is safe here, because the process has no threads and no open store yet.
 std::vector<Measurements> recovery(MeasuredStore& store) {
     const std::uint64_t count = entries_in_log(store);
-    const pid_t filler = ::fork();
-    if (filler == 0) fill_and_die(store, count);
-    int ended = 0;
-    if (filler < 0 || ::waitpid(filler, &ended, 0) != filler || !WIFSIGNALED(ended) || WTERMSIG(ended) != SIGKILL)
-        throw std::runtime_error("the process that fills the store did not end as it should");
+    std::unique_ptr<Session> filling; // still open when the child is killed
+    crash_after([&] {
+        store.open();
+        filling = store.engine().session();
+        const Permutation order(count, 1);
+        for (std::uint64_t n = 0; n < count; ++n) filling->put(Key(order(n)).bytes(), store.values.of(order(n), 0));
+    });
 
     std::string value;
     const Measurements figures = measured_once(static_cast<double>(count), [&] {

@@ -10,6 +10,8 @@ namespace {
 constexpr std::uint64_t cities = 100;
 constexpr std::uint64_t rows_per_team = 50;
 constexpr std::uint64_t rows_per_range = 10;
+constexpr std::uint64_t rows_per_bulk_insert = 50'000;
+constexpr std::size_t large_note_bytes = 20'000;
 constexpr std::size_t email_digits = 16;
 constexpr Bytes email_domain = "@customers.example.com";
 
@@ -17,8 +19,9 @@ constexpr Bytes email_domain = "@customers.example.com";
 // table. Emails and teams are hashes, so that their indexes are written in random order.
 class Users {
 public:
-    Users(const MeasuredStore& store, std::uint64_t rows)
-        : values_(store.values), rows_(rows), teams_(std::max<std::uint64_t>(rows / rows_per_team, 1)) {}
+    Users(const MeasuredStore& store, std::uint64_t rows) : Users(store.values, rows) {}
+    Users(const Values& notes, std::uint64_t rows)
+        : values_(notes), rows_(rows), teams_(std::max<std::uint64_t>(rows / rows_per_team, 1)) {}
 
     // The row stays valid until the next call.
     const User& operator()(std::uint64_t id) {
@@ -120,6 +123,42 @@ void put_unrelated(MeasuredStore& store, std::uint64_t count) {
     }
 }
 
+// Fills an empty table for a later measurement. See rows_fill_unmeasured() for the other stores.
+void prepare(MeasuredStore& store, std::uint64_t count) {
+    fill(store, count, store.description.ours ? 1 : rows_per_bulk_insert);
+}
+
+// Scans a table whose rows before `first` were erased. More scans would hide a first one that walks the erased keys.
+Measurements scan_table(MeasuredStore& store, RowSession& session, std::uint64_t first) {
+    const RowTotals expected = Users(store, store.keys).totals(first, store.keys);
+    return measured_within_seconds(store.options, 10, [&](std::uint64_t n) {
+        store.expect(session.read_range(0, store.keys) == expected, "a scan of the table", n);
+    });
+}
+
+// SQLite's WAL may grow to 64 MiB in these benchmarks, which would slow down its recovery. A checkpoint before the last
+// rows leaves it about as long as it is with the default settings.
+Measurements open_after_crash(MeasuredStore& store, double idle_seconds) {
+    const std::uint64_t count = store.options.entries / 10;
+    Users users(store, count);
+    std::unique_ptr<RowSession> session;
+    crash_after([&] {
+        store.open(Purpose::rows);
+        prepare(store, count - count / 1000);
+        if (!store.description.ours) store.engine().wait_until_idle();
+        session = store.engine().rows();
+        for (std::uint64_t id = store.keys; id < count; ++id) session->insert(users(id));
+        if (idle_seconds != 0) leave_idle(store, idle_seconds);
+    });
+    const Measurements figures = measured_once(1, [&] {
+        store.open(Purpose::rows);
+        session = store.engine().rows();
+        expect_row(store, *session, users(count - 1));
+    });
+    store.expect(session->read_range(0, count) == users.totals(0, count), "the rows written before the kill", count);
+    return figures;
+}
+
 void raise_descriptor_limit() {
     rlimit limit{};
     if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return;
@@ -135,7 +174,7 @@ std::vector<Measurements> rows_insert_100(MeasuredStore& store) { return {fill(s
 
 // A B-tree rewrites most pages of a randomly written index in each transaction, so only large ones save time.
 std::vector<Measurements> rows_fill_unmeasured(MeasuredStore& store) {
-    return {fill(store, store.options.entries, 50'000)};
+    return {fill(store, store.options.entries, rows_per_bulk_insert)};
 }
 
 std::vector<Measurements> rows_insert_at_once(MeasuredStore& store) {
@@ -200,6 +239,18 @@ std::vector<Measurements> rows_count_all(MeasuredStore& store) {
     })};
 }
 
+std::vector<Measurements> rows_sum(MeasuredStore& store) {
+    const auto session = store.engine().rows();
+    Users users(store, store.keys);
+    std::uint64_t expected = 0;
+    for (std::uint64_t id = 0; id < store.keys; ++id) expected += users(id).visits;
+    const auto sum = [&](std::uint64_t n) { store.expect(session->sum_visits() == expected, "the sum of a field", n); };
+    sum(0); // maps the pages, which would otherwise dominate the few scans that follow
+    Measurements figures = measured_within_seconds(store.options, queries(store, 1000), sum);
+    figures.operations *= static_cast<double>(store.keys);
+    return {figures};
+}
+
 // Each row is updated at most once, and moves to a city that was empty before.
 std::vector<Measurements> rows_update(MeasuredStore& store) {
     const auto session = store.engine().rows();
@@ -216,6 +267,82 @@ std::vector<Measurements> rows_update(MeasuredStore& store) {
         expect_row(store, *session, expected);
     }
     store.expect(session->count_city(new_city(0)) == (done + cities - 1) / cities, "the index after updates", done);
+    figures.user_bytes = users.bytes_of(figures.operations);
+    figures.live_bytes = users.bytes_of(static_cast<double>(store.keys));
+    return {figures};
+}
+
+std::vector<Measurements> rows_migrate(MeasuredStore& store) {
+    const auto session = store.engine().rows();
+    leave_idle(store, 5); // so that no work for earlier writes is counted
+    std::vector<User> samples;
+    for (std::uint64_t id = 0; id < store.keys; id += 1 + store.keys / 100)
+        store.expect(session->get(id, samples.emplace_back()), "a row before the migration", id);
+    Measurements figures =
+        with_delayed_work(store, measured_once(static_cast<double>(store.keys), [&] { session->migrate(); }));
+    User found;
+    for (User& row : samples) {
+        row.note += '!';
+        store.expect(session->find(row.email, found) && found == row, "a migrated row", row.id);
+    }
+    const Users users(store, store.keys);
+    RowTotals expected = users.totals(0, store.keys);
+    expected.bytes += expected.rows;
+    store.expect(session->read_range(0, store.keys) == expected, "the migrated rows", store.keys);
+    figures.user_bytes = figures.live_bytes = users.bytes_of(figures.operations);
+    return {figures};
+}
+
+std::vector<Measurements> rows_scan_after_erase(MeasuredStore& store) {
+    prepare(store, store.options.entries / 5);
+    store.engine().wait_until_idle();
+    const auto session = store.engine().rows();
+    const std::uint64_t first = store.keys - store.keys / 100;
+    session->erase_below(first);
+    leave_idle(store, 10);
+    Measurements figures = scan_table(store, *session, first);
+    figures.disk_bytes = bytes_on_disk(store.directory());
+    return {figures};
+}
+
+std::vector<Measurements> rows_scan_few(MeasuredStore& store) {
+    prepare(store, store.options.entries / 500);
+    store.engine().wait_until_idle();
+    return {scan_table(store, *store.engine().rows(), 0)};
+}
+
+std::vector<Measurements> rows_open_after_crash(MeasuredStore& store) { return {open_after_crash(store, 0)}; }
+
+std::vector<Measurements> rows_open_after_idle_crash(MeasuredStore& store) { return {open_after_crash(store, 60)}; }
+
+std::vector<Measurements> large_rows_insert(MeasuredStore& store) {
+    const auto session = store.engine().rows();
+    const std::uint64_t count = store.options.entries / 100;
+    const Values notes(large_note_bytes, store.options.compressed);
+    Users users(notes, count);
+    return {
+        with_inserted_bytes(store, users, measured(count, 1, [&](std::uint64_t id) { session->insert(users(id)); }))};
+}
+
+std::vector<Measurements> large_rows_update(MeasuredStore& store) {
+    constexpr std::uint64_t passes = 3;
+    const auto session = store.engine().rows();
+    const auto update_all = [&] {
+        for (std::uint64_t pass = 1; pass <= passes; ++pass) {
+            const Permutation order(store.keys, pass);
+            for (std::uint64_t n = 0; n < store.keys; ++n) session->update(order(n), order(n) % cities + pass);
+        }
+    };
+    Measurements figures =
+        with_delayed_work(store, measured_once(static_cast<double>(passes * store.keys), update_all));
+    const Values notes(large_note_bytes, store.options.compressed);
+    Users users(notes, store.keys);
+    for (std::uint64_t id = 0; id < store.keys; ++id) {
+        User expected = users(id);
+        expected.city += passes;
+        expected.visits += passes;
+        expect_row(store, *session, expected);
+    }
     figures.user_bytes = users.bytes_of(figures.operations);
     figures.live_bytes = users.bytes_of(static_cast<double>(store.keys));
     return {figures};

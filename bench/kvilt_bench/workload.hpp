@@ -7,6 +7,7 @@
 #include "keys.hpp"
 #include "measurements.hpp"
 #include "options.hpp"
+#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -66,6 +67,7 @@ enum class Trait : unsigned {
     in_memory = 1024,   // needs an engine that is empty whenever it is opened
     relational = 2048,  // needs an engine with multi-valued indexes and automatic ids
     secondaries = 4096, // needs an engine with read-only secondary instances
+    upkeep = 8192,      // needs an engine with time series, bulk erases and migrations
 };
 constexpr Trait operator|(Trait a, Trait b) {
     return static_cast<Trait>(static_cast<unsigned>(a) | static_cast<unsigned>(b));
@@ -87,7 +89,8 @@ struct Workload {
                (engine.transactions || !is(Trait::transactions)) && (engine.rows || !is(Trait::rows)) &&
                (engine.expiry || !is(Trait::expiry)) && (engine.loads || !is(Trait::loads)) &&
                (engine.relational || !is(Trait::relational)) && (engine.secondaries || !is(Trait::secondaries)) &&
-               (engine.durable || !is(Trait::durable)) && (!engine.durable || !is(Trait::in_memory));
+               (engine.upkeep || !is(Trait::upkeep)) && (engine.durable || !is(Trait::durable)) &&
+               (!engine.durable || !is(Trait::in_memory));
     }
     Purpose purpose() const {
         if (is(Trait::expiry)) return Purpose::expiry;
@@ -101,6 +104,13 @@ double bytes_on_disk(const std::string& directory);
 
 // Returns once the engine is idle and its disk space has stopped changing.
 void wait_until_at_rest(MeasuredStore& store);
+
+// Makes no call for `seconds`, or for less if there are fewer than a million entries, and then waits for the work that
+// the store has started by itself. The other stores do nothing after a delay, so they skip the pause.
+void leave_idle(MeasuredStore& store, double seconds);
+
+// Calls `work` in a child process, which is then killed. The caller must have no threads and no open store.
+void crash_after(const std::function<void()>& work);
 
 // Returns the number after `name` in a file of /proc, or 0 if the name is missing.
 double number_in(const char* path, const std::string& name);
@@ -173,6 +183,18 @@ std::vector<Measurements> rows_insert_at_once(MeasuredStore&);
 std::vector<Measurements> rows_in_transaction(MeasuredStore&);
 std::vector<Measurements> rows_in_old_transaction(MeasuredStore&);
 std::vector<Measurements> rows_open_get_close(MeasuredStore&);
+std::vector<Measurements> rows_sum(MeasuredStore&);
+std::vector<Measurements> rows_migrate(MeasuredStore&);
+std::vector<Measurements> rows_scan_few(MeasuredStore&);
+std::vector<Measurements> rows_scan_after_erase(MeasuredStore&);
+std::vector<Measurements> rows_open_after_crash(MeasuredStore&);
+std::vector<Measurements> rows_open_after_idle_crash(MeasuredStore&);
+std::vector<Measurements> large_rows_insert(MeasuredStore&);
+std::vector<Measurements> large_rows_update(MeasuredStore&);
+std::vector<Measurements> series_fill(MeasuredStore&);
+std::vector<Measurements> series_trim(MeasuredStore&);
+std::vector<Measurements> series_latest(MeasuredStore&);
+std::vector<Measurements> series_latest_after_appends(MeasuredStore&);
 std::vector<Measurements> open_many_stores(MeasuredStore&);
 std::vector<Measurements> search_words(MeasuredStore&);
 std::vector<Measurements> scan_words(MeasuredStore&);
@@ -205,6 +227,7 @@ Measurements measured_within_seconds(const Options& options, std::uint64_t count
     Histogram latencies;
     const TickLength tick;
     const Stopwatch watch;
+    const double cpu_before = cpu_seconds();
     std::uint64_t done = 0;
     while (done < count && watch.seconds() < static_cast<double>(options.seconds)) {
         // Reading the clock after every operation would slow down the fast ones.
@@ -212,7 +235,8 @@ Measurements measured_within_seconds(const Options& options, std::uint64_t count
         timed(step, options.latency_every, latencies, [&](std::uint64_t n) { operation(done + n); });
         done += step;
     }
-    Measurements figures{.operations = static_cast<double>(done), .seconds = watch.seconds()};
+    Measurements figures{
+        .operations = static_cast<double>(done), .seconds = watch.seconds(), .cpu_seconds = cpu_seconds() - cpu_before};
     figures.take(latencies, tick.nanoseconds());
     return figures;
 }
@@ -240,9 +264,18 @@ Measurements measured_after(const Options& options, std::uint64_t count, Prepare
 // Like measured(), for one long operation, which has no distribution of latencies.
 template <class Operation>
 Measurements measured_once(double operations, Operation operation) {
+    const double cpu_before = cpu_seconds();
     const Stopwatch watch;
     operation();
-    return {.operations = operations, .seconds = watch.seconds()};
+    return {.operations = operations, .seconds = watch.seconds(), .cpu_seconds = cpu_seconds() - cpu_before};
+}
+
+// Adds the processor time of the work that the store starts within a few seconds after a workload.
+inline Measurements with_delayed_work(MeasuredStore& store, Measurements figures) {
+    const Measurements delayed = measured_once(0, [&] { leave_idle(store, 5); });
+    figures.settle_seconds += delayed.seconds;
+    figures.cpu_seconds += delayed.cpu_seconds;
+    return figures;
 }
 
 } // namespace bench

@@ -46,10 +46,10 @@ class KviltRows final : public RowSession {
 public:
     explicit KviltRows(Database& db) : db_(db), users_(must(Users::open(db, "users"))) {}
 
-    void insert(const User& row) override { must(users_.put(row)); }
+    void insert(const User& row) override { must(users_->put(row)); }
     void insert_many(std::uint64_t count, const Rows& rows) override {
         must(kvilt::transact(db_, [&](auto& t) {
-            for (std::uint64_t n = 0; n < count; ++n) t.in(users_).put(rows(n));
+            for (std::uint64_t n = 0; n < count; ++n) t.in(*users_).put(rows(n));
         }));
     }
     void update(std::uint64_t id, std::uint64_t city) override {
@@ -57,23 +57,38 @@ public:
             row.city = city;
             ++row.visits;
         };
-        if (!users_.update(id, change).value()) throw std::runtime_error("the row to update is missing");
+        if (!users_->update(id, change).value()) throw std::runtime_error("the row to update is missing");
     }
 
-    bool get(std::uint64_t id, User& row) override { return take(users_.get(id).value(), row); }
+    bool get(std::uint64_t id, User& row) override { return take(users_->get(id).value(), row); }
     bool find(const std::string& email, User& row) override {
-        return take(users_.by<&User::email>(email).first().value(), row);
+        return take(users_->by<&User::email>(email).first().value(), row);
     }
 
     RowTotals read_range(std::uint64_t first, std::uint64_t last) override {
-        return totals_of(users_.query().between(first, last));
+        return totals_of(users_->query().between(first, last));
     }
     RowTotals read_team(std::uint64_t team) override {
-        return reading_ ? totals_of(reading_->in(users_).by<&User::team>(team))
-                        : totals_of(users_.by<&User::team>(team));
+        return reading_ ? totals_of(reading_->in(*users_).by<&User::team>(team))
+                        : totals_of(users_->by<&User::team>(team));
     }
-    std::uint64_t count_city(std::uint64_t city) override { return users_.by<&User::city>(city).count().value(); }
-    std::uint64_t count_all() override { return users_.count().value(); }
+    std::uint64_t count_city(std::uint64_t city) override { return users_->by<&User::city>(city).count().value(); }
+    std::uint64_t count_all() override { return users_->count().value(); }
+    std::uint64_t sum_visits() override {
+        std::uint64_t sum = 0;
+        for (const User& row : users_->query()) sum += row.visits;
+        return sum;
+    }
+
+    void erase_below(std::uint64_t id) override { must(users_->erase(users_->query().less_than(id))); }
+    void migrate() override {
+        const auto change = [](User row) {
+            row.note += '!';
+            return row;
+        };
+        users_.reset(); // a migration needs the only handle
+        users_.emplace(must(Users::open(db_, "users", kvilt::migration<1>(change))));
+    }
 
     void begin_reading() override { reading_ = must(kvilt::begin_transaction(db_)); }
 
@@ -92,8 +107,38 @@ private:
     }
 
     Database& db_;
-    Users users_;
+    std::optional<Users> users_;
     std::optional<kvilt::Transaction<Database>> reading_{};
+};
+
+class KviltSeries final : public SeriesSession {
+public:
+    explicit KviltSeries(Database& db) : db_(db), series_(must(Series::open(db, "series"))) {}
+
+    void append(std::uint64_t device, std::uint64_t begin, std::uint64_t end, const Lines& lines) override {
+        for (std::uint64_t number = begin; number < end; ++number) must(series_.put({device, number}, lines(number)));
+    }
+    void trim(std::uint64_t device, std::uint64_t end) override {
+        must(series_.erase(series_.query(device).less_than(end)));
+    }
+    RowTotals read(std::uint64_t device) override {
+        RowTotals sum;
+        for (const auto& [key, line] : series_.query(device)) sum.add(std::get<1>(key), line.size());
+        return sum;
+    }
+
+    void take_snapshot() override { snapshot_.emplace(db_.snapshot()); }
+    RowTotals latest_in_snapshot() override {
+        const auto [key, line] = snapshot_->in(series_).query().reverse().first().value().value();
+        return {1, std::get<1>(key), line.size()};
+    }
+
+private:
+    using Series = kvilt::Map<std::tuple<std::uint64_t, std::uint64_t>, std::string>;
+
+    Database& db_;
+    Series series_;
+    std::optional<decltype(db_.snapshot())> snapshot_{};
 };
 
 class KviltDocuments final : public DocumentSession {
@@ -164,12 +209,14 @@ public:
     std::unique_ptr<RowSession> rows() override { return std::make_unique<KviltRows>(store()); }
     std::unique_ptr<DocumentSession> documents() override { return std::make_unique<KviltDocuments>(store()); }
     std::unique_ptr<TicketSession> tickets() override { return std::make_unique<KviltTickets>(store()); }
+    std::unique_ptr<SeriesSession> series() override { return std::make_unique<KviltSeries>(store()); }
 
     // The base class cannot tell that a type-erased store has SSTables.
     void wait_until_idle() override {
         must(store().flush());
         wait_until_quiet();
     }
+    void wait_for_background_work() override { wait_until_quiet(); }
 
 private:
     std::string directory_;
@@ -181,6 +228,7 @@ std::vector<Candidate> kvilt_database_candidates() {
     Description description = kvilt_description(
         "kvilt-database", "Database::open() with default options, even under a memory limit; never compressed");
     description.transactions = description.rows = description.relational = description.secondaries = true;
+    description.upkeep = true;
     return {
         {description, [](const EngineOptions& options) { return std::make_unique<KviltDatabase>(options.directory); }}};
 }

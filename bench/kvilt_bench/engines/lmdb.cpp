@@ -109,6 +109,7 @@ public:
     std::unique_ptr<Session> session() override { return std::make_unique<LmdbSession>(env_, dbi_); }
     std::unique_ptr<TransactionSession> transactions() override { return lmdb::transactions(env_, dbi_); }
     std::unique_ptr<RowSession> rows() override { return lmdb::rows(env_); }
+    std::unique_ptr<SeriesSession> series() override { return lmdb::series(env_, dbi_); }
     std::unique_ptr<ExpirySession> expiry() override { return lmdb::expiry(env_, dbi_); }
     void wait_until_idle() override {} // LMDB does no background work
 
@@ -148,6 +149,7 @@ std::vector<Candidate> lmdb_candidates() {
               .after_power = "whatever reached the disk: without a sync the database may be damaged",
               .transactions = true,
               .rows = true,
+              .upkeep = true,
               .expiry = true},
          .open = [](const EngineOptions& options) -> std::unique_ptr<Engine> {
              return std::make_unique<Lmdb>(options);

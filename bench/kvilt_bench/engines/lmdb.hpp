@@ -32,6 +32,12 @@ public:
         MDB_val put_value = val(value);
         must(::mdb_put(txn_, dbi, &put_key, &put_value, flags));
     }
+    // `duplicate` selects one of the key's values in a database with MDB_DUPSORT.
+    void erase(MDB_dbi dbi, Bytes key, Bytes duplicate = {}) const {
+        MDB_val erased_key = val(key);
+        MDB_val erased_value = val(duplicate);
+        must(::mdb_del(txn_, dbi, &erased_key, duplicate.empty() ? nullptr : &erased_value));
+    }
     void commit() { must(::mdb_txn_commit(std::exchange(txn_, nullptr))); }
 
 private:
@@ -52,6 +58,7 @@ private:
 
 std::unique_ptr<RowSession> rows(MDB_env* env);
 std::unique_ptr<TransactionSession> transactions(MDB_env* env, MDB_dbi dbi);
+std::unique_ptr<SeriesSession> series(MDB_env* env, MDB_dbi dbi);
 std::unique_ptr<ExpirySession> expiry(MDB_env* env, MDB_dbi dbi);
 
 } // namespace bench::lmdb

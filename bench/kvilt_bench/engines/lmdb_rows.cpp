@@ -1,5 +1,5 @@
 // A table in LMDB, with one named database for the rows and one for each index. The ids of a city or a team are sorted
-// duplicates, so LMDB can count them without reading them.
+// duplicates, so LMDB can count them without reading them. Time series are in the unnamed database.
 #include "lmdb.hpp"
 #include "row_encoding.hpp"
 
@@ -23,6 +23,15 @@ public:
         const int code = ::mdb_cursor_get(cursor_, &key_, &value_, operation);
         if (code != MDB_NOTFOUND) must(code);
         return code == MDB_SUCCESS;
+    }
+
+    // After erase(), MDB_NEXT moves to the entry that followed the erased one.
+    void erase() { must(::mdb_cursor_del(cursor_, 0)); }
+    void replace(Bytes value) {
+        const std::string own_key(key()); // the entry may move
+        MDB_val put_key = val(own_key);
+        MDB_val put_value = val(value);
+        must(::mdb_cursor_put(cursor_, &put_key, &put_value, MDB_CURRENT));
     }
 
     Bytes key() const { return bytes(key_); }
@@ -68,10 +77,7 @@ public:
         const std::string key = big_endian(id);
         WriteTransaction writing(env_);
         if (!read_row(writing.txn(), key, row_)) must(MDB_NOTFOUND);
-        const std::string old_city = big_endian(row_.city);
-        MDB_val entry_key = val(old_city);
-        MDB_val entry_value = val(key);
-        must(::mdb_del(writing.txn(), by_city_, &entry_key, &entry_value));
+        writing.erase(by_city_, big_endian(row_.city), key);
         row_.city = city;
         ++row_.visits;
         writing.put(users_, key, encode(row_, buffer_));
@@ -118,6 +124,28 @@ public:
         must(::mdb_stat(read_, users_, &stat));
         return stat.ms_entries;
     }
+    std::uint64_t sum_visits() override {
+        const ReadTransaction reading(read_);
+        std::uint64_t sum = 0;
+        for (Cursor at(read_, users_); at.move(MDB_NEXT);) sum += visits_in(at.value());
+        return sum;
+    }
+
+    void erase_below(std::uint64_t id) override {
+        WriteTransaction writing(env_);
+        for (Cursor at(writing.txn(), users_); at.move(MDB_NEXT) && from_big_endian(at.key()) < id; at.erase()) {
+            decode(at.key(), at.value(), row_);
+            writing.erase(by_email_, row_.email);
+            writing.erase(by_city_, big_endian(row_.city), big_endian(row_.id));
+            writing.erase(by_team_, big_endian(row_.team), big_endian(row_.id));
+        }
+        writing.commit();
+    }
+    void migrate() override {
+        WriteTransaction writing(env_);
+        for (Cursor at(writing.txn(), users_); at.move(MDB_NEXT);) at.replace(buffer_.assign(at.value()).append("!"));
+        writing.commit();
+    }
 
     void begin_reading() override {
         must(::mdb_txn_renew(read_));
@@ -158,7 +186,61 @@ private:
     std::string buffer_{};
 };
 
+class LmdbSeries final : public SeriesSession {
+public:
+    LmdbSeries(MDB_env* env, MDB_dbi dbi) : env_(env), dbi_(dbi) {}
+    ~LmdbSeries() override {
+        if (snapshot_ != nullptr) ::mdb_txn_abort(snapshot_);
+    }
+
+    void append(std::uint64_t device, std::uint64_t begin, std::uint64_t end, const Lines& lines) override {
+        WriteTransaction writing(env_);
+        for (std::uint64_t number = begin; number < end; ++number)
+            writing.put(dbi_, key_of(device, number), lines(number));
+        writing.commit();
+    }
+    void trim(std::uint64_t device, std::uint64_t end) override {
+        WriteTransaction writing(env_);
+        for_each(writing.txn(), device, end, [](Cursor& at) { at.erase(); });
+        writing.commit();
+    }
+    RowTotals read(std::uint64_t device) override {
+        RowTotals sum;
+        for_each(WriteTransaction(env_).txn(), device, UINT64_MAX, [&](const Cursor& at) { add(at, sum); });
+        return sum;
+    }
+
+    void take_snapshot() override { must(::mdb_txn_begin(env_, nullptr, MDB_RDONLY, &snapshot_)); }
+    RowTotals latest_in_snapshot() override {
+        RowTotals sum;
+        if (Cursor at(snapshot_, dbi_); at.move(MDB_LAST)) add(at, sum);
+        return sum;
+    }
+
+private:
+    // The key stays valid until the next call.
+    Bytes key_of(std::uint64_t device, std::uint64_t number) {
+        return key_.assign(big_endian(device)).append(big_endian(number));
+    }
+    static void add(const Cursor& at, RowTotals& sum) {
+        sum.add(from_big_endian(at.key().substr(8)), at.value().size());
+    }
+    void for_each(MDB_txn* txn, std::uint64_t device, std::uint64_t end, auto visit) {
+        const std::string limit(key_of(device, end));
+        Cursor at(txn, dbi_);
+        for (bool more = at.seek(key_of(device, 0), MDB_SET_RANGE); more && at.key() < limit; more = at.move(MDB_NEXT))
+            visit(at);
+    }
+
+    MDB_env* env_;
+    MDB_dbi dbi_;
+    MDB_txn* snapshot_ = nullptr;
+    std::string key_{};
+};
+
 } // namespace
+
+std::unique_ptr<SeriesSession> series(MDB_env* env, MDB_dbi dbi) { return std::make_unique<LmdbSeries>(env, dbi); }
 
 std::unique_ptr<RowSession> rows(MDB_env* env) { return std::make_unique<LmdbRows>(env); }
 

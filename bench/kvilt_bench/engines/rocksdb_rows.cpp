@@ -78,6 +78,12 @@ public:
     std::uint64_t count_city(std::uint64_t city) override { return count(city_prefix(city), city_prefix(city + 1)); }
     // Counts the entries of the smallest index, as SQLite does.
     std::uint64_t count_all() override { return count("c", "d"); }
+    std::uint64_t sum_visits() override {
+        std::uint64_t sum = 0;
+        scan(row_key(big_endian(0)), row_key(big_endian(UINT64_MAX)),
+             [&](const rocksdb::Iterator& at) { sum += visits_in(bytes(at.value())); });
+        return sum;
+    }
 
     void begin_reading() override { read_.snapshot = snapshot_.emplace(&db_).snapshot(); }
 

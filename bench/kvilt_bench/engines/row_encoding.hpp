@@ -22,6 +22,12 @@ inline std::uint64_t from_big_endian(Bytes bytes) {
     return std::byteswap(number);
 }
 
+inline std::uint64_t visits_in(Bytes value) {
+    UserHeader header;
+    std::memcpy(header.data(), value.data(), sizeof header);
+    return header[2];
+}
+
 // `id` is big-endian.
 inline const User& decode(Bytes id, Bytes value, User& row) {
     UserHeader header;

@@ -111,6 +111,7 @@ public:
     std::unique_ptr<RowSession> rows() override { return sqlite_rows(connection_); }
     std::unique_ptr<DocumentSession> documents() override { return sqlite_documents(options_); }
     std::unique_ptr<TicketSession> tickets() override { return sqlite_tickets(options_); }
+    std::unique_ptr<SeriesSession> series() override { return sqlite_series(options_); }
     std::unique_ptr<ExpirySession> expiry() override { return sqlite_expiry(options_); }
 
     void wait_until_idle() override { connection_.run("PRAGMA wal_checkpoint(TRUNCATE)"); }
@@ -147,6 +148,7 @@ std::vector<Candidate> sqlite_candidates() {
         .transactions = true,
         .rows = true,
         .relational = true,
+        .upkeep = true,
         .expiry = true,
         .loads = true};
     return {{std::move(description), [](const EngineOptions& options) -> std::unique_ptr<Engine> {

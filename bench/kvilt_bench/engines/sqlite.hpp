@@ -146,6 +146,7 @@ std::unique_ptr<RowSession> sqlite_rows(const Connection& connection);
 std::unique_ptr<TransactionSession> sqlite_transactions(const EngineOptions& options);
 std::unique_ptr<DocumentSession> sqlite_documents(const EngineOptions& options);
 std::unique_ptr<TicketSession> sqlite_tickets(const EngineOptions& options);
+std::unique_ptr<SeriesSession> sqlite_series(const EngineOptions& options);
 std::unique_ptr<ExpirySession> sqlite_expiry(const EngineOptions& options);
 
 } // namespace bench

@@ -116,6 +116,12 @@ public:
     RowTotals read_team(std::uint64_t team) override { return read(team_->bind(1, team), row_); }
     std::uint64_t count_city(std::uint64_t city) override { return number_from(count_city_->bind(1, city)); }
     std::uint64_t count_all() override { return number_from(*count_all_); }
+    std::uint64_t sum_visits() override { return number_from(*sum_visits_); }
+
+    void erase_below(std::uint64_t id) override {
+        connection_.run("DELETE FROM users WHERE id < " + std::to_string(id));
+    }
+    void migrate() override { connection_.run("UPDATE users SET note = CAST(note || '!' AS BLOB)"); }
 
     void begin_reading() override {
         connection_.run("BEGIN");
@@ -148,8 +154,44 @@ private:
     LazyStatement team_{connection_, "SELECT * FROM users WHERE team = ?1"};
     LazyStatement count_city_{connection_, "SELECT count(*) FROM users WHERE city = ?1"};
     LazyStatement count_all_{connection_, "SELECT count(*) FROM users"};
+    LazyStatement sum_visits_{connection_, "SELECT sum(visits) FROM users"};
     User row_{};
     bool reading_ = false;
+};
+
+class SqliteSeries final : public SeriesSession {
+public:
+    explicit SqliteSeries(const EngineOptions& options) : connection_(options), snapshot_(options) {
+        connection_.run("CREATE TABLE IF NOT EXISTS series(device INTEGER, number INTEGER, line BLOB, "
+                        "PRIMARY KEY(device, number)) WITHOUT ROWID");
+    }
+
+    void append(std::uint64_t device, std::uint64_t begin, std::uint64_t end, const Lines& lines) override {
+        transaction_.run([&] {
+            for (std::uint64_t number = begin; number < end; ++number)
+                insert_->bind(1, device).bind(2, number).bind(3, lines(number)).run();
+        });
+    }
+    void trim(std::uint64_t device, std::uint64_t end) override { trim_->bind(1, device).bind(2, end).run(); }
+    RowTotals read(std::uint64_t device) override { return totals_of(read_->bind(1, device)); }
+
+    void take_snapshot() override { snapshot_.run("BEGIN"); }
+    RowTotals latest_in_snapshot() override { return totals_of(*latest_); }
+
+private:
+    static RowTotals totals_of(Statement& from) {
+        RowTotals sum;
+        from.run([&] { sum.add(from.number(0), from.column(1).size()); });
+        return sum;
+    }
+
+    Connection connection_;
+    Connection snapshot_;
+    SqlTransaction transaction_{connection_};
+    LazyStatement insert_{connection_, "INSERT INTO series VALUES(?1, ?2, ?3)"};
+    LazyStatement trim_{connection_, "DELETE FROM series WHERE device = ?1 AND number < ?2"};
+    LazyStatement read_{connection_, "SELECT number, line FROM series WHERE device = ?1"};
+    LazyStatement latest_{snapshot_, "SELECT number, line FROM series ORDER BY device DESC, number DESC LIMIT 1"};
 };
 
 // A document holds its words as one text, each after a space. A second table serves as the multi-valued index.
@@ -217,6 +259,10 @@ std::unique_ptr<TransactionSession> sqlite_transactions(const EngineOptions& opt
 
 std::unique_ptr<RowSession> sqlite_rows(const Connection& connection) {
     return std::make_unique<SqliteRows>(connection);
+}
+
+std::unique_ptr<SeriesSession> sqlite_series(const EngineOptions& options) {
+    return std::make_unique<SqliteSeries>(options);
 }
 
 std::unique_ptr<DocumentSession> sqlite_documents(const EngineOptions& options) {
