@@ -92,6 +92,22 @@ struct BuiltIn {};
 template <class Policy, class ReadPoints>
 class CustomTables;
 
+// The writes that have not reached the SSTables yet. This base class has none.
+class Unflushed {
+public:
+    virtual ~Unflushed() = default;
+    virtual bool may_overlap(const TableFile&) const { return false; }
+    // Whether they hide the record with this key and sequence number from every reader.
+    virtual bool hides(Bytes, Sequence) const { return false; }
+};
+
+// The conditions under which space is reclaimed at the moment; see docs/design/maintenance.md.
+struct ReclaimTerms {
+    bool counts_overwrites = true; // false while regular compactions will soon drop overwritten records anyway
+    std::uint64_t job_bytes = 0;   // the fixed cost of a job
+    std::uint64_t merge_bytes_max = ~std::uint64_t{0}; // the disk space that a merge may take while it runs
+};
+
 } // namespace kvilt::inline KVILT_ABI::table::detail
 
 namespace kvilt::inline KVILT_ABI::detail {

@@ -99,6 +99,14 @@ public:
         replay();
     }
 
+    // Lets `move(Source&)` advance the source of the current record by any distance. Requires valid().
+    template <class Move>
+    void advance_source(Move move) {
+        move(*winner_);
+        if (count_ > 1) next_players_[winner_index_] = {};
+        replay();
+    }
+
     // Ends the merge until the next seek.
     void stop() noexcept { valid_ = false; }
 

@@ -73,6 +73,8 @@ public:
         return cursor_->skip_live_blocks(end, at, steps_max);
     }
 
+    const TableFile& file() const noexcept { return files_[file_index_].reader->file(); } // requires valid()
+
     bool valid() const noexcept { return cursor_ && cursor_->valid(); }
     const Record& record() const { return cursor_->record(); } // valid until the cursor moves
     Result<void> status() const {

@@ -81,6 +81,8 @@
 // Other maintenance
 //
 // - `static constexpr bool rewrites_on_flush` is true if a flush also needs room for a copy of the largest file.
+// - `ErasedFiles find_erased(const Version&, const RangeTombstones&) const` returns the files that are entirely
+//   covered by range tombstones, and the tombstones that are no longer needed.
 // - `std::uint64_t covered_bytes(const Version&, const RangeTombstone&) const` estimates the bytes that a range
 //   tombstone covers in the files that it alone makes worth rewriting.
 // - `Result<TableEdit> purge(std::uint64_t number, snapshots, const RangeTombstonesPtr&)` rewrites one file within its
@@ -93,7 +95,7 @@
 // - `double garbage_share(std::uint64_t number, snapshots, const RangeTombstonesPtr&)` estimates the share of a file,
 //   from 0 to 1, that `purge()` would drop. Both take one more argument, which may be null for `purge()`: the
 //   `Unflushed` writes that are durable.
-// - `Reclaimer::Garbage garbage()` returns the estimates of the last survey. Only table::Lsm is surveyed, through its
+// - `Garbage garbage()` returns the estimates of the last survey. Only table::Lsm is surveyed, through its
 //   `reclaimer()` and `sampled()`.
 // - `void limit_file_bytes(std::uint64_t bytes)` caps the size of the files that later jobs write.
 // - `std::uint64_t largest_file_bytes(const Version&) const` returns the most disk space that `purge()` needs.
@@ -291,14 +293,16 @@ public:
         const CompactionPicker picker = version.picker(limits_);
         if (everything && fully_compacted(version, snapshots, erased)) return nullptr;
         auto plan = everything ? picker.pick_everything() : picker.pick();
-        if (!plan) plan = picker.pick_small_files(file_bytes_max_ / 4);
+        if (!plan) plan = picker.pick_small_files(file_bytes_max_ / 4, 32_KiB);
         auto job = job_for(version, plan, snapshots, erased);
         if (job && everything) last_full_compaction_ = {job->run(), job->last_input(), snapshots};
         return job;
     }
 
+    // For open(), which can afford to rewrite more for each file that it saves.
     [[KVILT_COLD]] std::unique_ptr<Job> plan_small_files(const Snapshots& snapshots, const RangeTombstonesPtr& erased) {
-        return job_for(*current_, current_->picker(limits_).pick_small_files(file_bytes_max_ / 4), snapshots, erased);
+        return job_for(*current_, current_->picker(limits_).pick_small_files(file_bytes_max_ / 4, 1_MiB), snapshots,
+                       erased);
     }
 
     Reclaimer& reclaimer() noexcept { return reclaimer_; }
@@ -380,6 +384,9 @@ public:
 
     std::uint64_t debt_bytes(const Version& version) const noexcept { return version.debt_bytes(); }
 
+    ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) const {
+        return detail::find_erased(version.files(), erased);
+    }
     std::uint64_t covered_bytes(const Version& version, const RangeTombstone& tombstone) const {
         std::uint64_t bytes = 0;
         for (const auto& open : version.open_files()) {

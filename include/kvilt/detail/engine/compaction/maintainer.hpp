@@ -8,8 +8,6 @@
 #include <kvilt/detail/engine/compaction/write_activity.hpp>
 #include <kvilt/detail/engine/read/commits_since.hpp>
 #include <kvilt/detail/engine/write/writer.hpp>
-#include <kvilt/detail/table/compaction/erased_files.hpp>
-#include <kvilt/detail/table/compaction/gain.hpp>
 
 #include <algorithm>
 #include <memory>
@@ -81,6 +79,7 @@ public:
         flushing_ = nullptr;
         flushed_permille_.store(0);
         wasted_bytes_ = 0;
+        if constexpr (P::lsm) state_.tables->reclaimer().note_flush();
         if (state_.counters.flushes.load() % 4 == 0) merges_without_room_ = std::min(merges_without_room_, 1U);
         erased_ranges_.examine_again();
         restart_read_count();
@@ -114,6 +113,8 @@ public:
         if (!job_) return false;
         [[maybe_unused]] TaskTimer<P> timer(state_, BackgroundTask::compaction);
         auto job = std::move(job_); // as in flush_slice
+        const std::optional<Duration> earlier_retry = retry_at_;
+        retry_later(); // taken back if this slice succeeds
         auto done = job->step(bytes);
         if (!done.ok()) return compaction_failed(std::move(done).error());
         if (!*done) {
@@ -121,9 +122,11 @@ public:
             if (!finished) return compaction_failed(std::move(finished).error());
             if (!finished->empty()) KVILT_TRY(commit_edit({.tables = std::move(*finished)}, nullptr));
             job_ = std::move(job);
+            retry_at_ = earlier_retry;
             return true;
         }
         KVILT_TRY(commit_edit({.tables = job->edit()}, nullptr));
+        retry_at_ = earlier_retry;
         timer.finish([&] { return job->bytes_written(); });
         restart_read_count();
         if (!job->is_purge()) {
@@ -174,12 +177,15 @@ public:
 
     // Updates the estimates of garbage at each tick, and in between if flushes may have changed them much.
     [[KVILT_NOINLINE]] void survey(Activity activity, bool is_tick) KVILT_REQUIRES(maintainer_lock) {
-        const bool begins_rest = activity == Activity::resting && activity_ != activity;
         activity_ = activity;
-        if (begins_rest && !job_) space_merge_started_ = false;
+        const bool retries = is_tick && !job_ && retry_at_ && now() >= *retry_at_;
+        // A merge without room would fill the disk again, which must not happen under writers.
+        if (retries && (merges_without_room_ == 0 || measure_space() > table_bytes())) space_merge_started_ = false;
+        if (retries) retry_at_.reset();
+        if (retries && merges_without_room_ != 0) retry_later();
         if constexpr (P::lsm) {
-            table::detail::Reclaimer& reclaimer = state_.tables->reclaimer();
-            if (begins_rest || (is_tick && ++ticks_ % 32 == 0)) reclaimer.retry_purges();
+            auto& reclaimer = state_.tables->reclaimer();
+            if (retries) reclaimer.retry_purges();
             std::uint64_t steps = 0;
             LeanVector<std::string> dead_keys;
             if constexpr (P::ordered) dead_keys = state_.dead_keys.take(steps);
@@ -190,9 +196,8 @@ public:
             const UnflushedWrites<P> unflushed(state_, state_.published.load());
             if (is_tick || reclaimer.needs_survey()) reclaimer.survey(tree, unflushed);
             for (const std::string& key : dead_keys) {
-                reclaimer.charge(tree, key, steps * table::detail::step_work_bytes);
-                if (unflushed.hides(key, state_.manifest().state().sequence))
-                    wasted_bytes_ += steps * table::detail::step_work_bytes;
+                const std::uint64_t bytes = reclaimer.charge(tree, key, steps);
+                if (unflushed.hides(key, state_.manifest().state().sequence)) wasted_bytes_ += bytes;
             }
         }
     }
@@ -200,8 +205,8 @@ public:
         if constexpr (P::lsm) return state_.tables->reclaimer().needs_survey();
         return false;
     }
-    // Whether a compaction is waiting for free space, which nothing announces.
-    bool lacks_room() const noexcept KVILT_REQUIRES(maintainer_lock) { return merges_without_room_ != 0; }
+    // Whether a job has failed or was abandoned. Nothing announces that its cause has passed.
+    bool owes_retry() const noexcept KVILT_REQUIRES(maintainer_lock) { return retry_at_.has_value(); }
     void survey_all(Activity activity) KVILT_REQUIRES(maintainer_lock) {
         for (survey(activity, true); needs_survey();) survey(activity, false);
     }
@@ -214,7 +219,7 @@ public:
                 if (file.sequence_highest + file.entries >= published && file.tombstones > file.entries / 2 &&
                     state_.manifest().state().sequence == published)
                     return true;
-            return table::detail::Reclaimer::is_mostly_garbage(
+            return state_.tables->reclaimer().is_mostly_garbage(
                 state_.tables->sampled(state_.snapshots.list(), erased_ranges_.droppable()),
                 UnflushedWrites<P>(state_, published), published);
         }
@@ -229,6 +234,10 @@ public:
         const detail::MutexLock lock(state_.writer);
         const MemTableInstance<P>& active = *state_.active;
         if (active.log_bytes == 0) return false;
+        if constexpr (Tables::rewrites_on_flush)
+            if (active.log_bytes + wasted_bytes_ < table_bytes() / 4 &&
+                active.erases < state_.tables->stats(current()).entries / 5)
+                return false;
         if constexpr (P::durable) {
             if (state_.space.is_short() || state_.space.free_share_bytes() / 2 < active.log_bytes) return false;
             const std::size_t file_bytes = state_.log->capacity_bytes(state_.log->active());
@@ -240,9 +249,7 @@ public:
         const std::size_t keys = std::max<std::size_t>(active.index.count(), 1);
         const std::size_t dead_bytes = active.log_bytes / keys * std::min(active.erases, keys);
         // An overwrite hides about as much as it adds, which must not be enough.
-        std::uint64_t cost = 2 * (active.log_bytes - dead_bytes) + 4 * job_bytes();
-        if constexpr (Tables::rewrites_on_flush) cost += table_bytes() / 4;
-        return hidden_bytes + dead_bytes + wasted_bytes_ > cost;
+        return hidden_bytes + dead_bytes + wasted_bytes_ > 2 * (active.log_bytes - dead_bytes) + 4 * job_bytes();
     }
 
     // Measures the free space, which it returns, and adapts the size of new SSTables to it.
@@ -332,7 +339,7 @@ public:
             KVILT_TRY_ASSIGN(worked, compact_slice(slice_bytes));
             more = worked;
         }
-        return {};
+        return job_ ? Result<void>() : merge_small_files();
     }
 
     // Returns the overwritten bytes relative to the space amplification goal, which is exceeded above 1. After a merge
@@ -406,6 +413,9 @@ private:
 
     using Tables = typename TablesOf<P>::type;
 
+    Duration now() const { return state_.disk.environment.clock->monotonic_time(); }
+    void retry_later() KVILT_REQUIRES(maintainer_lock) { retry_at_ = retry_at_.value_or(now() + 30s); }
+
     // The last time that reclaim_space() fell short.
     struct Shortfall {
         CommitCursor commits{};
@@ -422,14 +432,13 @@ private:
         shortfall_.erased_bytes = 0;
         shortfall_.oldest_snapshot = state_.snapshots.oldest();
         shortfall_.free_bytes = state_.space.free_share_bytes();
-        shortfall_.until = state_.disk.environment.clock->monotonic_time() + lasts;
+        shortfall_.until = now() + lasts;
     }
 
     // Whether too little has changed since the last shortfall. Otherwise a program that alternates between erases and
     // rejected puts would have a file rewritten for each erased key.
     [[KVILT_COLD]] bool is_futile() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
-        if (state_.disk.environment.clock->monotonic_time() >= shortfall_.until ||
-            state_.snapshots.oldest() != shortfall_.oldest_snapshot ||
+        if (now() >= shortfall_.until || state_.snapshots.oldest() != shortfall_.oldest_snapshot ||
             state_.space.free_share_bytes() > shortfall_.free_bytes)
             return false;
         const detail::MutexLock lock(state_.writer);
@@ -539,7 +548,7 @@ private:
     Result<void> drop_erased_files() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         const RangeTombstonesPtr droppable = erased_ranges_.droppable();
         if (droppable == nullptr || droppable == without_effect_) return {};
-        auto found = table::detail::find_erased(current().files(), *droppable);
+        auto found = state_.tables->find_erased(current(), *droppable);
         if (found.files.empty() && found.obsolete_tombstones.empty()) {
             without_effect_ = droppable;
             return {};
@@ -590,6 +599,7 @@ private:
 
     [[KVILT_COLD]] Result<void> flush_and_purge(Writer<P>& writer, std::optional<std::size_t> wanted_bytes)
         KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        if (job_) retry_later();
         abandon();
         Result<void> done = sync_memtables();
         for (bool again = done.has_value(); again;) {
@@ -614,6 +624,10 @@ private:
             const std::lock_guard lock(state_.syncer);
             KVILT_TRY(state_.sync_log());
         }
+        // Jobs may now apply the tombstones up to here, so a later one that is not durable must not replace them.
+        const detail::MutexLock lock(state_.writer);
+        KVILT_ASSERT(state_.published.load() == published);
+        state_.active->first_range_tombstone = sequence_max;
         synced_ = published;
         return {};
     }
@@ -639,7 +653,7 @@ private:
         const RangeTombstonesPtr erased =
             erased_ranges_.droppable_until(std::max(synced_, in_manifest.empty() ? 0 : in_manifest.back().sequence));
         if (erased != nullptr) // no tombstone is removed here, because some may still cover records in a memtable
-            if (auto found = table::detail::find_erased(current().files(), *erased); !found.files.empty())
+            if (auto found = state_.tables->find_erased(current(), *erased); !found.files.empty())
                 KVILT_TRY(commit_edit({.tables = {.added = {}, .removed = std::move(found.files)}}, nullptr));
         const UnflushedWrites<P> durable(state_, synced_);
         Result<void> done;
@@ -768,7 +782,7 @@ private:
     std::size_t free_at_last_merge_ KVILT_GUARDED_BY(maintainer_lock) = 0;
     Shortfall shortfall_ KVILT_GUARDED_BY(maintainer_lock){};
     Activity activity_ KVILT_GUARDED_BY(maintainer_lock) = Activity::busy;
-    unsigned ticks_ KVILT_GUARDED_BY(maintainer_lock) = 0;
+    std::optional<Duration> retry_at_ KVILT_GUARDED_BY(maintainer_lock){};
     bool reclaims_next_ KVILT_GUARDED_BY(maintainer_lock) = false;
     std::uint64_t wasted_bytes_ KVILT_GUARDED_BY(maintainer_lock) = 0;      // by scans, on dead keys in the memtables
     RangeTombstonesPtr without_effect_ KVILT_GUARDED_BY(maintainer_lock){}; // on the current files

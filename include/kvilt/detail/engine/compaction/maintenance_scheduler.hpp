@@ -556,12 +556,12 @@ private:
     // The worker's main loop. Between slices, it yields to threads that are waiting for the maintainer lock.
     void work() {
         const std::size_t calls_before = wake_calls_.load();
-        for (;;) {
+        for ([[maybe_unused]] bool has_worked = false;; has_worked = true) {
             const auto more = worker_slice();
             record_result(more);
             report_events();
             if constexpr (P::tables)
-                if (!more.ok() || !*more) schedule_ticks(!more.ok());
+                if (!more.ok() || !*more) schedule_ticks(!more.ok(), has_worked);
             if (!more.ok() || (!*more && !run_idle_work(calls_before))) return;
         }
     }
@@ -613,15 +613,15 @@ private:
     }
 
     // Called when the worker runs out of work. It keeps ticking while an open snapshot may be holding garbage.
-    void schedule_ticks(bool has_failed) KVILT_EXCLUDES(maintainer_lock) {
+    void schedule_ticks(bool has_failed, bool has_worked) KVILT_EXCLUDES(maintainer_lock) {
         const detail::MutexLock lock(state_.maintainer);
         if (has_failed) return tick_every(std::clamp<Duration>(2 * interval_, 2s, retry_interval_max));
         if (activity_.current() == Activity::resting) state_.work_pending.store(true); // before the check for writes
         const Sequence published = state_.published.load();
-        if (!activity_.rests_at(published) || state_.snapshots.oldest() < published) quiet_since_ = now();
-        // One more tick must follow the release of the last snapshot.
+        if (has_worked || !activity_.rests_at(published) || state_.snapshots.oldest() < published) quiet_since_ = now();
+        // One more tick must follow the last job, and the release of the last snapshot.
         if (now() - quiet_since_ <= 2 * WriteActivity::tick_interval) return tick_every(WriteActivity::tick_interval);
-        tick_every(maintainer_.lacks_room() ? retry_interval_max : Duration());
+        tick_every(maintainer_.owes_retry() && state_.health.healthy() ? retry_interval_max : Duration());
     }
 
     void tick_every(Duration interval) KVILT_REQUIRES(maintainer_lock) {

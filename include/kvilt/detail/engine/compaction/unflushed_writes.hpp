@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/engine/state.hpp>
-#include <kvilt/detail/table/compaction/reclaimer.hpp>
+#include <kvilt/table/concept.hpp>
 
 #include <algorithm>
 

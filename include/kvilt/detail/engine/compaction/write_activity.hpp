@@ -22,8 +22,9 @@ public:
     static constexpr Duration tick_interval = 1s;
     static constexpr Duration rest_after = 30s;
 
+    // The first tick comes late, because it has the samples read, which a short-lived process would never use.
     void start(Duration now, Sequence published) noexcept {
-        ticked_at_ = written_at_ = now;
+        ticked_at_ = written_at_ = now + 2 * tick_interval;
         published_ = published;
     }
 

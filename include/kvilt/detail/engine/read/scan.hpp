@@ -459,8 +459,8 @@ private:
 
     // Whether a reverse scan returns the record unless its key has a newer version. May be false although it does.
     [[KVILT_ALWAYS_INLINE]] bool is_plain(const Record& record) const noexcept {
-        return record.sequence <= at_ && shows(record.cell) && erased_ == nullptr &&
-               (range_.from.empty() || record.key >= range_.from) && !hides_row(record.key);
+        return record.sequence <= at_ && erased_ == nullptr && (range_.from.empty() || record.key >= range_.from) &&
+               !hides_row(record.key) && shows(record.cell); // last, because revealing an expiry may take a sync
     }
 
     bool is_at_saved_key() const { return merge_.valid() && keys_equal(merge_.record().key, key_); }
@@ -521,6 +521,8 @@ private:
         if (!merge_.valid()) return;
         const std::string here(merge_.record().key);
         auto bound = state_->empty_ranges.skip(here, moment(), reverse_);
+        if constexpr (P::lsm)
+            if (!bound && erased_ != nullptr && skip_covered(here)) return;
         if (keys_to_explore_ != 0) {
             bound_ = bound ? *bound : reverse_ ? Ranges::after(here) : here;
             keys_to_explore_ -= std::min<std::size_t>(keys_to_explore_, erased_max);
@@ -537,6 +539,20 @@ private:
         reverse_ ? merge_.seek_before(*bound) : merge_.seek(*bound);
         bound_ = std::move(*bound);
         skipped_ = true;
+    }
+
+    // If a range tombstone at `key` is newer than the whole SSTable that the merge is in, moves that run past the
+    // covered records and returns true. Unlike the empty ranges, this also works in the first scan of a process.
+    bool skip_covered(Bytes key) {
+        const TableFile* const file = merge_.current_source().file();
+        if (file == nullptr) return false;
+        const auto covering = erased_->fragments(key, key, file->sequence_highest);
+        if (covering.empty() || covering[0].sequence > at_) return false;
+        const std::string file_end = Ranges::after(file->key_last);
+        const Bytes from = std::max<Bytes>(covering[0].from, file->key_first);
+        const Bytes to = covering[0].to.empty() ? Bytes(file_end) : std::min<Bytes>(covering[0].to, file_end);
+        merge_.advance_source([&](Source& run) { reverse_ ? run.seek_before(from) : run.seek(to); });
+        return true;
     }
 
     bool find_empty_range() {

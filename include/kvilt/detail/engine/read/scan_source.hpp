@@ -174,6 +174,9 @@ public:
         return steps;
     }
 
+    // The SSTable of the current record, or null in a memtable. Only for table::Lsm.
+    const TableFile* file() const noexcept { return memtable_ ? nullptr : &run_.file(); }
+
     bool valid() const noexcept { return record_ != nullptr; }
     const Record& record() const noexcept { return *record_; }
     Result<void> status() const { return memtable_ ? memtable_->status() : run_.status(); }

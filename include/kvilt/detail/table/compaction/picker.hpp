@@ -80,7 +80,8 @@ public:
     // Plans to merge adjacent files of a run that are each smaller than `small_bytes`. This is needed when keys are
     // written in ascending order, because such files never overlap and no other compaction would merge them. Returns
     // nothing while the store has only a few files.
-    KVILT_DECL std::optional<CompactionPlan> pick_small_files(std::uint64_t small_bytes) const;
+    KVILT_DECL std::optional<CompactionPlan> pick_small_files(std::uint64_t small_bytes,
+                                                              std::uint64_t cheap_bytes) const;
 
     // Plans to merge all files into one run, at the first level that is large enough to hold it. If that is
     // the level of the oldest run, the output joins that run.
@@ -121,11 +122,11 @@ private:
 
     // Returns the longest sequence of small files starting at `begin` that is worth merging, or an empty list.
     //
-    // A sequence larger than 1 MiB qualifies only if no single file makes up more than half of it. Each merge then at
-    // least doubles the size of the file that a byte is in, so the byte is rewritten only a logarithmic number of
-    // times.
-    KVILT_DECL std::vector<std::size_t> small_files_from(std::size_t begin, std::size_t end,
-                                                         std::uint64_t small_bytes) const;
+    // A sequence larger than `cheap_bytes` qualifies only if no single file makes up more than half of it. Each merge
+    // then at least doubles the size of the file that a byte is in, so the byte is rewritten only a logarithmic number
+    // of times.
+    KVILT_DECL std::vector<std::size_t> small_files_from(std::size_t begin, std::size_t end, std::uint64_t small_bytes,
+                                                         std::uint64_t cheap_bytes) const;
 
     // A score above 1 means that the level is over its limit.
     KVILT_DECL double score_of(std::uint32_t level) const noexcept;

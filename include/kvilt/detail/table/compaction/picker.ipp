@@ -49,12 +49,13 @@ KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick() const {
     return compaction_of(*worst);
 }
 
-KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_small_files(std::uint64_t small_bytes) const {
+KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_small_files(std::uint64_t small_bytes,
+                                                                            std::uint64_t cheap_bytes) const {
     constexpr std::size_t few_files = 6;
     if (files_.size() <= few_files) return std::nullopt;
     for (const RunBounds& run : runs_)
         for (std::size_t file = run.begin; file < run.end; ++file)
-            if (auto adjacent = small_files_from(file, run.end, small_bytes); !adjacent.empty())
+            if (auto adjacent = small_files_from(file, run.end, small_bytes, cheap_bytes); !adjacent.empty())
                 return CompactionPlan{.inputs = std::move(adjacent), .level = run.level, .run = run.run};
     return std::nullopt;
 }
@@ -141,7 +142,8 @@ KVILT_DECL std::uint64_t CompactionPicker::debt_bytes() const noexcept {
 }
 
 KVILT_DECL std::vector<std::size_t> CompactionPicker::small_files_from(std::size_t begin, std::size_t end,
-                                                                       std::uint64_t small_bytes) const {
+                                                                       std::uint64_t small_bytes,
+                                                                       std::uint64_t cheap_bytes) const {
     constexpr std::size_t files_max = 32; // limits the number of input files that are open at once
     std::vector<std::size_t> adjacent;
     std::size_t length = 0;
@@ -152,7 +154,7 @@ KVILT_DECL std::vector<std::size_t> CompactionPicker::small_files_from(std::size
         adjacent.push_back(at);
         sum += files_[at].bytes;
         largest = std::max(largest, files_[at].bytes);
-        if (adjacent.size() >= small_files_min && (sum <= 1_MiB || 2 * largest <= sum)) length = adjacent.size();
+        if (adjacent.size() >= small_files_min && (sum <= cheap_bytes || 2 * largest <= sum)) length = adjacent.size();
     }
     adjacent.resize(length);
     return adjacent;

@@ -16,22 +16,6 @@ namespace kvilt::inline KVILT_ABI::table::detail {
 // to that number hides the record from all readers. `snapshots` is ascending.
 KVILT_DECL Sequence first_reader_of(Sequence sequence, std::span<const Sequence> snapshots) noexcept;
 
-// The writes that have not reached the SSTables yet. This base class has none.
-class Unflushed {
-public:
-    virtual ~Unflushed() = default;
-    virtual bool may_overlap(const TableFile&) const { return false; }
-    // Whether they hide the record with this key and sequence number from every reader.
-    virtual bool hides(Bytes, Sequence) const { return false; }
-};
-
-// The conditions under which space is reclaimed at the moment.
-struct ReclaimTerms {
-    bool counts_overwrites = true; // false while regular compactions will soon drop overwritten records anyway
-    std::uint64_t job_bytes = 0;   // the fixed cost of a job
-    std::uint64_t merge_bytes_max = ~std::uint64_t{0}; // the disk space that a merge may take while it runs
-};
-
 // Garbage is a record that no reader can see. File sizes do not reveal it, and the size of a new record says nothing
 // about the one that it replaces. The Reclaimer therefore samples the stored records at even byte intervals, and asks
 // whether each is still visible.
@@ -86,6 +70,9 @@ public:
         unsurveyed_bytes_ += added_bytes;
     }
 
+    // Must be called after a flush, so that the same records do not justify another one.
+    KVILT_DECL void note_flush() noexcept;
+
     // The garbage that the last survey found in the `files` that still exist.
     KVILT_DECL Garbage garbage(std::span<const TableFile> files);
 
@@ -100,8 +87,9 @@ public:
     // Inspects one file, and returns the share of it that a purge would drop if the `durable` writes count too.
     KVILT_DECL double garbage_share(const Tree& tree, std::size_t file, const Unflushed& durable);
 
-    // Adds `bytes` to the gain of each file in which `key` is garbage, because scans have stepped over it.
-    KVILT_DECL void charge(const Tree& tree, Bytes key, std::uint64_t bytes);
+    // Adds the work of `steps` steps of scans to the gain of each file in which `key` is garbage, and returns it in
+    // bytes.
+    KVILT_DECL std::uint64_t charge(const Tree& tree, Bytes key, std::uint64_t steps);
 
     // Plans to purge one file or to merge all runs, if that is worth its cost. A purge is planned only once.
     KVILT_DECL std::optional<CompactionPlan> pick(const Tree& tree, const LevelLimits& limits,
@@ -136,6 +124,7 @@ private:
         std::uint64_t evidence = 0;         // a hash of the reasons for the last inspection, or 0
         double erased_share = 0;            // these two are the result of that inspection
         double overwritten_share = 0;
+        std::uint64_t purges_below = 0; // of older files that this one overlaps
         bool is_planned = false;
     };
 

@@ -17,6 +17,14 @@ KVILT_DECL Sequence first_reader_of(Sequence sequence, std::span<const Sequence>
     return at == snapshots.size() ? sequence_max : snapshots[at];
 }
 
+KVILT_DECL void Reclaimer::note_flush() noexcept {
+    for (File& file : files_) {
+        unsurveyed_bytes_ += bytes_with(file, Fate::unflushed);
+        for (Sample& sample : file.samples)
+            if (sample.fate == Fate::unflushed) sample.fate = Fate::live;
+    }
+}
+
 KVILT_DECL Reclaimer::Garbage Reclaimer::garbage(std::span<const TableFile> files) {
     align(files);
     Garbage sum;
@@ -42,7 +50,7 @@ KVILT_DECL void Reclaimer::survey(const Tree& tree, const Unflushed& unflushed) 
             is_unfinished_ = files_read == files_per_call;
             if (is_unfinished_) return;
             draw_samples(tree, at, stride);
-            files_read += !file.samples.empty();
+            files_read += file.stride == stride && !file.samples.empty(); // failures must not keep it unfinished
         }
         for (Sample& sample : file.samples) check(tree, unflushed, at, sample);
     }
@@ -77,12 +85,14 @@ KVILT_DECL double Reclaimer::garbage_share(const Tree& tree, std::size_t file, c
     return may_have ? inspect(tree, file, &durable) : 0;
 }
 
-KVILT_DECL void Reclaimer::charge(const Tree& tree, Bytes key, std::uint64_t bytes) {
+KVILT_DECL std::uint64_t Reclaimer::charge(const Tree& tree, Bytes key, std::uint64_t steps) {
+    const std::uint64_t bytes = steps * step_work_bytes;
     align(tree.files);
     Entry entry;
     for (std::size_t at = 0; (at = search(tree, at, files_.size(), key, sequence_max, entry)) != no_file; ++at)
         if (entry.bytes != 0 && fate_of(tree, at, key, entry) == Fate::erased) files_[at].wasted_bytes += bytes;
     is_settled_ = false;
+    return bytes;
 }
 
 KVILT_DECL std::optional<CompactionPlan> Reclaimer::pick(const Tree& tree, const LevelLimits& limits,
@@ -113,6 +123,9 @@ KVILT_DECL std::optional<CompactionPlan> Reclaimer::pick(const Tree& tree, const
         File& file = files_[best];
         file.is_planned = true;
         ++purges_;
+        for (std::size_t at = 0; at < best; ++at)
+            files_[at].purges_below += tree.files[at].key_first <= tree.files[best].key_last &&
+                                       tree.files[at].key_last >= tree.files[best].key_first;
         is_depleted_ |= file.stride > tree.files[best].bytes / 4 && bytes_with(file, Fate::live) == 0 && file.evidence;
         return CompactionPlan::purge_of(best, tree.files[best]);
     }
@@ -234,7 +247,7 @@ KVILT_DECL std::uint64_t Reclaimer::evidence_against(const Tree& tree, std::size
     if (surveyed_version_ != 0) { // open() must stay cheap
         // The fate of tombstones changes when older files are purged, and when older readers have finished.
         const bool is_pinned = !tree.snapshots.empty() && tree.snapshots.front() < listed.sequence_highest;
-        hint(listed.tombstones * entry_work_bytes, weight, 2 * purges_ + is_pinned);
+        hint(listed.tombstones * entry_work_bytes, weight, 2 * known.purges_below + is_pinned);
     }
     return evidence;
 }

@@ -220,6 +220,9 @@ public:
         return nullptr;
     }
 
+    ErasedFiles find_erased(const Version& version, const RangeTombstones& erased) const {
+        return detail::find_erased(version.files(), erased);
+    }
     std::uint64_t covered_bytes(const Version& version, const RangeTombstone& tombstone) const {
         std::uint64_t bytes = 0;
         for (const auto& file : version.open_files())

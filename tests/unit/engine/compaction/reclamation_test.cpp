@@ -3,8 +3,8 @@
 
 #include <doctest/doctest.h>
 
-#include "../../stores.hpp"
-#include "../seed.hpp"
+#include "../../../stores.hpp"
+#include "../../seed.hpp"
 #include <deque>
 #include <map>
 #include <random>
@@ -259,7 +259,47 @@ TEST_CASE("a queue that has filled its disk does not rewrite a file for each mes
     CHECK(tail - filled > 500);
 }
 
+TEST_CASE("writes that arrive during an early flush do not cause another one") {
+    Aging aging;
+    aging.load(3'000, 4'000);
+    for (int row = 0; row < 80; ++row) aging.erase(row);
+    const std::uint64_t before = aging.store.stats().flushes;
+    aging.world.on_call([&, left = 20](const Call& call) mutable {
+        if (call.kind == CallKind::write && call.path.contains("table-") && left-- > 0) aging.put(-1, 1);
+    });
+    aging.wait(1);
+    CHECK(aging.store.stats().flushes - before <= 1);
+}
+
+TEST_CASE("reclamation that fails is retried without another write") {
+    for (const Removal removal : {Removal::scattered, Removal::clustered}) {
+        Aging aging;
+        aging.load(400, 8'000);
+        remove_most(aging, removal);
+        aging.store.flush().value();
+        for (int second = 0; second < 100; ++second) {
+            aging.world.inject({.kind = CallKind::create});
+            aging.wait(1);
+            aging.world.clear_faults();
+        }
+        aging.wait(150);
+        CHECK(aging.space_amplification() < 1.2);
+        CHECK(aging.store.stats().last_error == "");
+    }
+}
+
 #ifdef KVILT_ENABLE_ASSERTS
+TEST_CASE("the first scan after a restart does not walk an erased range") {
+    Aging aging(16_MiB);
+    for (int row = 3'000; row < 3'100; ++row) aging.put(row, 40'000);
+    aging.load(2'000, 1);
+    aging.erase_range(5, 1'995);
+    aging.put(1'000, 1);
+    aging.reopen();
+    REQUIRE(aging.store.stats().sstable_entries >= 2'100);
+    CHECK(merge_steps_of([&] { CHECK(aging.holds(aging.store, aging.model)); }) < 400);
+}
+
 TEST_CASE("erased keys that take little space are dropped once scans have spent enough on them") {
     Aging aging(16_MiB);
     for (int row = 1'000; row < 1'200; ++row) aging.put(row, 16'000);

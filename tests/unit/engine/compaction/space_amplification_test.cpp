@@ -3,7 +3,7 @@
 
 #include <doctest/doctest.h>
 
-#include "../../stores.hpp"
+#include "../../../stores.hpp"
 #include <algorithm>
 #include <chrono>
 #include <optional>

@@ -5,9 +5,9 @@
 
 #include <doctest/doctest.h>
 
-#include "../../simulation/crash_during.hpp"
-#include "../../stores.hpp"
-#include "../error_of.hpp"
+#include "../../../simulation/crash_during.hpp"
+#include "../../../stores.hpp"
+#include "../../error_of.hpp"
 #include <chrono>
 #include <map>
 #include <random>
