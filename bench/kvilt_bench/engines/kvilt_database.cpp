@@ -76,7 +76,7 @@ public:
     std::uint64_t count_all() override { return users_->count().value(); }
     std::uint64_t sum_visits() override {
         std::uint64_t sum = 0;
-        for (const User& row : users_->query()) sum += row.visits;
+        must(users_->query().for_each([&](const User& row) { sum += row.visits; }));
         return sum;
     }
 

@@ -44,8 +44,9 @@ struct MemTableInstance {
     std::vector<SegmentNumber> segments{};
     ReclaimEpoch birth_epoch;
     std::size_t log_bytes = 0;
-    std::size_t erases = 0; // the number of point tombstones written
-    Sequence before = 0;    // all of its records are newer than this
+    std::size_t erases = 0;       // the number of point tombstones written
+    std::size_t erased_bytes = 0; // of those tombstones and of the records that they have replaced here
+    Sequence before = 0;          // all of its records are newer than this
     Sequence highest = 0;
     Sequence first_range_tombstone = sequence_max; // since the store was opened
     bool has_parts = false;                        // contains parts of cross-shard batches

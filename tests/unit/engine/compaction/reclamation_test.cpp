@@ -199,6 +199,20 @@ TEST_CASE("trimming many series writes in proportion to the rows that come and g
     CHECK(aging.holds(aging.store, aging.model));
 }
 
+TEST_CASE("pauses between small trims do not multiply what a store writes") {
+    for (const int pause : {1, 40}) {
+        CAPTURE(pause);
+        Aging aging(1_MiB);
+        aging.load(400, 30'000);
+        for (int row = 0; row < 120; ++row) {
+            aging.put(400 + row, 30'000);
+            aging.erase(row);
+            if (pause == 1 || row % 10 == 9) aging.wait(pause);
+        }
+        CHECK(aging.written < 120 * 30'000 * 8);
+    }
+}
+
 TEST_CASE("a range tombstone that a lost one had replaced still applies after a power loss") {
     Aging aging(16_MiB);
     aging.load(4'000, 10);

@@ -242,12 +242,11 @@ public:
             if (state_.space.is_short() || state_.space.free_share_bytes() / 2 < active.log_bytes) return false;
             const std::size_t file_bytes = state_.log->capacity_bytes(state_.log->active());
             if (activity_ == Activity::resting &&
-                (active.log_bytes + hidden_bytes > replay_bytes_max ||
+                (std::max<std::uint64_t>(active.log_bytes, hidden_bytes / 2) > replay_bytes_max ||
                  file_bytes > std::max(spare_bytes_min, 4 * state_.options.log.segment_bytes_min)))
                 return true;
         }
-        const std::size_t keys = std::max<std::size_t>(active.index.count(), 1);
-        const std::size_t dead_bytes = active.log_bytes / keys * std::min(active.erases, keys);
+        const std::size_t dead_bytes = std::min(active.erased_bytes, active.log_bytes);
         // An overwrite hides about as much as it adds, which must not be enough.
         return hidden_bytes + dead_bytes + wasted_bytes_ > 2 * (active.log_bytes - dead_bytes) + 4 * job_bytes();
     }

@@ -61,7 +61,7 @@ struct BoundTask {
 //    also retries by itself, at intervals that double.
 // 6. Closing the store abandons unfinished jobs instead of waiting for them.
 // 7. If the previous process only read the store, the worker starts on the first wake() instead of on open,
-//    unless the store has many tombstones.
+//    unless the store is large or has many tombstones.
 // 8. While the worker's thread cannot be created, writers run the slices, last_error() reports the reason, and each
 //    wake() tries again.
 template <class P>
@@ -240,9 +240,10 @@ public:
                 [[maybe_unused]] const Stall<P> stall(state_, StallCause::maintenance);
                 if constexpr (watches_clock) due_bytes_ = is_tick ? 0 : clock_bytes;
                 Result<bool> more = slice(slice_for_debt());
-                // A trickle of writes pays for hardly any slices.
+                // A trickle of writes pays for hardly any slices, so one write per tick may take as long as a sleep.
                 if (is_tick && activity_.current() != Activity::busy)
-                    for (int left = 16; left > 0 && more.value_or(false); --left) more = slice(worker_slice_bytes);
+                    for (const Duration start = now(); more.value_or(false) && to_us(now() - start) < sleep_us_max;)
+                        more = slice(worker_slice_bytes);
                 record_result(more);
             }
         }
@@ -292,7 +293,8 @@ private:
             const TableStats tables = state_.tables->stats(maintainer_.current());
             const bool has_tombstones = tables.tombstones + state_.active->erases > tables.entries / 16 ||
                                         state_.current_view().range_tombstones != nullptr;
-            if ((!state_.manifest().kept() || (has_tombstones && tables.bytes > 1_MiB)) && start_deferred_worker())
+            const bool may_waste_space = tables.bytes > (has_tombstones ? 1_MiB : 48_MiB / state_.options.shards);
+            if ((!state_.manifest().kept() || may_waste_space) && start_deferred_worker())
                 tick_every(WriteActivity::tick_interval);
             else
                 state_.work_pending.store(true);

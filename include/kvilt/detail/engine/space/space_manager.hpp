@@ -158,11 +158,20 @@ private:
         std::size_t free_bytes_min; // for both, and for the part of the reserve that is missing
     };
 
+    // An attempt to start a segment that has failed as the estimate predicted.
+    struct Refusal {
+        std::size_t headroom_bytes;
+        std::size_t free_bytes;
+        std::size_t table_bytes;
+        Duration until;
+    };
+
     void enter(SpaceState next) noexcept { state_.store(next, std::memory_order_relaxed); }
     KVILT_DECL void want(std::size_t free_bytes, std::size_t body_bytes, bool grows) noexcept;
 
     KVILT_DECL Plan plan(const Usage& usage, std::size_t free_bytes, std::size_t body_bytes) const noexcept;
-    KVILT_DECL Result<void> allocate_headroom(Wal& wal, const Usage& usage, std::size_t bytes, std::size_t free);
+    KVILT_DECL Result<void> start_as_planned(Wal& wal, const Usage& usage, const Plan& next, std::size_t free,
+                                             std::size_t body_bytes);
     KVILT_DECL Result<void> start_without_headroom(Wal& wal, const Usage& usage, std::size_t body_bytes);
     KVILT_DECL bool start_segment_for_erase(Wal& wal, const Usage& usage, std::size_t body_bytes);
     KVILT_DECL bool start_in_reserve(Wal& wal, std::size_t body_bytes, std::size_t step, std::size_t kept_bytes);
@@ -185,11 +194,7 @@ private:
     std::size_t wanted_bytes_ = 0;
     std::size_t waiting_body_bytes_ = 0; // the largest frame that is waiting
     bool has_waiting_erase_ = false;
-    // The last allocation of the headroom that failed as the estimate had predicted.
-    std::size_t refused_bytes_ = 0;
-    std::size_t refused_free_bytes_ = 0;
-    std::size_t refused_table_bytes_ = 0;
-    Duration refused_until_{};
+    Refusal refusal_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -53,11 +53,7 @@ KVILT_DECL Result<bool> SpaceManager::start_segment(Wal& wal, const Usage& usage
     Result<void> begun;
     // Allocating the headroom could make a running merge fail, so it is avoided while the estimate can be trusted.
     if (fits || is_last_try || estimate_ == Estimate::too_low) {
-        const std::size_t reserve = erase_reserve_bytes(usage);
-        begun = fits ? reserve_.reserve<true>(reserve, disk_, wal)
-                     : allocate_headroom(wal, usage, reserve + next.headroom_bytes + next.segment_bytes, free);
-        if (begun) begun = wal.start_segment(body_bytes, next.segment_bytes);
-        if (!fits) reserve_.shrink(reserve, disk_);
+        begun = start_as_planned(wal, usage, next, free, body_bytes);
         estimate_ = begun && !fits ? Estimate::too_low : Estimate::right;
         if (begun) {
             enter(SpaceState::available);
@@ -148,20 +144,22 @@ KVILT_DECL SpaceManager::Plan SpaceManager::plan(const Usage& usage, std::size_t
     return {segment, headroom, headroom + missing + written + segment}; // the worker prepares a spare segment
 }
 
-// Allocating megabytes takes milliseconds, so an attempt that has just failed is not repeated for every rejected put.
-// An estimate of 0 cannot show whether anything has changed.
-KVILT_DECL Result<void> SpaceManager::allocate_headroom(Wal& wal, const Usage& usage, std::size_t bytes,
-                                                        std::size_t free) {
+// Allocating the headroom takes milliseconds, so an attempt that has just failed is not repeated for every rejected
+// put. An estimate of 0 cannot show whether anything has changed.
+KVILT_DECL Result<void> SpaceManager::start_as_planned(Wal& wal, const Usage& usage, const Plan& next, std::size_t free,
+                                                       std::size_t body_bytes) {
+    const bool fits = free >= next.free_bytes_min;
     const Duration now = disk_.environment.clock->monotonic_time();
-    if (now < refused_until_ && bytes >= refused_bytes_ && free != 0 && free <= refused_free_bytes_ &&
-        usage.table_bytes == refused_table_bytes_)
+    if (!fits && free != 0 && now < refusal_.until && next.headroom_bytes >= refusal_.headroom_bytes &&
+        free <= refusal_.free_bytes && usage.table_bytes == refusal_.table_bytes)
         return failure(Errc::full, "write", disk_.directory + ": free some disk space", detail::os::no_space);
-    auto allocated = reserve_.reserve<true>(bytes, disk_, wal);
-    refused_bytes_ = bytes;
-    refused_free_bytes_ = free;
-    refused_table_bytes_ = usage.table_bytes;
-    refused_until_ = now + (allocated ? 0s : 1s);
-    return allocated;
+    const std::size_t reserve = erase_reserve_bytes(usage);
+    auto begun = reserve_.reserve<true>(reserve + (fits ? 0 : next.headroom_bytes + next.segment_bytes), disk_, wal);
+    if (begun) begun = wal.start_segment(body_bytes, next.segment_bytes);
+    if (fits) return begun;
+    reserve_.shrink(reserve, disk_);
+    if (!begun && begun.error() == Errc::full) refusal_ = {next.headroom_bytes, free, usage.table_bytes, now + 1s};
+    return begun;
 }
 
 KVILT_DECL Result<void> SpaceManager::start_without_headroom(Wal& wal, const Usage& usage, std::size_t body_bytes) {

@@ -477,7 +477,10 @@ private:
             if (record->kind() != RecordKind::put) {
                 if constexpr (P::erases_ranges)
                     if (record->kind() == RecordKind::range_tombstone) return staged_ranges_.stage(*record);
-                if constexpr (P::tables) ++state_.active->erases;
+                if constexpr (P::tables) {
+                    ++state_.active->erases;
+                    state_.active->erased_bytes += Frame::header_bytes + record->bytes();
+                }
                 if constexpr (P::ordered) state_.empty_ranges.note_erase(record->key());
             } else if (P::ordered && state_.empty_ranges.any()) [[unlikely]]
                 state_.empty_ranges.note_put(record->key());
@@ -486,6 +489,8 @@ private:
         LogRecord* old = state_.active->index.put(record, hash...);
         if constexpr (!P::tables) state_.count_live_bytes(*record, old);
         if (old == nullptr) return;
+        if constexpr (P::tables)
+            if (record->kind() != RecordKind::put) state_.active->erased_bytes += State<P>::weight(*old);
         if (old->sequence() > published) return record->set_older(old->older()); // `old` is in this batch
         if constexpr (P::tables)
             // Prune only the versions behind `old`. Readers still need `old` itself until `record` is published.

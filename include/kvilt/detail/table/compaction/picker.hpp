@@ -138,8 +138,8 @@ private:
     KVILT_DECL void add_target(CompactionPlan& plan) const;
 
     // Whether a plan for level 0 would rewrite far more data than that level holds, as it would after the small flushes
-    // of short-lived processes. The level's runs are then merged only with each other, as in RocksDB's intra-L0
-    // compaction.
+    // of short-lived processes or of a store that often rests. The level's newest runs are then merged only with each
+    // other, as in RocksDB's intra-L0 compaction.
     KVILT_DECL bool is_lopsided(const CompactionPlan& plan) const noexcept;
 
     KVILT_DECL std::vector<std::size_t> overlapping_files(const CompactionPlan& plan, const RunBounds& run) const;

@@ -184,7 +184,13 @@ KVILT_DECL CompactionPlan CompactionPicker::compaction_of(std::uint32_t level) c
     add_target(plan);
     if (level == 0 && current.runs > limits_.runs_max(0, last()) && is_lopsided(plan)) {
         plan = {};
-        for (std::size_t run = 0; run < current.runs; ++run) add_all(plan, runs_[run]);
+        // An older run joins once the newer ones have cost about as much to rewrite, flush by flush, as it does.
+        const std::uint64_t flush_bytes = bytes_of(runs_[0]) + 1;
+        const std::size_t runs_min = current.runs - limits_.runs_max(0, last()) + 1;
+        for (std::uint64_t run = 0, bytes = 0; run < current.runs; bytes += bytes_of(runs_[run++])) {
+            if (run >= runs_min && bytes_of(runs_[run]) / (1 + bytes / (2 * flush_bytes)) > bytes) break;
+            add_all(plan, runs_[run]);
+        }
     }
     return plan;
 }
@@ -192,7 +198,8 @@ KVILT_DECL CompactionPlan CompactionPicker::compaction_of(std::uint32_t level) c
 KVILT_DECL bool CompactionPicker::is_lopsided(const CompactionPlan& plan) const noexcept {
     std::uint64_t bytes = 0;
     for (const std::size_t input : plan.inputs) bytes += files_[input].bytes;
-    return bytes / 16 > std::max<std::uint64_t>(levels_[0].bytes, 512_KiB);
+    const std::uint64_t ratio_max = levels_[0].bytes < limits_.level_bytes_base / 8 ? 4 : 16;
+    return bytes > std::max<std::uint64_t>(ratio_max * levels_[0].bytes, 8_MiB);
 }
 
 KVILT_DECL void CompactionPicker::add_target(CompactionPlan& plan) const {
