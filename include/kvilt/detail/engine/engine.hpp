@@ -932,8 +932,11 @@ private:
         const detail::MutexLock lock(state_->maintainer);
         detail::UniqueLock writing(state_->writer);
         const std::size_t bytes = writer_.usage().unflushed_bytes;
+        // Each open also checks that the rest of the last segment is empty.
+        const bool is_oversized =
+            state_->log->room() > 2 * std::max(replay_bytes_max, state_->options.log.segment_bytes_min);
         writing.unlock();
-        if (bytes <= replay_bytes_max || !state_->health.healthy() || writer_.device_full()) return;
+        if ((bytes <= replay_bytes_max && !is_oversized) || !state_->health.healthy() || writer_.device_full()) return;
         KVILT_TRY_BLOCK {
             if (maintenance_.maintainer().measure_space() / 2 > bytes) static_cast<void>(flush_under_lock());
         }
