@@ -20,7 +20,8 @@ struct FlaggedRecord {
     static constexpr std::uint32_t envelope_tag = 0x67616c66;
     static constexpr std::uint64_t reserved_flag = 1; // required to write an entry with a reserved_note
 
-    explicit FlaggedRecord(Bytes stored) noexcept : body(stored) {
+    // Where it is inlined, g++ 12 wrongly warns that the bytes of a short string may be uninitialized.
+    [[KVILT_NOINLINE]] explicit FlaggedRecord(Bytes stored) noexcept : body(stored) {
         coding::Reader from(stored);
         if (from.fixed<std::uint32_t>() != envelope_tag) return;
         required = {from.fixed<std::uint64_t>(), from.fixed<std::uint64_t>() & ~reserved_flag};
