@@ -34,8 +34,7 @@ void append(auto& to, Integer value) {
 inline void assign(std::string& to, Bytes from) {
     if (to.size() != from.size()) {
         to.clear();
-        to.resize_and_overwrite(from.size(),
-                                [from](char* bytes, std::size_t) noexcept { return from.copy(bytes, from.size()); });
+        to.append(from);
     } else {
         from.copy(to.data(), from.size());
     }
