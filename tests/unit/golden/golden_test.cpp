@@ -16,6 +16,7 @@ const std::string by_0_9_0 = "v9";    // groups of 16 entries
 const std::string by_0_10_0 = "v10";  // groups of varying lengths
 const std::string by_0_14_0 = "v14";  // no notes in the catalogue, and no copy of it
 const std::string by_0_23_0 = "v23";  // other numbers for indexes
+const std::string by_0_24_0 = "v24";  // a tiny SSTable was rewritten for its erased range
 const std::string by_today = "present";
 
 Pairs expected(const std::string& store) {
@@ -103,7 +104,10 @@ TEST_CASE("the golden store with TTLs is readable and restores its expiry clock"
 }
 
 TEST_CASE("the golden store with erased ranges is readable even after a compaction") {
-    const auto world = copy_of(by_today, "erased");
+    std::string writer = by_today;
+    SUBCASE("as written today") {}
+    SUBCASE("as written by 0.24.0") { writer = by_0_24_0; }
+    const auto world = copy_of(writer, "erased");
     auto store = golden::Tree::open("erased", {}, world->environment()).value();
     CHECK(pairs_of(store) == expected("erased"));
     CHECK(store.get("key012").value() == std::nullopt);

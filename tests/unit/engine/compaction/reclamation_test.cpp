@@ -230,6 +230,22 @@ TEST_CASE("a range tombstone that a lost one had replaced still applies after a 
     CHECK(!store.get(aging.key(50)).value().has_value());
 }
 
+TEST_CASE("a scan seeks past no row that its range tombstones leave visible") {
+    Aging aging;
+    aging.load(600, 1);
+    const auto first = aging.store.snapshot(); // keeps all records
+    for (int row = 100; row < 200; ++row) aging.erase(row);
+    aging.store.compact().value();
+    const auto before = aging.store.snapshot();
+    const auto seen = aging.model;
+    aging.erase_range(50, 550);
+    CHECK(aging.holds(before, seen));
+    aging.put(400, 1);
+    aging.store.compact().value(); // puts the new row into the file of the erased ones
+    detail::BackendAccess::backend(aging.store).state().empty_ranges.forget();
+    CHECK(aging.holds(aging.store, aging.model));
+}
+
 TEST_CASE("small files are merged while the store runs") {
     Aging aging;
     for (int row = 0; row < 300; ++row) {
@@ -264,12 +280,14 @@ TEST_CASE("a queue that has filled its disk does not rewrite a file for each mes
     while (push()) aging.world.run_pending();
     aging.written = 0;
     const int filled = tail;
+    const std::uint64_t flushes = aging.store.stats().flushes;
     for (int head = 0; head < 1'000; ++head) {
         aging.erase(head);
         push();
         aging.world.run_pending();
     }
     CHECK(aging.written < 1'000 * 500 * 24);
+    CHECK(aging.store.stats().flushes - flushes < 80);
     CHECK(tail - filled > 500);
 }
 
@@ -316,6 +334,8 @@ TEST_CASE("the first scan after a restart does not walk an erased range") {
 
 TEST_CASE("erased keys that take little space are dropped once scans have spent enough on them") {
     Aging aging(16_MiB);
+    aging.options.table.merge_after_reads = 0; // in a large store, merging all runs would not pay
+    aging.reopen();
     for (int row = 1'000; row < 1'200; ++row) aging.put(row, 16'000);
     aging.load(1'000, 1);
     for (int row = 0; row < 1'000; ++row)
