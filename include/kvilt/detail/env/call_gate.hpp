@@ -77,17 +77,19 @@ public:
         // A cheaper pass, for a resource that only one thread uses at a time.
         class [[nodiscard]] Use {
         public:
-            [[KVILT_ALWAYS_INLINE]] explicit Use(const Resource& resource) noexcept : resource_(resource) {
-                resource.in_use_.store(true);
+            [[KVILT_ALWAYS_INLINE]] explicit Use(const Resource& resource) noexcept : in_use_(resource.in_use_) {
+                in_use_.store(true);
+                is_admitted_ = !resource.is_closed_.load();
             }
             Use(const Use&) = delete;
             Use& operator=(const Use&) = delete;
-            [[KVILT_ALWAYS_INLINE]] ~Use() { resource_.in_use_.store(false, std::memory_order_release); }
+            [[KVILT_ALWAYS_INLINE]] ~Use() { in_use_.store(false, std::memory_order_release); }
 
-            [[KVILT_ALWAYS_INLINE]] explicit operator bool() const noexcept { return !resource_.is_closed_.load(); }
+            [[KVILT_ALWAYS_INLINE]] explicit operator bool() const noexcept { return is_admitted_; }
 
         private:
-            const Resource& resource_;
+            std::atomic<bool>& in_use_;
+            bool is_admitted_;
         };
 
         Resource(void* object, Release release) noexcept : object_(object), release_(release) {}
