@@ -397,6 +397,18 @@ TEST_CASE("close() is rejected during a DualStore copy and inside view() of a re
     CHECK(remote.close());
 }
 
+TEST_CASE("a copy from a store with unordered keys fits its chunks to memory_bytes_max") {
+    Remote remote = Remote::open().value();
+    for (int n = 0; n < 200; ++n) remote.put(std::to_string(n), std::string(1'000, 'v')).value();
+    Sorted sorted;
+    std::uint64_t before = 0;
+    const auto check_chunk = [&](const CopyProgress& now) {
+        CHECK(now.bytes - before <= 20'000);
+        before = now.bytes;
+    };
+    CHECK(copy(remote, sorted, {.memory_bytes_max = 20'000, .on_progress = check_chunk}).value().entries == 200);
+}
+
 TEST_CASE("a copy from a store with unordered keys starts over after an error and keeps TTLs") {
     constexpr auto century = 24h * 36'525; // the remote store's clock stays at 1970
     Remote remote = Remote::open().value();

@@ -64,7 +64,7 @@ public:
 
     // Copies a store that can list its keys but not scan them in order. After an error, the copy starts over.
     Result<void> copy_list() {
-        constexpr std::size_t keys_max = 256;
+        collections::KeysPerChunk chunk;
         std::vector<std::string> keys;
         const auto copy_keys = [&]() -> Result<void> {
             KVILT_TRY_ASSIGN(values, collections::read_current(*from_, keys));
@@ -76,6 +76,7 @@ public:
                 state.pairs += !collections::is_catalogue_key(keys[n]);
                 state.bytes += keys[n].size() + values[n].value->size();
             }
+            chunk.adapt(records.bytes().size(), options_.memory_bytes_max);
             keys.clear();
             return write(records, others);
         };
@@ -83,7 +84,7 @@ public:
         Result<void> copied;
         KVILT_TRY(collections::StoreKeys<From>::visit(*from_, {}, [&](Bytes key) {
             if (key != collections::copy_state_key) keys.emplace_back(key);
-            if (keys.size() == keys_max) copied = copy_keys();
+            if (keys.size() == chunk.count) copied = copy_keys();
             return copied ? Visit::more : Visit::stop;
         }));
         KVILT_TRY(copied);

@@ -300,6 +300,16 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
     return values;
 }
 
+// Sizes the chunks of a copy that lists keys before it knows the sizes of their values.
+struct KeysPerChunk {
+    // Call after a chunk of `count` entries that had `bytes` in total.
+    void adapt(std::uint64_t bytes, std::size_t bytes_max) noexcept {
+        count = static_cast<std::size_t>(std::clamp<std::uint64_t>(bytes_max / (bytes / count + 1), 1, 256));
+    }
+
+    std::size_t count = 16;
+};
+
 // Refuses the collections that a store of type To cannot hold, before anything is written to it.
 template <class To, class From>
 Result<void> check_collections_fit([[maybe_unused]] From& from) {

@@ -265,20 +265,18 @@ private:
     // Calls act(keys) for all keys of a store, in chunks whose values total about options.memory_bytes_max bytes.
     template <class S, class Act>
     Result<void> for_each_chunk(S& store, const CopyOptions& options, Act act) {
-        constexpr std::size_t count_max = 256;
-        std::size_t count = 16;
+        KeysPerChunk chunk;
         std::vector<std::string> keys;
         const auto act_on_keys = [&] {
             const std::uint64_t before = progress_.bytes;
             act(keys);
-            const auto bytes = static_cast<std::size_t>(progress_.bytes - before) + 1;
-            count = std::clamp(keys.size() * options.memory_bytes_max / bytes, std::size_t{1}, count_max);
+            chunk.adapt(progress_.bytes - before, options.memory_bytes_max);
             keys.clear();
             if (options.on_progress) options.on_progress(progress_);
         };
         KVILT_TRY(StoreKeys<S>::visit(store, {}, [&](Bytes key) {
             if (key != copy_state_key) keys.emplace_back(key);
-            if (keys.size() >= count) act_on_keys();
+            if (keys.size() >= chunk.count) act_on_keys();
             return Visit::more;
         }));
         if (!keys.empty()) act_on_keys();
