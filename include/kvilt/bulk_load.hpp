@@ -37,7 +37,7 @@ struct BulkLoadOptions {
     /// sorted and written in chunks of half the memory, up to 512 MiB. More memory means fewer chunks to merge.
     std::size_t memory_bytes_max = 128_MiB;
     /// If true, only the first file (64 MiB) is written through the page cache. Later files use direct I/O where the
-    /// system supports it.
+    /// system supports it, unless the memory budget leaves the load less than 2 MiB per shard.
     ///
     /// This halves the CPU time and avoids evicting other data, but the first reads of the new entries go to disk. Set
     /// it to false if you will read the entries soon and they all fit in memory.
@@ -406,6 +406,7 @@ private:
         if (in_order_ && !continues_order(end)) {
             in_order_ = false;
             wait_for_worker(); // the worker may still be appending to the sorted run
+            if (!error_) keep_error(runs_->end_appending());
             size_next_group();
             if (!last && !is_group_full()) return allocate_group(); // unsorted input uses larger groups
         }

@@ -190,7 +190,8 @@ struct QueryRange<Cursor, std::pair<Key, Value>, true> {
 ///
 /// **Multi-valued indexes.** A row that matches through several elements appears once, at its first match in the
 /// query's order. This also holds for count(), for limit() and across pages, as long as the row does not change between
-/// them. To read each row only once, the query remembers up to 32 MiB of row keys.
+/// them. To read each row only once, the query remembers up to 32 MiB of row keys, as far as the store's memory budget
+/// allows.
 ///
 /// **Lifetime.** A query holds no cursor, so it can be copied freely. It may outlive its store, in which case running
 /// it fails with Errc::closed.

@@ -488,6 +488,36 @@ TEST_CASE("a large sorted load whose files are written by background threads is 
     CHECK(faults > 8);
 }
 
+TEST_CASE("the write buffers of all shards and loads fit into the memory budget") {
+    using Shards = test_stores::MergedShards<test_stores::SharedFeedTree>;
+    for (const bool sorted : {true, false}) {
+        CAPTURE(sorted);
+        std::atomic<std::uint64_t> written = 0, largest = 0;
+        MemoryWorld world;
+        Shards::Options options;
+        options.partition.shards = 4;
+        options.memory_bytes_max = 8_MiB;
+        auto store = Shards::open("store", options, world.environment()).value();
+        world.on_call([&](const Call& call) {
+            if (call.kind != CallKind::write || !call.done || !call.path.contains("table-")) return;
+            written += call.bytes;
+            largest = std::max(largest.load(), call.bytes);
+        });
+        const std::string value(4_KiB, 'v');
+        BulkLoad first(store), second(store);
+        for (std::uint64_t n = 0; n < 1'000; ++n) {
+            first.put(key_of(sorted ? n : n * 37 % 1'000), value);
+            second.put(key_of(1'000 + n), value);
+        }
+        CHECK(written.load() + 2_MiB >= 2'000 * value.size());
+        first.commit().value();
+        CHECK(largest.load() <= 128_KiB);
+        second.commit().value();
+        CHECK(content_of(store).size() == 2'000);
+        store.verify().value();
+    }
+}
+
 TEST_CASE("readers and writers continue during bulk loads and see each load atomically") {
     constexpr std::uint64_t keys = 300;
     constexpr int loads = 30;

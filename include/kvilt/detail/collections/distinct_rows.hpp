@@ -6,11 +6,13 @@
 #pragma once
 
 #include <kvilt/detail/backend/cursor.hpp>
-#include <kvilt/detail/backend/work_bytes.hpp>
+#include <kvilt/detail/backend/work_memory_of.hpp>
 #include <kvilt/detail/collections/collection.hpp>
 #include <kvilt/detail/collections/index_entry.hpp>
 #include <kvilt/detail/core/containers/key_set.hpp>
+#include <kvilt/detail/engine/space/work_memory.hpp>
 
+#include <algorithm>
 #include <memory>
 #include <optional>
 #include <string>
@@ -18,26 +20,32 @@
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
-// The keys of the rows that a cursor has passed.
+// The keys of the rows that a cursor has passed. A large set borrows its memory from the store, and starts over if it
+// gets no more.
 class SeenRows {
+    using WorkMemory = detail::engine::WorkMemory;
+
 public:
+    // `backend` must be valid during add().
     template <class Backend>
     SeenRows(const Backend& backend, bool from_start)
-        : bytes_max_(detail::fit_buffer_bytes(backend, bytes_max)), is_complete_(from_start) {}
+        : backend_(&backend), memory_of_(&memory_of<Backend>), is_complete_(from_start) {}
 
     // Whether the set has every row that matches behind the cursor.
     bool is_complete() const noexcept { return is_complete_; }
 
     // Returns false if the row has been seen before.
     bool add(Bytes row_key) {
-        if (bytes_ > bytes_max_) forget();
+        if (bytes_ > room_bytes_) make_room();
         if (!keys_.insert(row_key)) return false;
         bytes_ += row_key.size() + 24;
         return true;
     }
 
     void forget() noexcept {
-        keys_ = detail::KeySet();
+        [[maybe_unused]] const auto freed = std::exchange(keys_, detail::KeySet()); // assigning would keep a buffer
+        loan_.reset();
+        room_bytes_ = WorkMemory::small_bytes;
         bytes_ = 0;
         is_complete_ = false;
     }
@@ -45,9 +53,24 @@ public:
 private:
     static constexpr std::size_t bytes_max = 32_MiB; // about a million rows
 
+    template <class Backend>
+    static std::shared_ptr<WorkMemory> memory_of(const void* backend) {
+        return detail::work_memory_of(*static_cast<const Backend*>(backend));
+    }
+
+    // Borrows twice the size of the keys, because the set's arrays grow by doubling.
+    [[KVILT_NOINLINE]] void make_room() {
+        if (!loan_) loan_.emplace(memory_of_(backend_));
+        room_bytes_ = WorkMemory::small_bytes + loan_->resize(2 * std::min(bytes_, bytes_max)) / 2;
+        if (bytes_ > room_bytes_) forget();
+    }
+
+    const void* backend_;
+    std::shared_ptr<WorkMemory> (*memory_of_)(const void*);
+    std::optional<WorkMemory::Loan> loan_{};
     detail::KeySet keys_{};
     std::size_t bytes_ = 0;
-    std::size_t bytes_max_;
+    std::size_t room_bytes_ = WorkMemory::small_bytes;
     bool is_complete_;
 };
 

@@ -5,6 +5,7 @@
 #include <kvilt/backend/backend.hpp>
 #include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/backend/catalogue_place.hpp>
+#include <kvilt/detail/backend/work_memory_of.hpp>
 #include <kvilt/detail/backend/write_count.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/env/call_gate.hpp>
@@ -122,7 +123,7 @@ public:
     virtual AnyCursor* shard_cursor(std::size_t shard, Range&& range, const void* snapshot) const = 0;
     virtual std::size_t shard_count() const = 0;
     virtual std::size_t shard_index(Bytes key) const = 0;
-    virtual std::size_t work_bytes_max() const { return 0; }
+    virtual std::shared_ptr<engine::WorkMemory> work_memory() const { return nullptr; }
     virtual const void* take_snapshot() const = 0;
     virtual void release_snapshot(const void* snapshot) const noexcept = 0;
 

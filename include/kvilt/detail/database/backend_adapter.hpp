@@ -5,7 +5,7 @@
 #include <kvilt/core/stats.hpp>
 #include <kvilt/detail/backend/clock_shift.hpp>
 #include <kvilt/detail/backend/operations.hpp>
-#include <kvilt/detail/backend/work_bytes.hpp>
+#include <kvilt/detail/backend/work_memory_of.hpp>
 #include <kvilt/detail/database/any_backend.hpp>
 #include <kvilt/detail/database/cursor_adapter.hpp>
 #include <kvilt/detail/database/erased_capabilities.hpp>
@@ -114,7 +114,7 @@ public:
         if constexpr (forwards<Capability::ordered_keys>) return detail::shard_count(backend_);
         return 1;
     }
-    std::size_t work_bytes_max() const final { return detail::work_bytes_max(backend_); }
+    std::shared_ptr<engine::WorkMemory> work_memory() const final { return detail::work_memory_of(backend_); }
     std::size_t shard_index(Bytes key) const final {
         if constexpr (forwards<Capability::ordered_keys>) return detail::shard_index(backend_, key);
         std::abort();

@@ -130,6 +130,7 @@ public:
         if (const auto pass = enter()) return real_->shard_count();
         return store_.shard_count();
     }
+    std::shared_ptr<engine::WorkMemory> work_memory() const final { return store_.work_memory(); }
     void hold_back_writers(std::chrono::steady_clock::duration expected) final {
         if (const auto pass = enter()) real_->hold_back_writers(expected);
     }
@@ -173,9 +174,9 @@ public:
         if (const CallGate::Pass pass{gate}) return real_->clock_shift();
         return 0; // asking at close() could write to the disk, so callers check afterwards that the store is open
     }
-    std::size_t work_bytes_max() const final {
-        if (const CallGate::Pass pass{gate}) return real_->work_bytes_max();
-        return 0;
+    std::shared_ptr<engine::WorkMemory> work_memory() const final {
+        if (const CallGate::Pass pass{gate}) return real_->work_memory();
+        return nullptr;
     }
     WriteCount write_count() final {
         if (const CallGate::Pass pass{gate}) return real_->write_count();

@@ -77,12 +77,14 @@ public:
     virtual std::size_t shards() const noexcept = 0;
     virtual Executor& executor() const noexcept = 0;
     // Returns how much of `wanted_bytes` the caller may use for its buffers until the next call (see WorkMemory). It
-    // must free them before finish(), which uses that memory to merge.
+    // must free them before finish(), which uses that memory to merge. Also reserves memory to write SSTables.
     virtual std::size_t reserve_memory(std::size_t wanted_bytes) noexcept = 0;
     // Returns the sequence number of the next group in each shard.
     virtual std::vector<Sequence> next_sequences(bool is_last) = 0;
     // `records` are LogRecords whose keys follow all earlier ones.
     virtual Result<void> append(Bytes records, std::span<const Sequence> sequences) = 0;
+    // Must precede write(). No append() may be running or follow.
+    virtual Result<void> end_appending() = 0;
     // Thread-safe. `records` are sorted. `duplicate` is null, or a record that broke the rule of require_absent().
     virtual Result<void> write(std::span<const LogRecord* const> records, std::span<const Sequence> sequences,
                                bool in_order, const LogRecord* duplicate) = 0;

@@ -513,8 +513,8 @@ public:
         return {};
     }
 
-    // See detail::work_bytes_max().
-    std::size_t work_bytes_max() const noexcept { return state_->options.work_bytes_max; }
+    // See detail::work_memory_of().
+    const std::shared_ptr<WorkMemory>& work_memory() const noexcept { return state_->work_memory; }
 
     // Commits do this through Writer::prepare(). Other calls that need a writable store start with it.
     Result<void> resume_if_disk_was_full() { return engine::resume_after_full_disk(*state_, writer_); }

@@ -119,7 +119,7 @@ inline constexpr std::size_t memory_bytes_min = 1_MiB;
 // twelfth. Up to four memtables can exist at once: one active, two frozen, and one that is flushed but not yet freed.
 // Each needs another 50% for partly filled segments. Spare segments take another twelfth, and files awaiting deletion
 // half a twelfth. Excluding the cache, that adds up to 7.5 twelfths. The rest of the budget covers memory that is freed
-// late. Bulk loads share a quarter (see WorkMemory): that rest, and the room for the fourth memtable.
+// late. Large operations share a quarter (see WorkMemory): that rest, and the room for the fourth memtable.
 //
 // In a log-only store the cleaner enforces the budget, so only the initial size of on-disk segments is reduced.
 template <class P>
@@ -149,11 +149,11 @@ Result<void> apply_budget(EngineOptions<P>& options) {
 template <class P>
 void fit_defaults_to_memory(EngineOptions<P>& options, std::uint64_t limit_bytes) {
     EngineOptions<P> fitted;
+    const std::uint64_t limit = limit_bytes / options.engines;
+    const std::uint64_t budget =
+        options.memory_bytes_max != 0 ? std::min<std::uint64_t>(options.memory_bytes_max, limit) : limit / 2;
+    options.work_bytes_max = std::max<std::size_t>(budget, memory_bytes_min) / 4 * options.engines;
     if constexpr (P::lsm) {
-        const std::uint64_t limit = limit_bytes / options.engines;
-        const std::uint64_t budget =
-            options.memory_bytes_max != 0 ? std::min<std::uint64_t>(options.memory_bytes_max, limit) : limit / 2;
-        options.work_bytes_max = std::max<std::size_t>(budget, memory_bytes_min) / 4 * options.engines;
         if (options.table.file_bytes_max == fitted.table.file_bytes_max)
             options.table.file_bytes_max =
                 engine::fit_file_bytes(fitted.table.file_bytes_max, 4 * std::min(budget, limit / 4));
@@ -169,6 +169,13 @@ void fit_defaults_to_memory(EngineOptions<P>& options, std::uint64_t limit_bytes
     options.memtable.bytes_max = fitted.memtable.bytes_max;
     if constexpr (P::durable)
         options.log.spare_bytes_max = std::min(options.log.spare_bytes_max, fitted.log.spare_bytes_max);
+}
+
+// Returns null for a store that has neither SSTables nor a budget.
+template <class P>
+std::shared_ptr<WorkMemory> make_work_memory(const EngineOptions<P>& options) {
+    const std::size_t bytes = P::tables ? options.work_bytes_max : options.memory_bytes_max / 4 * options.engines;
+    return P::tables || bytes != 0 ? std::make_shared<WorkMemory>(bytes) : nullptr;
 }
 
 // Returns the options for one of `shards` engines that split the store's memory budget evenly.

@@ -255,7 +255,8 @@ struct State {
     // Recovery::index_recovered().
     SegmentNumber stale_until = 0;
     std::size_t bytes_replayed_again = 0; // the part of the WAL that an earlier open or close had already listed
-    WorkMemory work_memory{options.work_bytes_max}; // a sharded store uses only its first engine's
+    // A sharded store uses only its first engine's, and a ring has its own.
+    const std::shared_ptr<WorkMemory> work_memory = engine::make_work_memory(options);
     [[KVILT_NO_UNIQUE_ADDRESS]] detail::ExclusiveUse<Threads> exclusive_use{};
 
     // Returns the manifest of an open engine. Only recovery, which runs before the engine is shared, uses

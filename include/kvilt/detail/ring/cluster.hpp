@@ -277,6 +277,7 @@ public:
     }
 
     std::shared_ptr<void>& collections_in_use() noexcept { return collections_in_use_; }
+    const std::shared_ptr<engine::WorkMemory>& work_memory() const noexcept { return work_memory_; }
     Result<void> check_may_close() const { return {}; } // callbacks never run inside an engine
 
     // ---- Requests, coordinated by the front or by the node `via`
@@ -537,6 +538,9 @@ private:
           nodes_(options_.partition, *environment_.clock), opening_(std::move(opening)),
           scheduler_(std::make_unique<RepairScheduler<Ring>>(*this)) {
         if constexpr (Ring::has_leader) leases_.emplace(placement().groups_max());
+        engine::OptionsOf<P> whole = options_.engine;
+        if constexpr (P::tables) engine::fit_defaults_to_memory(whole, environment_.files->memory_limit_bytes());
+        work_memory_ = engine::make_work_memory(whole);
     }
 
     RingCommits<Ring> commits() noexcept { return RingCommits<Ring>(*this); }
@@ -747,6 +751,7 @@ private:
     RingUpkeep<typename P::Threads> upkeep_{environment_};
     mutable LoadMeter<typename P::Threads> load_meter_{};
     std::shared_ptr<void> collections_in_use_{};
+    std::shared_ptr<engine::WorkMemory> work_memory_{};
     std::unique_ptr<RepairScheduler<Ring>> scheduler_;
 };
 

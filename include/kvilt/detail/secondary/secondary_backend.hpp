@@ -71,7 +71,7 @@ public:
     KVILT_DECL detail::AnyCursor* shard_cursor(std::size_t shard, Range&& range, const void* snapshot) const override;
     std::size_t shard_count() const override { return newest()->store->shard_count(); }
     std::size_t shard_index(Bytes key) const override { return newest()->store->shard_index(key); }
-    std::size_t work_bytes_max() const override { return newest()->store->work_bytes_max(); }
+    std::shared_ptr<engine::WorkMemory> work_memory() const override { return work_memory_; }
     KVILT_DECL const void* take_snapshot() const override;
     KVILT_DECL void release_snapshot(const void* snapshot) const noexcept override;
     KVILT_DECL detail::AnyTransaction* begin_transaction() override;
@@ -138,6 +138,7 @@ private:
     std::mutex refreshing_{};    // taken before mutex_
     mutable std::mutex mutex_{}; // guards newest_
     std::shared_ptr<const Generation> newest_;
+    const std::shared_ptr<engine::WorkMemory> work_memory_ = newest_->store->work_memory(); // for all generations
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::secondary

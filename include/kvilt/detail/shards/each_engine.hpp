@@ -8,6 +8,7 @@
 #include <kvilt/detail/shards/load_marker.hpp>
 
 #include <algorithm>
+#include <atomic>
 #include <memory>
 #include <span>
 #include <string>
@@ -41,14 +42,25 @@ class LoadOf final : public engine::AnyLoad {
     using Run = table::detail::BulkRun<typename engine::TablesOf<P>::type, typename P::Threads>;
 
 public:
-    LoadOf(B& backend, bool direct_io) : backend_(backend), memory_(backend.engine_at(0).state().work_memory) {
+    LoadOf(B& backend, bool direct_io) : backend_(backend), memory_(*backend.engine_at(0).work_memory()) {
         for (std::size_t shard = 0; shard < backend.engine_count(); ++shard)
             runs_.push_back(engine::begin_run<Run>(backend.engine_at(shard), direct_io));
     }
 
     std::size_t shards() const noexcept override { return runs_.size(); }
     Executor& executor() const noexcept override { return *backend_.engine_at(0).disk().environment.executor; }
-    std::size_t reserve_memory(std::size_t wanted_bytes) noexcept override { return memory_.resize(wanted_bytes); }
+
+    // Sorted input has an unfinished SSTable in every shard, and gains little from large groups. Unsorted input has one
+    // for each of the two threads that call write().
+    std::size_t reserve_memory(std::size_t wanted_bytes) noexcept override {
+        const std::size_t for_files =
+            is_appending_ ? shards() * Run::wanted_bytes(appended_max_.load()) : 2 * Run::buffer_bytes_max;
+        const std::size_t granted = memory_.resize(wanted_bytes + for_files);
+        const std::size_t for_groups =
+            std::min(wanted_bytes, is_appending_ ? granted / 4 : granted - std::min(granted / 8, for_files));
+        bytes_per_file_.store((granted - for_groups) / (is_appending_ ? shards() : 2));
+        return for_groups;
+    }
 
     std::vector<Sequence> next_sequences(bool is_last) override {
         std::vector<Sequence> sequences;
@@ -59,13 +71,20 @@ public:
 
     Result<void> append(Bytes records, std::span<const Sequence> sequences) override {
         make_room();
-        for (const auto& run : runs_) run->limit_memory(memory_.equal_bytes() / runs_.size());
+        for (const auto& run : runs_) KVILT_TRY(run->limit_memory(bytes_per_file_.load()));
         while (!records.empty()) {
             const auto& record = *reinterpret_cast<const LogRecord*>(records.data());
             const std::size_t shard = backend_.shard_index(record.key());
             KVILT_TRY(runs_[shard]->append(record, sequences[shard]));
             records.remove_prefix(record.bytes());
         }
+        for (const auto& run : runs_) appended_max_.store(std::max(appended_max_.load(), run->appended_entries()));
+        return {};
+    }
+
+    Result<void> end_appending() override {
+        is_appending_ = false;
+        for (const auto& run : runs_) KVILT_TRY(run->end_appending());
         return {};
     }
 
@@ -73,12 +92,12 @@ public:
                        const LogRecord* duplicate) override {
         if (duplicate != nullptr) return Run::two_values(duplicate->key());
         make_room();
-        if (runs_.size() == 1) return runs_[0]->write(records, sequences[0], in_order);
+        if (runs_.size() == 1) return runs_[0]->write(records, sequences[0], in_order, bytes_per_file_.load());
         if constexpr (Provides<B, Capability::sharded>) {
             std::vector<std::vector<const LogRecord*>> parts(runs_.size());
             for (const LogRecord* record : records) parts[backend_.shard_index(record->key())].push_back(record);
             for (std::size_t shard = 0; shard < parts.size(); ++shard)
-                KVILT_TRY(runs_[shard]->write(parts[shard], sequences[shard], in_order));
+                KVILT_TRY(runs_[shard]->write(parts[shard], sequences[shard], in_order, bytes_per_file_.load()));
         }
         return {};
     }
@@ -91,9 +110,10 @@ public:
 
     Result<void> finish() override {
         make_room();
+        KVILT_TRY(end_appending());
         const std::size_t bytes = memory_.resize(memory_.equal_bytes());
         for (std::size_t shard = 0; shard < runs_.size(); ++shard) {
-            runs_[shard]->limit_memory(bytes);
+            KVILT_TRY(runs_[shard]->limit_memory(bytes));
             KVILT_TRY(runs_[shard]->finish(published(shard)));
         }
         return {};
@@ -144,7 +164,11 @@ private:
 
     B& backend_;
     engine::WorkMemory::Share memory_;
-    std::vector<std::unique_ptr<Run>> runs_{}; // one for each shard
+    bool is_appending_ = true;
+    // Atomic, because reserve_memory() runs concurrently with append() and write().
+    std::atomic<std::size_t> bytes_per_file_{0}; // the memory for each unfinished SSTable
+    std::atomic<std::size_t> appended_max_{0};   // the most entries that one has had
+    std::vector<std::unique_ptr<Run>> runs_{};   // one for each shard
     std::vector<std::string> absent_{};
 };
 

@@ -33,18 +33,26 @@ public:
 
     std::uint64_t bytes() const noexcept { return written_ + waiting_; }
 
-    // Full chunks bypass the page cache until end_direct_io() is called.
-    void use_direct_io(DirectWriter& writer) noexcept { direct_ = &writer; }
+    // Writes smaller chunks, to save memory. Must precede all other calls.
+    void limit_buffer(std::size_t bytes) noexcept {
+        chunk_bytes_ = std::bit_floor(std::clamp(bytes, 16_KiB, write_bytes));
+    }
+
+    // Full chunks bypass the page cache until end_direct_io() is called, unless they are too small to be worth a wait
+    // for the device.
+    void use_direct_io(DirectWriter& writer) noexcept {
+        if (chunk_bytes_ >= 256_KiB) direct_ = &writer;
+    }
     KVILT_DECL Result<void> end_direct_io();
 
     Result<void> append(Bytes bytes) {
         while (!bytes.empty()) {
-            const std::size_t count = std::min(bytes.size(), write_bytes - waiting_);
+            const std::size_t count = std::min(bytes.size(), chunk_bytes_ - waiting_);
             make_room(waiting_ + count);
             std::memcpy(buffer() + waiting_, bytes.data(), count);
             waiting_ += count;
             bytes.remove_prefix(count);
-            if (waiting_ == write_bytes) KVILT_TRY(flush());
+            if (waiting_ == chunk_bytes_) KVILT_TRY(flush());
         }
         return {};
     }
@@ -70,6 +78,7 @@ private:
     std::unique_ptr<File> file_;  // null when finished
     detail::ZeroedPages pages_{}; // the write buffer
     std::size_t waiting_ = 0;     // bytes buffered
+    std::size_t chunk_bytes_ = write_bytes;
     std::uint64_t written_ = 0;
     DirectWriter* direct_ = nullptr;
 };
@@ -115,6 +124,8 @@ public:
         count(record);
         return {};
     }
+
+    void limit_buffer(std::size_t bytes) noexcept { output_.limit_buffer(bytes); }
 
     // Writes the data blocks with direct I/O, for files that will not be read soon. The filter and the index still go
     // through the page cache, because every lookup needs them.

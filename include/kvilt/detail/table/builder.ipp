@@ -31,7 +31,7 @@ KVILT_DECL Result<void> OutputFile::finish(std::unique_ptr<File>* unsynced) {
 
 KVILT_DECL void OutputFile::make_room(std::size_t bytes) {
     if (bytes <= pages_.bytes()) return;
-    detail::ZeroedPages larger(bytes <= 64_KiB ? std::bit_ceil(bytes) : write_bytes);
+    detail::ZeroedPages larger(bytes <= 64_KiB ? std::bit_ceil(bytes) : chunk_bytes_);
     if (waiting_ != 0) std::memcpy(larger.data(), pages_.data(), waiting_);
     pages_ = std::move(larger);
 }

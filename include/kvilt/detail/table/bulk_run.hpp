@@ -4,6 +4,7 @@
 
 #include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/core/merge.hpp>
+#include <kvilt/detail/table/builder.hpp>
 #include <kvilt/detail/table/run_cursor.hpp>
 #include <kvilt/detail/table/run_writer.hpp>
 #include <kvilt/detail/table/write_behind.hpp>
@@ -46,10 +47,25 @@ public:
         return sequence_lowest_ = sequence_highest_ = committed + ahead_;
     }
 
-    // Sets the memory for append() and finish(). The memory for write() is proportional to its group.
-    void limit_memory(std::size_t bytes) noexcept {
-        memory_bytes_ = bytes;
-        file_entries_max_ = std::max<std::size_t>(bytes / filter_bytes_per_key, 1 << 15);
+    static constexpr std::size_t buffer_bytes_max = sstable::OutputFile::write_bytes;
+
+    // The memory with which append() can continue a file of `entries` records, with buffers of full size.
+    static std::size_t wanted_bytes(std::size_t entries) noexcept {
+        return 8 * buffer_bytes_max + entries * filter_bytes_per_key;
+    }
+
+    // Sets the memory for append() and finish(). Two write buffers get up to an eighth each. If the memory has halved,
+    // this ends the current file, which frees its buffers.
+    Result<void> limit_memory(std::size_t bytes) {
+        buffer_bytes_ = std::min(bytes / 8, buffer_bytes_max);
+        memory_bytes_ = bytes - 2 * buffer_bytes_;
+        file_entries_max_ = std::max<std::size_t>(memory_bytes_ / filter_bytes_per_key, 1 << 13);
+        peak_bytes_ = std::max(peak_bytes_, bytes);
+        if (!is_appending_) return {};
+        pieces_.front().writer->limit_buffer(buffer_bytes_);
+        if (bytes > peak_bytes_ / 2) return {};
+        peak_bytes_ = bytes;
+        return pieces_.front().writer->finish_last_file();
     }
 
     // The size of the records passed to write(), which finish() may have to write again. Thread-safe.
@@ -58,7 +74,7 @@ public:
         return grouped_bytes_;
     }
 
-    // Appends a record whose key is greater than all previous keys. Must not be called after write().
+    // Appends a record whose key is greater than all previous keys. Must not be called after end_appending().
     Result<void> append(const LogRecord& record, Sequence sequence) {
         if (pieces_.empty()) {
             pieces_.push_back({new_writer(SyncFiles::later, long_run_writer()), sequence, true});
@@ -69,14 +85,24 @@ public:
         return writer.add_only_version({record.key(), sequence, record.cell()});
     }
 
+    // The number of records in the file that append() is writing.
+    std::size_t appended_entries() const noexcept { return is_appending_ ? pieces_.front().writer->file_entries() : 0; }
+
+    // Frees the memory of append(). Must precede write() and finish().
+    Result<void> end_appending() {
+        return std::exchange(is_appending_, false) ? pieces_.front().writer->finish_last_file() : Result<void>();
+    }
+
     // Writes a group of records with strictly ascending keys. `in_order` means that they arrived sorted. Such a group
-    // is unlikely to overlap the others, so its files are synced early.
-    Result<void> write(std::span<const LogRecord* const> records, Sequence sequence, bool in_order) {
-        KVILT_TRY(end_appending());
+    // is unlikely to overlap the others, so its files are synced early. Needs one write buffer of `buffer_bytes`, and
+    // memory in proportion to the group.
+    Result<void> write(std::span<const LogRecord* const> records, Sequence sequence, bool in_order,
+                       std::size_t buffer_bytes) {
         if (records.empty()) return {};
         std::size_t bytes = 0;
         Piece piece{new_writer(in_order ? SyncFiles::later : SyncFiles::perhaps_never, direct_writer_), sequence,
                     in_order};
+        piece.writer->limit_buffer(buffer_bytes);
         for (std::size_t n = 0; n < records.size(); ++n) {
             if (n + prefetch_distance < records.size()) LogRecord::prefetch(records[n + prefetch_distance]);
             KVILT_TRY(piece.writer->add({records[n]->key(), sequence, records[n]->cell()}));
@@ -118,7 +144,6 @@ public:
     // Combines the pieces into one sorted run with sequence numbers above `committed`, and syncs it.
     Result<void> finish(Sequence committed) {
         if (pieces_.empty()) return {};
-        KVILT_TRY(end_appending());
         const bool used_up = sequence_lowest_ <= committed;
         if (used_up) ahead_ = std::min(ahead_ * 16, ahead_most);
         if (used_up || !are_one_run()) KVILT_TRY(merge(committed));
@@ -155,14 +180,6 @@ private:
         std::size_t record_bytes_max = 0; // set by write()
     };
 
-    Result<void> end_appending() {
-        const std::lock_guard lock(mutex_);
-        if (!std::exchange(is_appending_, false)) return appended_;
-        // A group is written again after an exception, but a half-finished file cannot be finished again.
-        appended_ = std::unexpected(Error{Errc::full, 0, "bulk load", "out of memory"});
-        return appended_ = pieces_.front().writer->finish_last_file();
-    }
-
     // The writer for a run that a single thread writes from start to finish.
     sstable::DirectWriter& long_run_writer() noexcept {
         if constexpr (Threads::many) return write_behind_;
@@ -173,6 +190,7 @@ private:
         auto writer = std::make_unique<Writer>(tables_->directory(), 0, 0, tables_->options().file_bytes_max,
                                                typename Directory::Retention::Snapshots{}, OlderRuns<Reader>(), nullptr,
                                                sync_files);
+        writer->limit_buffer(buffer_bytes_);
         if (direct_io_ && sync_files == SyncFiles::later) writer->use_direct_io(direct); // the rest is merged soon
         return writer;
     }
@@ -254,10 +272,11 @@ private:
     [[KVILT_NO_UNIQUE_ADDRESS]] typename Threads::Mutex mutex_{};
     std::vector<Piece> pieces_{};
     std::size_t grouped_bytes_ = 0;
-    std::size_t memory_bytes_ = ~std::size_t{0};
+    std::size_t peak_bytes_ = 0; // the highest limit since the buffers of append() were last freed
+    std::size_t buffer_bytes_ = buffer_bytes_max;
+    std::size_t memory_bytes_ = ~std::size_t{0}; // without the write buffers
     std::size_t file_entries_max_ = ~std::size_t{0};
     bool is_appending_ = false; // the first piece has an unfinished file
-    Result<void> appended_{};   // the result of finishing that file
     bool one_value_ = false;    // set by refuse_two_values()
     Sequence ahead_ = ahead_long;
     Sequence sequence_lowest_ = 0; // 0 until the first sequence number is assigned

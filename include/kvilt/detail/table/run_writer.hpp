@@ -90,6 +90,9 @@ public:
     // small run is likely to be read or compacted soon.
     void use_direct_io(sstable::DirectWriter& writer) noexcept { direct_ = &writer; }
 
+    // Limits the write buffer of the files that have not been started yet.
+    void limit_buffer(std::size_t bytes) noexcept { buffer_bytes_max_ = bytes; }
+
     // Consumes records in merge order and writes those that are visible to at least one reader.
     Result<void> add(const Record& record) {
         if (erased_ != nullptr && erased_->hides(record.key, record.sequence, sequence_max)) return {};
@@ -184,6 +187,7 @@ private:
         if (!builder_) {
             KVILT_TRY_ASSIGN(builder, directory_->create());
             builder_.emplace(std::move(builder));
+            builder_->limit_buffer(buffer_bytes_max_);
             builder_->reuse(std::move(filter_));
             if (!std::exchange(is_first_file_, false) && direct_ != nullptr) builder_->use_direct_io(*direct_);
         }
@@ -216,6 +220,7 @@ private:
     OlderRuns<Reader> older_;
     RangeTombstonesPtr erased_; // range tombstones whose covered records are invisible to every reader
     sstable::DirectWriter* direct_ = nullptr;
+    std::size_t buffer_bytes_max_ = ~std::size_t{0};
     bool is_first_file_ = true;
     std::optional<Builder> builder_{};
     typename Builder::FilterBuilder filter_{}; // kept so that the next file can reuse its memory

@@ -26,7 +26,9 @@ KVILT_DECL Result<void> WriteBehind::write(File& file, std::uint64_t offset, det
 
 KVILT_DECL Result<void> WriteBehind::wait() {
     const std::lock_guard lock(mutex_);
-    return finish();
+    Result<void> written = finish();
+    pages_ = detail::ZeroedPages(); // the file is complete, and there may be no other
+    return written;
 }
 
 KVILT_DECL void WriteBehind::discard() noexcept {

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
-#include <kvilt/detail/backend/work_bytes.hpp>
+#include <kvilt/detail/backend/work_memory_of.hpp>
 #include <kvilt/detail/collections/erase_rows.hpp>
 #include <kvilt/detail/collections/index_entry.hpp>
 #include <kvilt/detail/collections/row_errors.hpp>
@@ -11,6 +11,7 @@
 #include <kvilt/detail/collections/schema/schema_history.hpp>
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
+#include <kvilt/detail/engine/space/work_memory.hpp>
 
 #include <algorithm>
 #include <optional>
@@ -62,18 +63,21 @@ struct ScannedRow {
     detail::StoredValue stored;
 };
 
-// Copies the first rows of a PrefixScan, at most `rows_max` and about 8 MiB, so that no cursor stays open.
+// Copies the first rows of a PrefixScan, at most `rows_max` and about 8 MiB, so that no cursor stays open. The caller
+// keeps `memory` for as long as the rows.
 template <class Backend>
-Result<std::vector<ScannedRow>> scan_chunk(const Backend& backend, const std::string& first, Bytes from,
-                                           std::size_t rows_max = 4'096) {
+Result<std::vector<ScannedRow>> scan_chunk(const Backend& backend, detail::engine::WorkMemory::Loan& memory,
+                                           const std::string& first, Bytes from, std::size_t rows_max = 4'096) {
     std::vector<ScannedRow> chunk;
     PrefixScan<Backend> rows(backend, first, from);
-    const std::size_t bytes_max = detail::fit_buffer_bytes(backend, 8_MiB);
-    for (std::size_t bytes = 0; rows.valid(); rows.next()) {
+    const std::size_t bytes_max = std::max(memory.resize(8_MiB), detail::engine::WorkMemory::small_bytes);
+    std::size_t bytes = 0;
+    for (; rows.valid(); rows.next()) {
         chunk.push_back({std::string(rows.key()), {std::string(rows.value()), DeadlineStamp::read(rows.cell())}});
         bytes += rows.key().size() + rows.value().size();
         if (chunk.size() == rows_max || bytes >= bytes_max) break;
     }
+    memory.resize(bytes);
     KVILT_TRY(rows.status());
     return chunk;
 }

@@ -28,13 +28,15 @@ public:
           staging_(row_prefix(table.entry.staging)) {}
 
     Result<void> run() {
+        detail::engine::WorkMemory::Loan memory(detail::work_memory_of(backend_));
         for (std::string from;; from = staged_.back().key + '\0') {
-            KVILT_TRY_ASSIGN(chunk, scan_chunk(backend_, staging_, from));
+            staged_.clear();
+            KVILT_TRY_ASSIGN(chunk, scan_chunk(backend_, memory, staging_, from));
             if (chunk.empty()) break;
             staged_ = std::move(chunk);
             KVILT_TRY(move_chunk());
         }
-        KVILT_TRY_ASSIGN(orphans, scan_chunk(backend_, staging_, {}, 1)); // their rows have been erased
+        KVILT_TRY_ASSIGN(orphans, scan_chunk(backend_, memory, staging_, {}, 1)); // their rows have been erased
         if (orphans.empty()) return {};
         KVILT_TRY(table_.catalogue->settle());
         return erase_unused(backend_, prefix(staging_));

@@ -45,10 +45,11 @@ public:
     // Succeeds once the position has passed the last row.
     Result<void> run() {
         KVILT_TRY(take_over());
+        detail::engine::WorkMemory::Loan memory(detail::work_memory_of(backend_));
         for (;;) {
             // After a conflict, read only one batch ahead, because writers would make the other rows stale.
-            KVILT_TRY_ASSIGN(chunk, is_contended_ ? scan_chunk(backend_, rows_, lease_.position, size_.rows())
-                                                  : scan_chunk(backend_, rows_, lease_.position));
+            KVILT_TRY_ASSIGN(chunk, is_contended_ ? scan_chunk(backend_, memory, rows_, lease_.position, size_.rows())
+                                                  : scan_chunk(backend_, memory, rows_, lease_.position));
             if (chunk.empty()) return {};
             for (std::span<const ScannedRow> rest(chunk); !rest.empty();) {
                 const std::uint64_t start = monotonic_us();
