@@ -220,10 +220,13 @@ private:
     // that copy a directory turn each link into a file of its own.
     KVILT_DECL bool is_same_file(const std::string& path, const std::string& other) const;
 
-    // Verifies a file that is shared by the backups in `all`. Where the file is missing or damaged, replaces it with a
-    // link to an intact copy. Returns the numbers of the backups that could not be repaired.
+    // Verifies a file that is shared by the backups in `all`. Where the file is missing or damaged, replaces it with
+    // an intact copy. Returns the numbers of the backups that could not be repaired.
     KVILT_DECL Result<std::vector<std::uint64_t>> find_lost(const std::vector<std::uint64_t>& all,
                                                             const detail::engine::BackupFile& file);
+
+    // Creates `to` as a hard link to `from`, or as a copy on a file system without hard links.
+    KVILT_DECL Result<void> link_or_copy(const std::string& from, const std::string& to) const;
 
     // Returns the subset of `backups` that keep_last(count) deletes. `backups` must belong to one series. Both the
     // input and the result are ordered newest first.

@@ -21,6 +21,30 @@ Content restored(const databases::Site& site, Backups& backups, MemoryWorld& wor
     return restored_by(backups, number, [&](const std::string& directory) { return site.open_in(world, directory); });
 }
 
+// Three backups that share one SSTable.
+struct ThreeBackups {
+    explicit ThreeBackups(databases::Site& site) : world(site.simulate()) {
+        Database store = site.open();
+        change(store, content, keys, 0);
+        store.flush().value();
+        for (int round = 1; round <= 3; ++round) backups.add(store).value();
+    }
+
+    MemoryWorld& world;
+    Backups backups{"backups", world.environment()};
+    Content content{};
+};
+
+// Replaces the backup's link to its first SSTable with a damaged copy, and returns the path.
+std::string damage_unlinked_table(MemoryWorld& world, const std::string& backup) {
+    const std::string table = paths_in(world, backup, "table-").front();
+    const std::string bytes = world.contents(table).value();
+    world.files().remove(table).value();
+    world.replace(table, bytes).value();
+    world.flip(table, 1000, 1).value();
+    return table;
+}
+
 } // namespace
 
 TEST_CASE_ON(unreplicated, "an incremental backup writes and stores only the changes since the previous backup") {
@@ -129,13 +153,7 @@ TEST_CASE_ON(disk, "a backup cannot be opened as a store or written to a directo
 }
 
 TEST_CASE_ON(disk, "a file missing from one backup is taken from another backup that shares it") {
-    MemoryWorld& world = site.simulate();
-    Database store = site.open();
-    Backups backups("backups", world.environment());
-    Content content;
-    change(store, content, keys, 0);
-    store.flush().value();
-    for (int round = 1; round <= 3; ++round) backups.add(store).value();
+    auto [world, backups, content] = ThreeBackups(site);
     for (const std::string missing : {"backups/000001", "backups/000002"}) {
         const std::string table = paths_in(world, missing, "table-").front();
         world.files().remove(table).value();
@@ -331,21 +349,31 @@ TEST_CASE_ON(disk, "an SSTable that still has its temporary name is backed up") 
 }
 
 TEST_CASE_ON(disk, "verify reads every copy of a shared file whose hard links were not preserved") {
-    MemoryWorld& world = site.simulate();
-    Database store = site.open();
-    Backups backups("backups", world.environment());
-    Content content;
-    change(store, content, keys, 0);
-    store.flush().value();
-    for (int round = 1; round <= 3; ++round) backups.add(store).value();
-    const std::string table = paths_in(world, "backups/000002", "table-").front();
-    const std::string bytes = world.contents(table).value();
-    world.files().remove(table).value();
-    world.replace(table, bytes).value();
-    world.flip(table, 1000, 1).value();
+    auto [world, backups, content] = ThreeBackups(site);
+    damage_unlinked_table(world, "backups/000002");
     check_refused(backups.restore("copy", 2), Errc::corruption, "so backup 2 cannot be restored");
     backups.verify().value();
     CHECK(restored(site, backups, world, 2) == content);
+}
+
+TEST_CASE_ON(disk, "verify repairs a backup on a file system without hard links") {
+    auto [world, backups, content] = ThreeBackups(site);
+    const std::string table = damage_unlinked_table(world, "backups/000001");
+    world.inject({.kind = CallKind::link, .os_code = EPERM, .for_ever = true});
+    world.inject({.kind = CallKind::write, .os_code = ENOSPC, .path = table});
+    check_refused(backups.verify(), Errc::corruption, table);
+    CHECK_FALSE(world.files().exists(table).value());
+    backups.verify().value();
+    CHECK(world.files().exists(table).value());
+    CHECK(restored(site, backups, world, 1) == content);
+    backups.keep_last(1).value();
+    CHECK(paths_in(world, "backups", "0").size() == 1);
+}
+
+TEST_CASE_ON(disk, "verify reads only one of the hard links to a file") {
+    ThreeBackups made(site);
+    made.world.inject({.kind = CallKind::open, .for_ever = true, .path = "000003/table-"});
+    CHECK(made.backups.verify().ok());
 }
 
 TEST_CASE_ON(disk, "the first backup ignores the entries that operating systems put on a new disk") {

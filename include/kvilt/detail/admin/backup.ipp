@@ -321,9 +321,23 @@ KVILT_DECL Result<std::vector<std::uint64_t>> Backups::find_lost(const std::vect
     }
     if (!good.empty())
         std::erase_if(lost, [&](std::uint64_t number) {
-            return environment_.files->link(good, detail::join_path(path_of(number), file.path)).has_value();
+            return link_or_copy(good, detail::join_path(path_of(number), file.path)).has_value();
         });
     return lost;
+}
+
+KVILT_DECL Result<void> Backups::link_or_copy(const std::string& from, const std::string& to) const {
+    FileSystem& files = *environment_.files;
+    if (files.link(from, to)) return {};
+    KVILT_TRY_ASSIGN(source, files.open(from, OpenMode::read));
+    KVILT_TRY_ASSIGN(target, files.open(to, OpenMode::create));
+    std::uint64_t offset = 0;
+    auto copied = detail::engine::read_parts(
+        *source, [&](Bytes part) { return target->write_at(std::exchange(offset, offset + part.size()), part); });
+    if (copied) copied = target->sync();
+    target.reset();
+    if (!copied) ext::remove_if_possible(files, to); // restore() would prefer a partial copy to the intact file
+    return copied;
 }
 
 KVILT_DECL Result<std::vector<const Backups::Place*>> Backups::find_superseded(const std::vector<const Place*>& backups,
