@@ -57,8 +57,7 @@ struct BoundTask {
 // 4. When too many memtables are frozen, writers are paced by the progress of the flush. If they fill the active one
 //    anyway, they stall until the oldest is flushed, and work on it themselves only while no worker does.
 // 5. A failed slice changes no data. Its error is kept for last_error(), and the next slice retries the work. The
-// worker
-//    also retries by itself, at intervals that double.
+//    worker also retries by itself, at intervals that double.
 // 6. Closing the store abandons unfinished jobs instead of waiting for them.
 // 7. If the previous process only read the store, the worker starts on the first wake() instead of on open,
 //    unless the store is large or has many tombstones.
