@@ -5,6 +5,7 @@
 
 #include <doctest/doctest.h>
 
+#include "../../stores.hpp"
 #include "../error_of.hpp"
 #include <string>
 
@@ -108,4 +109,65 @@ TEST_CASE("tiny flushes leave a bounded number of history files") {
         store.world.run_pending();
     }
     CHECK(store.history_sizes().size() == 256);
+}
+
+TEST_CASE("an archived segment that cannot be opened for a moment is not a gap") {
+    StoreWithFeed store({}, 1_MiB);
+    const std::string first = store.position();
+    for (int n = 0; n < 3; ++n) store.write(30'000);
+    store.world.inject({.kind = CallKind::open, .os_code = EMFILE, .path = "history-"});
+    CHECK(error_of(subscribe(store.db, first)) == Errc::io);
+    CHECK(subscribe(store.db, first).ok());
+}
+
+TEST_CASE("one file that cannot be deleted neither lets the history grow nor displaces newer files") {
+    StoreWithFeed store({}, 100_KiB);
+    store.world.inject({.kind = CallKind::remove, .os_code = EACCES, .for_ever = true, .path = "history-000001"});
+    for (int n = 0; n < 8; ++n) store.write(30'000);
+    CHECK(store.history_sizes().size() == 4);
+}
+
+TEST_CASE("a small history limit makes WAL segments smaller") {
+    const auto largest_segment = [](std::size_t history_bytes) {
+        StoreWithFeed store({.file_bytes_max = 64_MiB}, history_bytes);
+        std::uint64_t largest = 0;
+        store.world.on_call([&](const Call& call) {
+            if (call.kind == CallKind::reserve && call.path.contains("log-")) largest = std::max(largest, call.bytes);
+        });
+        for (int n = 0; n < 300; ++n) store.db.put("key", std::string(60'000, 'x')).value();
+        store.world.on_call({});
+        return largest;
+    };
+    CHECK(largest_segment(1_MiB) < largest_segment(1_GiB));
+}
+
+TEST_CASE("history takes between an eighth and three quarters of the space that it could free") {
+    MemoryWorld world({.capacity_bytes = 64_MiB});
+    auto store = test_stores::SharedFeedTree::open("db", {}, world.environment()).value();
+    for (int n = 0; n < 20; ++n) {
+        store.put("key", std::string(20'000, 'x')).value();
+        store.flush().value();
+        world.run_pending();
+    }
+    auto& wal = *kvilt::detail::BackendAccess::backend(store).state().log;
+    const std::size_t file_bytes = wal.history().bytes() / 20;
+    const auto files_left = [&](std::size_t merged_files) {
+        wal.fit_history(file_bytes / 2, merged_files * file_bytes);
+        return wal.history().bytes() / file_bytes;
+    };
+    SUBCASE("beside a small merge") { CHECK(files_left(5) == 10); }
+    SUBCASE("beside a merge that cannot fit") { CHECK(files_left(100) == 2); }
+    SUBCASE("on a disk that keeps filling up") {
+        CHECK(files_left(0) == 15);
+        CHECK(files_left(0) == 11);
+    }
+    SUBCASE("on a file system that is late to report freed space") {
+        std::vector<std::unique_ptr<File>> held;
+        const auto names = world.files().list("db").value();
+        for (const std::string& name : names) held.push_back(world.files().open("db/" + name, OpenMode::read).value());
+        CHECK(files_left(0) == 15);
+        CHECK(files_left(0) == 15);
+        world.clock().advance(1min);
+        CHECK(files_left(0) == 11);
+    }
 }

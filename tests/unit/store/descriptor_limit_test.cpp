@@ -8,6 +8,7 @@
 
 #include "../../stores.hpp"
 #include "../env/temporary_directory.hpp"
+#include "spent_budget.hpp"
 #include <filesystem>
 #ifndef _WIN32
 #include <sys/resource.h>
@@ -95,6 +96,63 @@ TEST_CASE_TEMPLATE("a store recovers by itself from each open that finds no desc
     if constexpr (S::template has<Capability::durable>) options = with_tiny_segments<S>();
     if constexpr (requires { options.partition.shards; }) options.partition.shards = 2;
     fail_each_open([&](const Environment& environment) { return S::open("store", options, environment); });
+}
+
+TEST_CASE_TEMPLATE("files that are closed early lose neither data nor a failed sync", S, test_stores::HashLog,
+                   test_stores::ArtLog, test_stores::ExpiringTree) {
+    constexpr int keys = 20;
+    const auto options = with_tiny_segments<S>();
+    const auto check_durable = [&](const MemoryWorld& world) {
+        const auto next = world.crash(CrashChoice::nothing_unsynced());
+        const auto reopened = S::open("store", options, next->environment()).value();
+        for (int n = 0; n < keys; ++n) CHECK(reopened.get(std::to_string(n)).value() == padded(n));
+    };
+    for (const bool fails : {false, true}) {
+        MemoryWorld world;
+        test_files::SpentBudget files(world);
+        auto store = S::open("store", options, files.environment()).value();
+        if (fails) world.inject({.kind = CallKind::sync, .path = "log-000002"});
+        for (int n = 0; n < keys; ++n) store.put(std::to_string(n), padded(n)).value();
+        if (!fails) {
+            const auto killed = world.kill();
+            test_files::SpentBudget later(*killed);
+            auto recovered = S::open("store", options, later.environment()).value();
+            recovered.sync().value();
+            check_durable(*killed);
+        }
+        CHECK(store.sync().has_value() == !fails);
+        if (fails) store.resume().value();
+        check_durable(world);
+        store.compact().value();
+        check_durable(world);
+    }
+}
+
+TEST_CASE("a bulk load syncs the files that it closes early") {
+    using S = test_stores::ExpiringTree;
+    MemoryWorld world;
+    test_files::SpentBudget files(world);
+    auto store = S::open("store", {.table = {.file_bytes_max = 4_KiB}}, files.environment()).value();
+    BulkLoad load(store);
+    for (int n = 1'000; n < 1'400; ++n) load.put(std::to_string(n), padded(n));
+    load.commit().value();
+    const auto next = world.crash(CrashChoice::nothing_unsynced());
+    const auto reopened = S::open("store", {}, next->environment()).value();
+    reopened.verify().value();
+    CHECK(reopened.get("1399").value() == padded(1'399));
+}
+
+TEST_CASE("a rewrite of the manifest that finds no descriptor changes nothing") {
+    MemoryWorld world;
+    world.files().create_directory("store").value();
+    auto manifest = kvilt::detail::engine::Manifest::create(world.environment(), "store", {}).value();
+    const auto names = world.files().list("store").value();
+    for (const char* path : {"manifest-", "CURRENT"}) {
+        world.inject({.kind = CallKind::create, .os_code = EMFILE, .path = path});
+        CHECK_FALSE(manifest.rewrite(manifest.state()));
+        CHECK_FALSE(manifest.broken());
+        CHECK(world.files().list("store").value() == names);
+    }
 }
 
 #ifndef _WIN32
@@ -195,5 +253,21 @@ TEST_CASE("a file beyond the budget of descriptors can be read and mapped after 
     kept.clear();
     CHECK(mapping->view() == "contents");
     CHECK(writable->keep_open());
+}
+
+TEST_CASE("a file takes one share of the budget of descriptors, and only while it has a descriptor") {
+    const TemporaryDirectory directory;
+    const auto& kept = kvilt::detail::Process::current().kept_descriptors;
+    const std::uint64_t before = kept;
+    const auto file = Environment::system().files->open(directory / "file", OpenMode::create).value();
+    file->reserve(4_KiB).value();
+    const auto mapping = file->map(MapMode::write).value();
+    for (int n = 0; n < 2; ++n) CHECK(file->keep_open());
+    CHECK(kept == before + 1);
+    bool is_released = false;
+    SUBCASE("closed") {}
+    SUBCASE("released") { is_released = file->release_descriptor(*mapping); }
+    if (!is_released) file->close().value();
+    CHECK(kept == before);
 }
 #endif

@@ -51,6 +51,28 @@ bool is_table_write(const Call& call) {
     return call.kind == CallKind::write && !call.done && call.path.find("table-") != std::string::npos;
 }
 
+// Starts with two frozen memtables, which the worker flushes in run_pending().
+struct PacedWriter {
+    explicit PacedWriter(std::size_t memtable_bytes)
+        : store(SpaceFixture::Tree::open("store", {.memtable = {.bytes_max = memtable_bytes}}, world.environment())
+                    .value()) {
+        freeze_two();
+    }
+
+    std::chrono::microseconds delay_of_a_put(std::size_t bytes = 64_KiB) {
+        const auto before = world.clock().monotonic_time();
+        store.put(SpaceFixture::key(++number), std::string(bytes, 'v')).value();
+        return world.clock().monotonic_time() - before;
+    }
+    void freeze_two() {
+        while (store.stats().frozen_memtables < 2) CHECK(delay_of_a_put() == 0ms);
+    }
+
+    MemoryWorld world{};
+    SpaceFixture::Tree store;
+    int number = 0;
+};
+
 } // namespace
 
 TEST_CASE("overwrites beyond the space goal are merged at once and fewer only after writes have paused") {
@@ -159,20 +181,12 @@ TEST_CASE("writers are throttled only while the space goal is exceeded") {
 
 TEST_CASE("writers slow down in short sleeps while they are ahead of a flush") {
     for (const std::size_t memtable_bytes : {2_MiB, 8_MiB}) {
-        MemoryWorld world;
-        const SpaceFixture::Tree::Options options{.memtable = {.bytes_max = memtable_bytes}};
-        auto store = SpaceFixture::Tree::open("store", options, world.environment()).value();
-        int number = 0;
-        const auto delay_of_a_put = [&] {
-            const auto before = world.clock().monotonic_time();
-            store.put(SpaceFixture::key(++number), std::string(64_KiB, 'v')).value();
-            return world.clock().monotonic_time() - before;
-        };
-        while (store.stats().frozen_memtables < 2) REQUIRE(delay_of_a_put() == 0ms);
+        PacedWriter writer(memtable_bytes);
+        MemoryWorld& world = writer.world;
         std::vector<std::chrono::microseconds> delays;
         world.on_call([&](const Call& call) { // the worker hangs in its first write
             if (!is_table_write(call)) return;
-            while (delays.size() < memtable_bytes / 64_KiB * 7 / 8) delays.push_back(delay_of_a_put());
+            while (delays.size() < memtable_bytes / 64_KiB * 7 / 8) delays.push_back(writer.delay_of_a_put());
         });
         world.run_pending();
         world.on_call({});
@@ -180,6 +194,24 @@ TEST_CASE("writers slow down in short sleeps while they are ahead of a flush") {
         CHECK(delays.back() == 20ms);
         CHECK(std::ranges::max(delays) == 20ms);
     }
+}
+
+TEST_CASE("the pace of writers follows the progress of each flush") {
+    PacedWriter writer(4_MiB);
+    std::vector<std::chrono::microseconds> delays;
+    writer.world.on_call([&](const Call& call) {
+        if (call.done || !call.path.contains("table-") || delays.size() == 4) return;
+        if (call.kind == CallKind::create) { // a flush begins, and the writer runs ahead of it
+            writer.freeze_two();
+            for (int n = 0; n < 36; ++n) writer.delay_of_a_put();
+        }
+        if (call.kind == CallKind::create || call.kind == CallKind::sync)
+            delays.push_back(writer.delay_of_a_put(128_KiB));
+    });
+    writer.world.run_pending();
+    writer.world.on_call({});
+    REQUIRE(delays.size() == 4);
+    for (std::size_t n = 0; n < 4; ++n) CHECK(delays[n].count() == (n % 2 == 0 ? 40'000 : 0));
 }
 
 TEST_CASE("compact() needs free space for only a few files") {
