@@ -20,6 +20,7 @@ public:
     MeteredFile(Machine& machine, std::shared_ptr<Inode> inode, std::unique_ptr<File> real)
         : machine_(machine), inode_(std::move(inode)), real_(std::move(real)) {}
 
+    bool keep_open() noexcept override { return real_->keep_open(); }
     Result<std::size_t> read_at(std::uint64_t offset, char* to, std::size_t count) const override {
         KVILT_TRY(check());
         KVILT_TRY_ASSIGN(done, real_->read_at(offset, to, count));
