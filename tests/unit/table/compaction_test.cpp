@@ -126,6 +126,31 @@ TEST_CASE("too many flushed runs are merged with the files that they overlap on 
     CHECK(layout.picker(lazy).debt_bytes() == 100);
 }
 
+TEST_CASE("reads must pay for the bytes of a merge, and more if it absorbs only a little") {
+    for (const auto& [newer_bytes, factor] : {std::pair(64_MiB, 1U), std::pair(64_KiB, 32U)}) {
+        Layout layout;
+        layout.add(0, 2, "a", "z", newer_bytes);
+        layout.add(1, 1, "a", "z", 64_MiB);
+        const std::uint64_t reads = (newer_bytes + 64_MiB) / 128 * factor;
+        CHECK(!layout.picker(lazy).pick_for_reads(reads - 1));
+        CHECK(layout.picker(lazy).pick_for_reads(reads));
+    }
+}
+
+TEST_CASE("runs that are larger than the free space are merged in pairs, a few files at a time") {
+    Layout layout;
+    layout.add(0, 4, "a", "z", 10); // too small for its neighbor
+    for (const char* keys : {"ab", "cd", "ef"}) layout.add(0, 3, {keys[0]}, {keys[1]});
+    for (const char* keys : {"bc", "de", "fg"}) layout.add(0, 2, {keys[0]}, {keys[1]});
+    layout.add(1, 1, "a", "z", 500);
+    using Numbers = std::vector<std::vector<std::uint64_t>>;
+    CHECK(!layout.picker(lazy).pick_pair(199));
+    CHECK(layout.numbers(layout.picker(lazy).pick_pair(400).value()) == Numbers{{2, 3}, {5, 6}});
+    const CompactionPlan whole = layout.picker(lazy).pick_pair(1'000).value();
+    CHECK(layout.numbers(whole) == Numbers{{2, 3, 4}, {5, 6, 7}});
+    CHECK((whole.level == 0 && whole.run == 2U));
+}
+
 TEST_CASE("reads trigger a merge once the extra lookups equal the entries to rewrite") {
     Layout layout; // files of 100 entries each
     for (std::uint64_t run = 1; run <= 3; ++run) layout.add(0, run, "d", "f");

@@ -53,7 +53,7 @@ public:
                                      const Snapshots& snapshots, const RangeTombstonesPtr& erased = nullptr,
                                      const Unflushed* durable = nullptr)
         : directory_(&directory), level_(plan.level), run_(plan.run ? *plan.run : directory.allocate_number()),
-          file_bytes_max_(file_bytes_max),
+          file_bytes_max_(file_bytes_max), proves_room_(!plan.purge && !plan.is_pair),
           purge_(plan.purge ? new Purge{version, version.run_of(plan.inputs[0]), snapshots, durable} : nullptr),
           // A purge splits a file only if it was written for a larger disk, more memory or other options.
           writer_(directory, level_, run_, purge_ ? 2 * file_bytes_max : file_bytes_max, snapshots,
@@ -106,7 +106,8 @@ public:
     }
     std::uint64_t bytes_written() const noexcept { return bytes_taken_ + edit_.bytes_written(); }
     std::uint64_t run() const noexcept { return run_; } // the output run
-    bool is_purge() const noexcept { return purge_ != nullptr; }
+    // Whether success suggests that the disk has room for regular merges.
+    bool proves_room() const noexcept { return proves_room_; }
     // The number of a file that only the final edit deletes, or 0 if the job rewrites nothing. Call it before step().
     std::uint64_t last_input() const noexcept {
         if (!subcompactions_.empty()) return subcompactions_.back().files.back();
@@ -321,6 +322,7 @@ private:
     std::uint32_t level_;
     std::uint64_t run_;
     std::uint64_t file_bytes_max_;
+    bool proves_room_;
     std::unique_ptr<const Purge> purge_;
     sstable::EarlyWriteback writeback_{};
     RunWriter<TableDirectory> writer_;

@@ -72,8 +72,10 @@
 //   Above a score of 1, the engine starts the job and throttles writers.
 // - `plan_partial_merge(const Version&, snapshots, std::uint64_t bytes_max)` returns a job that merges at most
 //   `bytes_max` of the other runs into the oldest, or null. The engine calls it after a compaction had no room.
+// - `plan_pair(snapshots, std::uint64_t bytes_max)` is the last resort of table::Lsm: see
+// CompactionPicker::pick_pair().
 // - `plan_reclamation(snapshots, const ReclaimTerms&)` returns the job that gains the most for each byte that it
-//   rewrites, or null if none is worth its cost. The job's `is_purge()` is true if it rewrites only one file.
+//   rewrites, or null if none is worth its cost. The job's `proves_room()` is false if it rewrites only one file.
 //
 // The six planning functions take one more argument, which may be null: the `RangeTombstones` that are visible to
 // every current and future reader. Their jobs omit the records that these tombstones cover.
@@ -330,6 +332,10 @@ public:
     [[KVILT_COLD]] std::unique_ptr<Job> plan_partial_merge(const Version& version, const Snapshots& snapshots,
                                                            std::uint64_t bytes_max, const RangeTombstonesPtr& erased) {
         return job_for(version, version.picker(limits_).pick_partial_merge(bytes_max), snapshots, erased);
+    }
+    [[KVILT_COLD]] std::unique_ptr<Job> plan_pair(const Snapshots& snapshots, std::uint64_t bytes_max,
+                                                  const RangeTombstonesPtr& erased) {
+        return job_for(*current_, current_->picker(limits_).pick_pair(bytes_max), snapshots, erased);
     }
     void limit_file_bytes(std::uint64_t bytes) noexcept {
         file_bytes_max_ = std::min<std::uint64_t>(bytes, options_.file_bytes_max);

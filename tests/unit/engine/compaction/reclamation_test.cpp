@@ -291,6 +291,39 @@ TEST_CASE("a queue that has filled its disk does not rewrite a file for each mes
     CHECK(tail - filled > 500);
 }
 
+TEST_CASE("a store that lives on a full disk keeps its runs and its writes bounded") {
+    Aging aging;
+    aging.world.set_capacity(6_MiB);
+    const auto scatter = [](int number) { return number * 7'919 % 100'003; };
+    int head = 0, tail = 0;
+    const auto refill = [&] {
+        for (;; ++tail, aging.world.run_pending()) {
+            const std::string value = std::to_string(tail) + std::string(8'000, 'v');
+            if (!aging.store.put(aging.key(scatter(tail)), value)) return;
+            aging.model[aging.key(scatter(tail))] = value;
+        }
+    };
+    refill();
+    aging.written = 0;
+    for (int round = 0; round < 20; ++round) {
+        for (int row = 0; row < 10; ++row) aging.erase(scatter(head++));
+        refill();
+    }
+    CHECK(aging.store.stats().runs <= 36);
+    CHECK(aging.written < 200 * 8'000 * 16);
+    CHECK(tail - head > 600);
+    CHECK(aging.holds(aging.store, aging.model));
+}
+
+TEST_CASE("a heartbeat does not keep the WAL of a burst") {
+    Aging aging;
+    aging.wait(5);
+    for (int row = 0; row < 150; ++row) aging.put(0, 4'000);
+    aging.wait(40, true);
+    CHECK(aging.store.stats().log_bytes < 256_KiB);
+    CHECK(aging.store.stats().flushes == 1);
+}
+
 TEST_CASE("writes that arrive during an early flush do not cause another one") {
     Aging aging;
     aging.load(3'000, 4'000);

@@ -70,6 +70,7 @@ public:
             flushed_permille_.store(std::min<std::size_t>(flushed_bytes_ / (flushing_->log_bytes / 1000 + 1), 1000));
             return false;
         }
+        const std::size_t log_bytes = flushing_->log_bytes;
         KVILT_TRY(commit_edit({.sequence = flushing_->highest,
                                .tables = flush->edit(),
                                .freed = freed_by(*flushing_),
@@ -80,7 +81,7 @@ public:
         flushed_permille_.store(0);
         wasted_bytes_ = 0;
         if constexpr (P::lsm) state_.tables->reclaimer().note_flush();
-        if (state_.counters.flushes.load() % 4 == 0) merges_without_room_ = std::min(merges_without_room_, 1U);
+        allow_merges_again(log_bytes);
         erased_ranges_.examine_again();
         restart_read_count();
         state_.counters.flushes.fetch_add(1, std::memory_order_relaxed);
@@ -129,7 +130,8 @@ public:
         retry_at_ = earlier_retry;
         timer.finish([&] { return job->bytes_written(); });
         restart_read_count();
-        if (!job->is_purge()) {
+        pair_started_ = false;
+        if (job->proves_room()) {
             space_merge_started_ = false;
             merges_without_room_ = 0;
         }
@@ -471,7 +473,7 @@ private:
                 if constexpr (P::durable) terms.merge_bytes_max = state_.space.free_share_bytes() / 2;
                 if (space_merge_started_) terms.merge_bytes_max = 0; // it has failed
                 job_ = state_.tables->plan_reclamation(snapshots, terms, erased);
-                if (job_ && !job_->is_purge()) space_merge_started_ = true;
+                if (job_ && job_->proves_room()) space_merge_started_ = true;
             } else {
                 job_ = state_.tables->plan(current(), snapshots, everything, erased);
                 if (job_ && merges_without_room_ != 0 && !everything) fit_job_to_disk();
@@ -500,17 +502,33 @@ private:
 
     // Called for a new job after a compaction had no room. Merging the runs a part at a time still keeps their number
     // down, and needs room for only twice that part. If it fails too, nothing is tried until the disk has more room or
-    // a few more memtables have been flushed.
+    // a few more memtables have been flushed. Once reads suffer, the runs are merged in pairs, within the headroom.
     [[KVILT_COLD]] void fit_job_to_disk() KVILT_REQUIRES(maintainer_lock) {
         const std::size_t free = measure_space();
         if (free / 2 > table_bytes()) return;
-        if (merges_without_room_ > 1 && free <= free_at_last_merge_ + free_at_last_merge_ / 4) return job_.reset();
+        const auto snapshots = state_.snapshots.list();
+        if (merges_without_room_ > 1 && free <= free_at_last_merge_ + free_at_last_merge_ / 4) {
+            job_.reset();
+            if constexpr (P::lsm)
+                if (current().runs() > 32 && !std::exchange(pair_started_, true))
+                    job_ = state_.tables->plan_pair(snapshots, free / 8 * 7, erased_ranges_.droppable());
+            return;
+        }
         free_at_last_merge_ = free;
-        // Each part rewrites the oldest run, so small parts are worth it only once reads suffer.
-        if (free < table_bytes() / 3 && state_.tables->stats(current()).runs <= 32) return;
-        auto part =
-            state_.tables->plan_partial_merge(current(), state_.snapshots.list(), free / 3, erased_ranges_.droppable());
+        if (free < table_bytes() / 3) return; // each part rewrites the oldest run
+        auto part = state_.tables->plan_partial_merge(current(), snapshots, free / 3, erased_ranges_.droppable());
         if (part) job_ = std::move(part);
+    }
+
+    // Counts bytes rather than flushes, because a full disk causes many small ones.
+    void allow_merges_again([[maybe_unused]] std::size_t flushed_bytes) noexcept KVILT_REQUIRES(maintainer_lock) {
+        pair_started_ = false;
+        if constexpr (P::durable) {
+            flushed_since_retry_bytes_ += flushed_bytes;
+            if (flushed_since_retry_bytes_ / 4 < state_.space.memtable_bytes_max()) return;
+            flushed_since_retry_bytes_ = 0;
+            merges_without_room_ = std::min(merges_without_room_, 1U);
+        }
     }
 
     bool compaction_overdue() const KVILT_REQUIRES(maintainer_lock) {
@@ -779,6 +797,8 @@ private:
     bool space_merge_started_ KVILT_GUARDED_BY(maintainer_lock) = false; // and no compaction has finished since
     unsigned merges_without_room_ KVILT_GUARDED_BY(maintainer_lock) = 0; // in a row; see fit_job_to_disk()
     std::size_t free_at_last_merge_ KVILT_GUARDED_BY(maintainer_lock) = 0;
+    std::size_t flushed_since_retry_bytes_ KVILT_GUARDED_BY(maintainer_lock) = 0;
+    bool pair_started_ KVILT_GUARDED_BY(maintainer_lock) = false; // and no job has finished since
     Shortfall shortfall_ KVILT_GUARDED_BY(maintainer_lock){};
     Activity activity_ KVILT_GUARDED_BY(maintainer_lock) = Activity::busy;
     std::optional<Duration> retry_at_ KVILT_GUARDED_BY(maintainer_lock){};

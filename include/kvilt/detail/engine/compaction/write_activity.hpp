@@ -13,7 +13,7 @@ enum class Activity : std::uint8_t {
     busy,    // a memtable fills within 16 seconds, so regular flushes and compactions come soon
     light,   // slower than that
     paused,  // nothing was written between the last two ticks
-    resting, // nor for `rest_after`
+    resting, // nor for `rest_after`; or, for one tick, the last busy tick was that long ago
 };
 
 // Divides time into ticks of about a second. A store counts as busy until its first tick. Not thread-safe.
@@ -51,6 +51,12 @@ public:
         } else {
             current_ = now - written_at_ < rest_after ? Activity::paused : Activity::resting;
         }
+        if (current_ == Activity::busy) {
+            burst_ends_at_ = now + rest_after;
+        } else if (now >= burst_ends_at_) { // a heartbeat must not keep the large WAL of a burst
+            current_ = Activity::resting;
+            burst_ends_at_ = Duration::max();
+        }
         ticked_at_ = now;
         published_ = published;
         memtables_ = 0;
@@ -61,6 +67,7 @@ private:
     Activity current_ = Activity::busy;
     Duration ticked_at_{};
     Duration written_at_{};
+    Duration burst_ends_at_ = Duration::max();
     Sequence published_ = 0; // at the last tick
     double memtables_ = 0;   // written since then
 };

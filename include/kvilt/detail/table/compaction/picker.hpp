@@ -62,6 +62,7 @@ struct CompactionPlan {
     std::optional<std::uint64_t> run{}; // the existing run that receives the output; if empty, the output is a new run
     bool rewrite = false;               // rewrite even non-overlapping inputs if doing so drops records
     bool purge = false;                 // look each key of the only input up in the other runs; see CompactionJob
+    bool is_pair = false;               // from pick_pair()
 
     static CompactionPlan purge_of(std::size_t index, const TableFile& file) {
         return {.inputs = {index}, .level = file.level, .run = file.run, .purge = true};
@@ -94,6 +95,10 @@ public:
     // Plans to merge at most `bytes_max` of the other runs into the oldest, starting with the oldest of them.
     KVILT_DECL std::optional<CompactionPlan> pick_partial_merge(std::uint64_t bytes_max) const;
 
+    // Plans to merge the two adjacent runs that cost the least, or as many of their files as fit in `bytes_max`. The
+    // older run may add only twice the size of the newer, so that a byte is rewritten a logarithmic number of times.
+    KVILT_DECL std::optional<CompactionPlan> pick_pair(std::uint64_t bytes_max) const;
+
     // Returns the ratio of `garbage_bytes`, the size of the overwritten records, to the amount that the space
     // amplification goal allows. A score above 1 calls for pick_into_oldest_run(). The goal is tighter if the store is
     // `idle`. It applies only to lazy leveling, whose upper levels have no size limits, and the score is 0 otherwise.
@@ -102,8 +107,9 @@ public:
     // Plans a read-triggered compaction, given that `reads` lookups have each searched every run.
     //
     // Merging n runs into one would have saved each of those lookups n - 1 searches. A merge counts as worthwhile if it
-    // would have saved at least one search for each entry that it rewrites. The plan merges as many of the upper levels
-    // as is worthwhile.
+    // would have saved at least one search for each entry that it rewrites, and for each `entry_work_bytes`. If the
+    // other runs are under a sixteenth of the largest, it needs proportionally more, because a trickle of writes soon
+    // brings them back. The plan merges as many of the upper levels as is worthwhile.
     KVILT_DECL std::optional<CompactionPlan> pick_for_reads(std::uint64_t reads) const;
 
     // Returns the compaction debt: the bytes in excess of each level's run limit or size limit. Data that a compaction

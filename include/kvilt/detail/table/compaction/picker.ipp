@@ -1,6 +1,7 @@
 // Definitions for picker.hpp.
 #pragma once
 
+#include <kvilt/detail/table/compaction/gain.hpp>
 #include <kvilt/detail/table/compaction/picker.hpp>
 
 namespace kvilt::inline KVILT_ABI::table::detail {
@@ -92,6 +93,28 @@ KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_partial_merge(st
     return plan;
 }
 
+KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_pair(std::uint64_t bytes_max) const {
+    std::optional<CompactionPlan> best;
+    std::uint64_t best_bytes = ~std::uint64_t{0};
+    for (std::size_t run = 1; run < runs_.size(); ++run) {
+        const RunBounds &newer = runs_[run - 1], &older = runs_[run];
+        CompactionPlan plan{.level = older.level, .run = older.run, .is_pair = true};
+        std::uint64_t bytes = 0;
+        for (std::size_t file = newer.begin, next = older.begin; file < newer.end; ++file) {
+            bytes += files_[file].bytes;
+            next = std::max(next, find_file(older, files_[file].key_first));
+            for (; next < older.end && files_[next].key_first <= files_[file].key_last; ++next)
+                bytes += files_[next].bytes;
+            if (bytes <= bytes_max) plan.inputs.push_back(file);
+        }
+        if (plan.inputs.empty() || bytes > 3 * bytes_of(newer) || bytes >= best_bytes) continue;
+        for (const std::size_t file : overlapping_files(plan, older)) plan.inputs.push_back(file);
+        best = std::move(plan);
+        best_bytes = bytes;
+    }
+    return best;
+}
+
 KVILT_DECL double CompactionPicker::space_score(std::uint64_t garbage_bytes, bool idle) const noexcept {
     constexpr std::uint64_t large_entry_bytes = 16_KiB;
     if (limits_.runs_upper == 1 || limits_.runs_last != 1 || runs_.size() < 2) return 0;
@@ -112,13 +135,16 @@ KVILT_DECL double CompactionPicker::space_score(std::uint64_t garbage_bytes, boo
 }
 
 KVILT_DECL std::optional<CompactionPlan> CompactionPicker::pick_for_reads(std::uint64_t reads) const {
-    std::uint64_t runs = 0;
-    std::uint64_t entries = 0;
+    std::uint64_t runs = 0, entries = 0, bytes = 0, largest = 0;
     std::optional<std::uint32_t> worthwhile;
     for (std::uint32_t level = 0; level < level_count_; ++level) {
-        runs += levels_[level].runs;
+        for (; runs < runs_.size() && runs_[runs].level == level; ++runs)
+            largest = std::max(largest, bytes_of(runs_[runs]));
         entries += levels_[level].entries;
-        if (levels_[level].runs != 0 && runs > 1 && reads >= entries / (runs - 1)) worthwhile = level;
+        bytes += levels_[level].bytes;
+        if (levels_[level].runs == 0 || runs < 2) continue;
+        const std::uint64_t imbalance = std::max<std::uint64_t>(largest / (16 * (bytes - largest) + 1_MiB), 1);
+        if (reads / imbalance >= std::max(entries, bytes / entry_work_bytes) / (runs - 1)) worthwhile = level;
     }
     if (!worthwhile) return std::nullopt;
     if (*worthwhile == last()) return pick_into_oldest_run();

@@ -128,7 +128,7 @@ public:
         is_purge_ = true;
         durable_ = durable;
     }
-    bool is_purge() const noexcept { return is_purge_; }
+    bool proves_room() const noexcept { return !is_purge_; }
 
     Result<bool> step(std::size_t bytes_budget) {
         if (output_ == nullptr) {

@@ -137,6 +137,7 @@ public:
             if (job == nullptr && !everything) {
                 tables_->reclaimer().survey(tables_->sampled(snapshots_, nullptr), {});
                 job = tables_->plan_reclamation(snapshots_, {.merge_bytes_max = trigger % 2 * 1_GiB});
+                if (job == nullptr && trigger < 2) job = tables_->plan_pair(snapshots_, random_.below(32_KiB), nullptr);
             }
         if (job == nullptr) return {};
         for (;;) {
