@@ -363,7 +363,9 @@ TEST_CASE_ON(disk, "verify repairs a backup on a file system without hard links"
     world.inject({.kind = CallKind::write, .os_code = ENOSPC, .path = table});
     check_refused(backups.verify(), Errc::corruption, table);
     CHECK_FALSE(world.files().exists(table).value());
+    world.on_call([&](const Call& call) { CHECK_FALSE((call.kind == CallKind::write && call.path.ends_with(table))); });
     backups.verify().value();
+    world.on_call({});
     CHECK(world.files().exists(table).value());
     CHECK(restored(site, backups, world, 1) == content);
     backups.keep_last(1).value();

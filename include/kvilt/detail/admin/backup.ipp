@@ -330,14 +330,15 @@ KVILT_DECL Result<void> Backups::link_or_copy(const std::string& from, const std
     FileSystem& files = *environment_.files;
     if (files.link(from, to)) return {};
     KVILT_TRY_ASSIGN(source, files.open(from, OpenMode::read));
-    KVILT_TRY_ASSIGN(target, files.open(to, OpenMode::create));
+    const std::string partial = to + ".damaged"; // restore() would prefer a partial `to` to the intact file
+    ext::remove_if_possible(files, partial);
+    KVILT_TRY_ASSIGN(target, files.open(partial, OpenMode::create));
     std::uint64_t offset = 0;
     auto copied = detail::engine::read_parts(
         *source, [&](Bytes part) { return target->write_at(std::exchange(offset, offset + part.size()), part); });
     if (copied) copied = target->sync();
     target.reset();
-    if (!copied) ext::remove_if_possible(files, to); // restore() would prefer a partial copy to the intact file
-    return copied;
+    return copied ? files.rename(partial, to) : copied;
 }
 
 KVILT_DECL Result<std::vector<const Backups::Place*>> Backups::find_superseded(const std::vector<const Place*>& backups,
