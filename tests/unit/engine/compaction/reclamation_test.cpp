@@ -315,6 +315,19 @@ TEST_CASE("a store that lives on a full disk keeps its runs and its writes bound
     CHECK(aging.holds(aging.store, aging.model));
 }
 
+TEST_CASE("the reserve shrinks with the data, without another write") {
+    Aging aging;
+    aging.world.set_capacity(1_GiB);
+    aging.load(200, 100'000);
+    const auto reserve_bytes = [&] {
+        return aging.world.files().open("store/ballast", OpenMode::read).value()->size().value();
+    };
+    REQUIRE(reserve_bytes() == 512_KiB);
+    aging.erase_range(0, 200);
+    aging.wait(40);
+    CHECK(reserve_bytes() == 128_KiB);
+}
+
 TEST_CASE("a heartbeat does not keep the WAL of a burst") {
     Aging aging;
     aging.wait(5);

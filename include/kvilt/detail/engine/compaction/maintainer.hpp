@@ -557,6 +557,11 @@ private:
         if (state_.log->active() != 0 && activity_ != Activity::resting) return;
         state_.free_ready();
         state_.log->limit_spare_bytes(std::max<std::size_t>(spare_bytes_min, table_bytes() / 16));
+        if constexpr (P::durable) { // otherwise only the next WAL segment would resize the reserve
+            const std::size_t needed = ReservedSpace::bytes_for_erases(table_bytes() + state_.log->disk_bytes());
+            if (state_.space.keeps_headroom() && state_.reserved_space.bytes() / 2 > needed)
+                state_.reserved_space.shrink(needed, state_.disk);
+        }
         lock.unlock();
         if constexpr (P::durable) state_.log->remove_freed();
     }
