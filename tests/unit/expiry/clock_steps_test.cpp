@@ -194,16 +194,49 @@ TEST_CASE("an expiry that only a secondary has seen survives a small step back")
         db.flush().value();
         CHECK(secondary.refresh().value());
     }
-    SUBCASE("in a new one") {
-        idle(world, 2s);
-        secondary = open_secondary("store", {.environment = &environment}).value();
-    }
+    SUBCASE("in a new one") { secondary = open_secondary("store", {.environment = &environment}).value(); }
     CHECK_FALSE(secondary.get("token").value());
     idle(world, 300s);
     const std::uint64_t writes = world.calls(CallKind::write);
     world.clock().set_wall_time(world.clock().wall_time() - 20ms);
     idle(world, 30s);
     CHECK(world.calls(CallKind::write) == writes);
+}
+
+TEST_CASE("a new secondary has the time of its writer, whatever has happened to the system clock") {
+    enum Past { nothing, closed, killed, rebooted, suspended, slewed };
+    for (const Past past : {nothing, closed, killed, rebooted, suspended, slewed}) {
+        for (const std::chrono::seconds back : {0s, 10s, 7'200s}) {
+            CAPTURE(past);
+            CAPTURE(back.count());
+            auto world = std::make_unique<MemoryWorld>();
+            Environment environment = world->environment();
+            std::optional db(Database::open("store", {.environment = &environment}).value());
+            db->put("token", "", {.expires_in = 100h, .sync = true}).value();
+            idle(*world, 2s);
+            if (past == suspended || past == slewed) {
+                step(*world, past == slewed ? -2s : 600s);
+                idle(*world, 60s);
+            } else if (past != nothing) {
+                if (past == closed) db->close().value();
+                auto next = past == rebooted ? world->crash(CrashChoice::nothing_unsynced()) : world->kill();
+                db.reset();
+                world = std::move(next);
+                world->clock().advance(1h);
+                step(*world, -30min); // the next writer cannot know of this
+                environment = world->environment();
+                db.emplace(Database::open("store", {.environment = &environment}).value());
+            }
+            const std::uint64_t writes = world->calls(CallKind::write);
+            world->clock().advance(1h); // without a tick
+            const auto left = *db->ttl("token").value();
+            step(*world, -back);
+            const auto seen = *open_secondary("store", {.environment = &environment}).value().ttl("token").value();
+            CHECK((seen <= left && seen >= left - 260ms));
+            if (back == 0s) idle(*world, 20s);
+            CHECK(world->calls(CallKind::write) == writes);
+        }
+    }
 }
 
 TEST_CASE("a failed write of the clock is repeated") {

@@ -43,6 +43,7 @@ KVILT_DECL Result<std::shared_ptr<const Generation>> Primary::open_generation(co
     Environment frozen = environment;
     frozen.files = files.get();
     KVILT_TRY_ASSIGN(store, open(frozen));
+    store->raise_clock(0);
     KVILT_TRY_ASSIGN(hash, hash_catalogue(*store));
     return std::make_shared<const Generation>(Generation{std::move(files), std::move(store), hash});
 }

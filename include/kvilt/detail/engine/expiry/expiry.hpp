@@ -53,6 +53,7 @@ public:
     Result<void> start() {
         if constexpr (P::on_disk) {
             if (state_.options.read_only) return {};
+            clock().publish();
             // Recovery counts expired records as live data, so drop them now.
             if (make_room()) maintenance_.catch_up();
         }

@@ -5,6 +5,7 @@
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
@@ -37,6 +38,8 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 // 6. Reading the time neither writes nor waits for a write: mutex_ is never held during I/O.
 // 7. A failed write stops nobody, because it matters only if the system clock is also set back. The time counts as
 //    durable, and the write is repeated, at most once a second, by the timer or by the callers of rules 4 and 5.
+// 8. A secondary cannot follow rule 4. While a writer runs, the file therefore relates its time to the monotonic clock,
+//    from which every secondary starts. That relation needs a write only when the system clock is changed.
 //
 // docs/decisions/0114-persist-the-ttl-clock-on-demand.md
 template <ThreadsTag Threads>
@@ -82,9 +85,24 @@ public:
         file_.reset(); // left by an attempt that failed later; Windows may refuse to replace an open file
         KVILT_TRY_ASSIGN(file, write_new_file(files, directory, {.time = stored_.time, .shift = sample()}));
         file_ = std::move(file);
+        stored_.boot_id = 0;
         durable_.store(0);
         boot_id_ = clock_->boot_id();
         return {};
+    }
+
+    // Establishes rule 8 after open(). It needs no sync, because the monotonic clock ends with the page cache.
+    void publish() {
+        const detail::MutexLock writing(file_mutex_);
+        if (file_ == nullptr) return;
+        detail::UniqueLock lock(mutex_);
+        read_clocks();
+        if (!has_drifted()) return;
+        const Stored next{stored_.time, boot_id_, exact_ - ticks_, sample()};
+        lock.unlock();
+        if (!write_unsynced(*file_, next)) return; // the timer tries again
+        lock.lock();
+        stored_ = next;
     }
 
     // Writes a CLOCK file to a new checkpoint directory.
@@ -105,12 +123,14 @@ public:
         return wall == last ? last : advance();
     }
 
-    // Moves the time forward to `floor`, and returns now(). A floor that would need a shift is ignored: only the
-    // writer may choose the shift, or its new records would expire early here.
+    // For a secondary. Moves the time forward to the writer's (rule 8) and to `floor`, and returns now(). A floor that
+    // would need a shift is ignored, or the writer's new records would expire early here.
     Deadline raise_to(Deadline floor) {
         if (!started()) return 0;
         {
             const detail::MutexLock lock(mutex_);
+            KVILT_ASSERT(is_durable(no_deadline));
+            if (std::exchange(stored_.boot_id, 0) != 0) exact_ = std::max(exact_, stored_.at_boot + ticks_);
             if (read_clocks() < floor && floor + jitter_us < shifted_wall_time() + slewed_us_max) exact_ = floor;
         }
         return advance();
@@ -140,8 +160,11 @@ public:
     void tick() {
         if (is_durable(no_deadline)) return;
         const Deadline time = now();
-        // While a step back is slewed away, a new secondary can learn the time only from the file.
-        if (expects_deadlines(time) || is_outdated() || time > shifted_wall_time() + jitter_us)
+        detail::UniqueLock lock(mutex_);
+        const bool misleads_secondaries = has_drifted();
+        lock.unlock();
+        // Without a boot ID, only the persisted time tells a secondary that a step back is being slewed away.
+        if (expects_deadlines(time) || is_outdated() || misleads_secondaries || time > shifted_wall_time() + jitter_us)
             renew(time, ahead_us / 2);
         for (const auto& latest : latest_deadlines_)
             if (const Deadline deadline = latest.load(std::memory_order_relaxed); deadline <= time) persist(deadline);
@@ -238,6 +261,14 @@ private:
     bool is_retry_due() const noexcept { return retry_at_.load() <= last_.load(); }
     bool is_outdated() const noexcept { return shift() != durable_shift_.load() || is_retry_due(); }
 
+    // Whether rule 8 calls for a write.
+    bool has_drifted() const noexcept KVILT_REQUIRES(mutex_) {
+        constexpr Deadline drift_us_max = 250'000;
+        const Deadline told = stored_.at_boot + ticks_;
+        return boot_id_ != 0 &&
+               (stored_.boot_id == 0 || std::max(told, exact_) - std::min(told, exact_) > drift_us_max);
+    }
+
     // Whether TTLs are being written. After a pause of about a minute or less between such writes, we wait twice as
     // long for the next one, unless everything has expired.
     bool expects_deadlines(Deadline time) noexcept {
@@ -265,7 +296,8 @@ private:
         const detail::MutexLock writing(file_mutex_);
         detail::UniqueLock lock(mutex_);
         update_durable();
-        if (file_ == nullptr || (is_durable(time) && time + margin_us <= stored_.time && !is_outdated())) return;
+        const bool is_covered = is_durable(time) && time + margin_us <= stored_.time;
+        if (file_ == nullptr || (is_covered && !is_outdated() && !has_drifted())) return;
         retry_at_.store(no_deadline);
         const Deadline bound = stored_.at_boot + ticks_;
         Stored next{exact_ + ahead_us, boot_id_, exact_ + tick_us - ticks_, sample()};
@@ -292,8 +324,13 @@ private:
         exact_ = std::clamp(stored.at_boot + ticks_, stored.time - std::min(stored.time, ahead_us), stored.time);
     }
 
-    // Writes two identical copies. read() uses the latest times that it finds in any intact copy.
     static Result<void> write(File& file, const Stored& stored) {
+        KVILT_TRY(write_unsynced(file, stored));
+        return file.sync();
+    }
+
+    // Writes two identical copies. read() uses the latest times that it finds in any intact copy.
+    static Result<void> write_unsynced(File& file, const Stored& stored) {
         char text[file_bytes] = {};
         for (std::size_t copy = 0; copy < file_bytes; copy += copy_bytes) {
             const auto put = [&](std::size_t at, std::initializer_list<std::uint64_t> fields) {
@@ -305,8 +342,7 @@ private:
             if (const Shift& shift = stored.shift; shift.us != 0)
                 put(40, {shift.us, shift.time, shift.ticks, shift.boot_id});
         }
-        KVILT_TRY(file.write_at(0, {text, file_bytes}));
-        return file.sync();
+        return file.write_at(0, {text, file_bytes});
     }
 
     static Result<Stored> read(const File& file, const std::string& directory) {
