@@ -53,8 +53,8 @@ private:
 
 std::string name(int i) { return "key" + std::to_string(i); }
 
-void fill(Many& store, int first, int last) {
-    for (int i = first; i < last; ++i) store.put(name(i), std::string(500, 'v')).value();
+void fill(Many& store, int first, int last, std::size_t bytes = 500) {
+    for (int i = first; i < last; ++i) store.put(name(i), std::string(bytes, 'v')).value();
 }
 
 // Returns false if `holds` stays false for longer than any load can explain.
@@ -228,7 +228,7 @@ Many flushed(int runs, MemoryWorld& world, std::size_t merge_after_reads = Many:
     options.table.merge_after_reads = merge_after_reads;
     auto store = Many::open("store", options, world.environment()).value();
     for (int round = 0; round < runs; ++round) {
-        fill(store, 0, 100);
+        fill(store, 0, 100, 50); // so small that a merge is priced by its entries
         store.flush().value();
         world.run_pending();
     }
@@ -281,7 +281,7 @@ TEST_CASE("every kind of read can trigger a merge of frequently read runs") {
             world.run_pending();
         }
         CHECK(store.stats().runs == 1);
-        CHECK(store.get(name(99)).value() == std::string(500, 'v'));
+        CHECK(store.get(name(99)).value() == std::string(50, 'v'));
     }
 }
 
@@ -331,7 +331,7 @@ TEST_CASE("reads before a flush do not count toward merging later runs") {
     MemoryWorld world;
     auto store = flushed(2, world, 8);
     read(store, world, 190); // one extra run, of 200 entries
-    fill(store, 0, 100);
+    fill(store, 0, 100, 50);
     store.flush().value();
     read(store, world, 130); // two extra runs, of 300 entries
     CHECK(store.stats().runs == 3);
@@ -356,7 +356,7 @@ TEST_CASE("a failed read-triggered merge changes nothing and resets the read cou
     read(store, world, 150);
     CHECK(attempts == 3);
     CHECK(store.stats().runs == 1);
-    CHECK(store.get(name(99)).value() == std::string(500, 'v'));
+    CHECK(store.get(name(99)).value() == std::string(50, 'v'));
     world.on_call({});
 }
 
