@@ -3,8 +3,8 @@
 #pragma once
 
 #include <kvilt/detail/ring/leader/position.hpp>
-#include <kvilt/detail/ring/membership/member_table.hpp>
 #include <kvilt/detail/ring/open/ring_identity.hpp>
+#include <kvilt/detail/ring/placement/member_table.hpp>
 
 #include "store.hpp"
 #include <map>

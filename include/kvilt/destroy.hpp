@@ -8,7 +8,7 @@
 #include <kvilt/core/path.hpp>
 #include <kvilt/detail/engine/node_owner.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
-#include <kvilt/detail/ring/membership/members_file.hpp>
+#include <kvilt/detail/ring/open/members_file.hpp>
 #include <kvilt/env/system.hpp>
 
 #include <algorithm>

@@ -9,7 +9,7 @@
 
 #include <kvilt/detail/front/backend_access.hpp>
 #include <kvilt/detail/front/monitored_store.hpp>
-#include <kvilt/detail/ring/ring_monitor.hpp>
+#include <kvilt/detail/ring/control/ring_monitor.hpp>
 #include <kvilt/ring/metrics.hpp>
 #include <kvilt/store.hpp>
 

@@ -108,9 +108,9 @@ TEST_SUITE("the checks find what they look for") {
             return tidy::check_engine_state(header, text).size();
         };
         CHECK(uses("backup.hpp", "return engine.state().published.load();") == 1);
-        CHECK(uses("detail/ring/member.hpp", "void check(const engine::State<P>& state);") == 1);
-        CHECK(uses("detail/ring/member.hpp", "engine_->writer().append(record);") == 1);
-        CHECK(uses("detail/ring/member.hpp", "GroupState<P> group(disk.manifest->state());") == 0);
+        CHECK(uses("detail/ring/member/member.hpp", "void check(const engine::State<P>& state);") == 1);
+        CHECK(uses("detail/ring/member/member.hpp", "engine_->writer().append(record);") == 1);
+        CHECK(uses("detail/ring/member/member.hpp", "GroupState<P> group(disk.manifest->state());") == 0);
         CHECK(uses("detail/shards/router.hpp", "return engine.state().published.load();") == 0);
     }
 

@@ -4,10 +4,10 @@
 #include <kvilt/detail/core/hide_macros.def>
 
 #include <kvilt/detail/env/lifetime.hpp>
+#include <kvilt/detail/ring/maintenance/health.hpp>
+#include <kvilt/detail/ring/maintenance/repair_scheduler.hpp>
 #include <kvilt/detail/ring/membership/member_changes.hpp>
-#include <kvilt/detail/ring/repair/health.hpp>
-#include <kvilt/detail/ring/repair/rebuild.hpp>
-#include <kvilt/detail/ring/repair/repair_scheduler.hpp>
+#include <kvilt/detail/ring/restore/rebuild.hpp>
 #include <kvilt/ring/fault_injection.hpp>
 #include <kvilt/ring/node_status.hpp>
 

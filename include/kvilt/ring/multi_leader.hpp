@@ -5,7 +5,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
-#include <kvilt/detail/ring/placement/site_placement.hpp>
+#include <kvilt/detail/ring/quorum/site_placement.hpp>
 #include <kvilt/detail/ring/quorum/site_replica_set.hpp>
 #include <kvilt/replication/multi_leader.hpp>
 #include <kvilt/ring.hpp>

@@ -4,7 +4,7 @@
 
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/conflict/vector_clock.hpp>
-#include <kvilt/detail/ring/member.hpp>
+#include <kvilt/detail/ring/member/member.hpp>
 
 #include <memory>
 #include <optional>

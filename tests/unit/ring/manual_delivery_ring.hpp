@@ -2,9 +2,9 @@
 #pragma once
 
 #include <kvilt/conflict/last_write_wins.hpp>
-#include <kvilt/detail/ring/member.hpp>
+#include <kvilt/detail/ring/member/member.hpp>
+#include <kvilt/detail/ring/operations/fence_operation.hpp>
 #include <kvilt/detail/ring/protocol/owned_message.hpp>
-#include <kvilt/detail/ring/repair/fence_operation.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/partition/ring.hpp>

@@ -6,7 +6,7 @@
 #include <kvilt/detail/database/any_backend.hpp>
 #include <kvilt/detail/engine/backup_files.hpp>
 #include <kvilt/detail/engine/store_copies.hpp>
-#include <kvilt/detail/ring/membership/members_file.hpp>
+#include <kvilt/detail/ring/open/members_file.hpp>
 
 #include <charconv>
 #include <cstdint>

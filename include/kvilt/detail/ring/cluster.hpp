@@ -5,17 +5,17 @@
 #include <kvilt/core/stats.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/ring/client/bulk_requests.hpp>
-#include <kvilt/detail/ring/client/engine_calls.hpp>
-#include <kvilt/detail/ring/client/metadata_levels.hpp>
-#include <kvilt/detail/ring/cluster_scan.hpp>
+#include <kvilt/detail/ring/client/cluster_scan.hpp>
+#include <kvilt/detail/ring/client/load_meter.hpp>
 #include <kvilt/detail/ring/commit/ring_committer.hpp>
-#include <kvilt/detail/ring/key_context.hpp>
-#include <kvilt/detail/ring/load_meter.hpp>
-#include <kvilt/detail/ring/membership/member_table_updater.hpp>
+#include <kvilt/detail/ring/control/ring_nodes.hpp>
 #include <kvilt/detail/ring/node/long_stamps.hpp>
 #include <kvilt/detail/ring/open/node_lifecycle.hpp>
 #include <kvilt/detail/ring/open/node_opener.hpp>
-#include <kvilt/detail/ring/ring_nodes.hpp>
+#include <kvilt/detail/ring/protocol/key_context.hpp>
+#include <kvilt/detail/ring/protocol/metadata_levels.hpp>
+#include <kvilt/detail/ring/repair/engine_calls.hpp>
+#include <kvilt/detail/ring/repair/member_table_updater.hpp>
 #include <kvilt/ring/reports.hpp>
 #include <kvilt/ring/request_options.hpp>
 

@@ -1,7 +1,7 @@
 // Changes a ring's membership while the network delays, duplicates and drops messages and nodes lose power. Each node
 // has its own view of the placement, as if it ran on a separate machine.
 #include <kvilt/conflict/last_write_wins.hpp>
-#include <kvilt/detail/ring/member.hpp>
+#include <kvilt/detail/ring/member/member.hpp>
 #include <kvilt/detail/ring/protocol/owned_message.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/art.hpp>

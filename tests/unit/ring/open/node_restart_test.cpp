@@ -1,7 +1,7 @@
 // Tests how a node shuts down and which state it trusts after a restart.
 #include <kvilt/conflict/last_write_wins.hpp>
 #include <kvilt/detail/env/in_process_network.hpp>
-#include <kvilt/detail/ring/member.hpp>
+#include <kvilt/detail/ring/member/member.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/art.hpp>
 #include <kvilt/partition/ring.hpp>

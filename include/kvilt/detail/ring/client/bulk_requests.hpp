@@ -4,9 +4,9 @@
 
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
-#include <kvilt/detail/ring/client/metadata_levels.hpp>
+#include <kvilt/detail/ring/client/cluster_scan.hpp>
 #include <kvilt/detail/ring/client/read_barrier.hpp>
-#include <kvilt/detail/ring/cluster_scan.hpp>
+#include <kvilt/detail/ring/protocol/metadata_levels.hpp>
 #include <kvilt/detail/ring/quorum/write_operation.hpp>
 
 #include <algorithm>

@@ -9,8 +9,8 @@
 #pragma once
 
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/ring/control/ring_nodes.hpp>
 #include <kvilt/detail/ring/quorum/replica_set.hpp>
-#include <kvilt/detail/ring/ring_nodes.hpp>
 
 #include <algorithm>
 #include <mutex>

@@ -2,9 +2,9 @@
 // docs/design/ring_commits.md
 #pragma once
 
+#include <kvilt/detail/ring/control/ring_nodes.hpp>
 #include <kvilt/detail/ring/leader/replica_pin.hpp>
 #include <kvilt/detail/ring/protocol/operation.hpp>
-#include <kvilt/detail/ring/ring_nodes.hpp>
 
 #include <array>
 #include <memory>

@@ -6,10 +6,10 @@
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/backend/work_timer.hpp>
 #include <kvilt/detail/core/containers/lean_vector.hpp>
-#include <kvilt/detail/ring/client/metadata_levels.hpp>
 #include <kvilt/detail/ring/commit/leader_reads.hpp>
 #include <kvilt/detail/ring/commit/partition_scope.hpp>
-#include <kvilt/detail/ring/key_context.hpp>
+#include <kvilt/detail/ring/protocol/key_context.hpp>
+#include <kvilt/detail/ring/protocol/metadata_levels.hpp>
 #include <kvilt/detail/txn/transaction_backend.hpp>
 #include <kvilt/ring/request_options.hpp>
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/engine/write/write_gate.hpp>
-#include <kvilt/detail/ring/in_flight_calls.hpp>
+#include <kvilt/detail/ring/control/in_flight_calls.hpp>
 
 #include <cstddef>
 

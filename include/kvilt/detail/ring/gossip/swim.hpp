@@ -2,8 +2,8 @@
 #pragma once
 
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/ring/gossip/failure_detector.hpp>
 #include <kvilt/detail/ring/gossip/swim_protocol.hpp>
-#include <kvilt/detail/ring/protocol/failure_detector.hpp>
 
 #include <mutex>
 

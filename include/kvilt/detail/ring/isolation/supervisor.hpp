@@ -11,11 +11,11 @@
 #pragma once
 
 #include <kvilt/detail/env/in_process_network.hpp>
+#include <kvilt/detail/ring/gossip/failure_detector.hpp>
 #include <kvilt/detail/ring/gossip/swim_protocol.hpp>
 #include <kvilt/detail/ring/isolation/disk_health.hpp>
 #include <kvilt/detail/ring/isolation/isolated_node.hpp>
 #include <kvilt/detail/ring/isolation/node_disks.hpp>
-#include <kvilt/detail/ring/protocol/failure_detector.hpp>
 
 #include <deque>
 #include <functional>

@@ -5,7 +5,7 @@
 #include <kvilt/detail/core/floats.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/ring/cluster.hpp>
-#include <kvilt/detail/ring/repair/rebuild.hpp>
+#include <kvilt/detail/ring/restore/rebuild.hpp>
 #include <kvilt/ring/reports.hpp>
 
 #include <algorithm>

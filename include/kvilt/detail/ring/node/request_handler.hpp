@@ -1,9 +1,9 @@
 // Handles the requests that a node receives from coordinators.
 #pragma once
 
-#include <kvilt/detail/ring/membership/node_members.hpp>
 #include <kvilt/detail/ring/node/damage.hpp>
 #include <kvilt/detail/ring/node/hints.hpp>
+#include <kvilt/detail/ring/node/node_members.hpp>
 #include <kvilt/detail/ring/node/repair_handler.hpp>
 #include <kvilt/detail/ring/node/replica_store.hpp>
 #include <kvilt/detail/ring/protocol/coordinator.hpp>

@@ -7,9 +7,9 @@
 #include <kvilt/detail/engine/manifest.hpp>
 #include <kvilt/detail/engine/node_owner.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
-#include <kvilt/detail/ring/membership/member_table.hpp>
-#include <kvilt/detail/ring/membership/members_file.hpp>
+#include <kvilt/detail/ring/open/members_file.hpp>
 #include <kvilt/detail/ring/open/ring_directory.hpp>
+#include <kvilt/detail/ring/placement/member_table.hpp>
 #include <kvilt/env/file_system.hpp>
 
 #include <algorithm>

@@ -3,13 +3,13 @@
 
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
-#include <kvilt/detail/ring/in_parallel.hpp>
+#include <kvilt/detail/ring/control/in_parallel.hpp>
 #include <kvilt/detail/ring/isolation/node_disks.hpp>
-#include <kvilt/detail/ring/membership/members_file.hpp>
+#include <kvilt/detail/ring/open/members_file.hpp>
 #include <kvilt/detail/ring/open/node_directories.hpp>
+#include <kvilt/detail/ring/open/replica_source.hpp>
 #include <kvilt/detail/ring/open/ring_identity.hpp>
 #include <kvilt/detail/ring/placement/shard_placement.hpp>
-#include <kvilt/detail/ring/repair/replica_source.hpp>
 #include <kvilt/env/system.hpp>
 
 #include <algorithm>

@@ -1,10 +1,10 @@
 // Starts and stops the nodes of a ring: all of them when it opens and closes, and single ones in between.
 #pragma once
 
-#include <kvilt/detail/ring/in_parallel.hpp>
+#include <kvilt/detail/ring/control/in_parallel.hpp>
+#include <kvilt/detail/ring/control/ring_nodes.hpp>
 #include <kvilt/detail/ring/open/node_opener.hpp>
 #include <kvilt/detail/ring/open/ring_identity.hpp>
-#include <kvilt/detail/ring/ring_nodes.hpp>
 
 #include <algorithm>
 #include <cstdint>

@@ -3,13 +3,13 @@
 
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
-#include <kvilt/detail/ring/cluster_options.hpp>
-#include <kvilt/detail/ring/member.hpp>
-#include <kvilt/detail/ring/membership/members_file.hpp>
+#include <kvilt/detail/ring/control/ring_nodes.hpp>
+#include <kvilt/detail/ring/member/cluster_options.hpp>
+#include <kvilt/detail/ring/member/member.hpp>
+#include <kvilt/detail/ring/open/members_file.hpp>
 #include <kvilt/detail/ring/open/node_directories.hpp>
 #include <kvilt/detail/ring/open/node_engines.hpp>
 #include <kvilt/detail/ring/open/ring_identity.hpp>
-#include <kvilt/detail/ring/ring_nodes.hpp>
 
 #include <algorithm>
 #include <memory>

@@ -5,8 +5,8 @@
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/engine/node_owner.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
-#include <kvilt/detail/ring/membership/members_file.hpp>
 #include <kvilt/detail/ring/open/disk_watch.hpp>
+#include <kvilt/detail/ring/open/members_file.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 

@@ -2,7 +2,7 @@
 // docs/policies/replication.md
 #pragma once
 
-#include <kvilt/detail/ring/membership/member_plan.hpp>
+#include <kvilt/detail/ring/placement/member_plan.hpp>
 
 #include <algorithm>
 #include <cstdint>

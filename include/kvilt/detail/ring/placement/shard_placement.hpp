@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/core/row_key.hpp>
-#include <kvilt/detail/ring/membership/member_table.hpp>
+#include <kvilt/detail/ring/placement/member_table.hpp>
 #include <kvilt/partition/concept.hpp>
 
 #include <concepts>

@@ -5,13 +5,13 @@
 #include <kvilt/core/hybrid_clock.hpp>
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/core/threads.hpp>
+#include <kvilt/detail/ring/gossip/failure_detector.hpp>
 #include <kvilt/detail/ring/placement/grouped_shard_placement.hpp>
 #include <kvilt/detail/ring/protocol/election_locks.hpp>
-#include <kvilt/detail/ring/protocol/failure_detector.hpp>
 #include <kvilt/detail/ring/protocol/leader_cache.hpp>
 #include <kvilt/detail/ring/protocol/leader_leases.hpp>
 #include <kvilt/detail/ring/protocol/payload.hpp>
-#include <kvilt/detail/ring/ttl_state.hpp>
+#include <kvilt/detail/ring/protocol/ttl_state.hpp>
 #include <kvilt/env/environment.hpp>
 #include <kvilt/env/network.hpp>
 #include <kvilt/replication/concept.hpp>

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
-#include <kvilt/detail/ring/open/node_record.hpp>
+#include <kvilt/detail/ring/control/node_record.hpp>
 
 #include <algorithm>
 #include <cstdint>

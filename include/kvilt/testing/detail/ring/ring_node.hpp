@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/core/duration.hpp>
-#include <kvilt/detail/ring/member.hpp>
+#include <kvilt/detail/ring/member/member.hpp>
 #include <kvilt/testing/detail/ring/disk_errors.hpp>
 #include <kvilt/testing/detail/ring/ring_network.hpp>
 #include <kvilt/testing/detail/ring/running_operations.hpp>

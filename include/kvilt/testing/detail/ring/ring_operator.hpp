@@ -2,7 +2,7 @@
 // docs/design/testing.md
 #pragma once
 
-#include <kvilt/detail/ring/repair/fence_operation.hpp>
+#include <kvilt/detail/ring/operations/fence_operation.hpp>
 #include <kvilt/testing/detail/ring/ring_state.hpp>
 
 #include <algorithm>

@@ -1,7 +1,7 @@
 // The failure detector of a simulated node. See docs/design/testing.md.
 #pragma once
 
-#include <kvilt/detail/ring/protocol/failure_detector.hpp>
+#include <kvilt/detail/ring/gossip/failure_detector.hpp>
 #include <kvilt/testing/detail/sim/network.hpp>
 #include <kvilt/testing/detail/sim/random.hpp>
 

@@ -1,0 +1,181 @@
+// Holds requests back during a fence or a shard move, so that they wait instead of failing.
+#pragma once
+
+#include <kvilt/core/storage/epoch.hpp>
+#include <kvilt/core/threads.hpp>
+#include <kvilt/detail/env/exclusive_use.hpp>
+#include <kvilt/detail/ring/control/in_flight_calls.hpp>
+
+#include <atomic>
+#include <cstdint>
+#include <mutex>
+#include <thread>
+#include <utility>
+
+namespace kvilt::inline KVILT_ABI::detail::ring {
+
+// A request releases its pass at its quorum, while some of its messages may still be queued. The observer drains or
+// discards them.
+class GateObserver {
+public:
+    virtual void before_closing() = 0;
+    virtual void after_closing() noexcept = 0;
+    virtual void after_opening() noexcept = 0;
+
+protected:
+    ~GateObserver() = default;
+};
+
+// A reader-writer gate. Requests hold a Pass while they contact nodes. The gate closes for fences and membership
+// changes; while it is closed, no request is in flight and new ones wait. Thread-safe. `can_close` is false for a ring
+// that has neither fences nor membership changes.
+template <ThreadsTag Threads, bool can_close>
+class RequestGate {
+    using Pins = detail::ShortPins<Threads>;
+
+public:
+    void set_observer(GateObserver& observer) noexcept { observer_ = &observer; }
+
+    // Waits briefly for the requests in flight, without holding up new ones. Returns whether they have all ended.
+    bool wait_for_earlier_requests() {
+        const ReclaimEpoch now = entered_.fetch_add(1) + 1;
+        for (int polls = 0; polls < 20; ++polls, std::this_thread::sleep_for(std::chrono::microseconds(200)))
+            if (pins_.oldest(none) >= now) return true;
+        return false;
+    }
+
+    // Reentrant: a thread that already holds a pass does not wait.
+    class [[nodiscard]] Pass {
+    public:
+        explicit Pass(RequestGate& gate) : pin_(&gate.enter()) {}
+        Pass(const Pass&) = delete;
+        Pass& operator=(const Pass&) = delete;
+        ~Pass() { end(); }
+
+        // Releases the pass early.
+        void end() noexcept {
+            if (pin_ != nullptr) Pins::leave(*std::exchange(pin_, nullptr));
+        }
+
+    private:
+        typename Pins::Slot* pin_;
+    };
+
+    // Keeps the gate closed for its lifetime. A thread that holds a pass must not create one.
+    class [[nodiscard]] Closed {
+    public:
+        explicit Closed(RequestGate& gate) : gate_(gate), lock_(gate.closing_) {
+            if (gate_.observer_ != nullptr) gate_.observer_->before_closing();
+            gate_.closed_.store(true);
+            for (unsigned polls = 0; gate_.pins_.oldest(none) != none;) pause_between_polls(polls);
+            if (gate_.observer_ != nullptr) gate_.observer_->after_closing();
+        }
+        Closed(const Closed&) = delete;
+        Closed& operator=(const Closed&) = delete;
+        ~Closed() {
+            gate_.closed_.store(false, std::memory_order_release);
+            if (gate_.observer_ != nullptr) gate_.observer_->after_opening();
+        }
+
+    private:
+        RequestGate& gate_;
+        std::lock_guard<std::mutex> lock_;
+    };
+
+    // Marks a period in which nodes receive shards; only one may exist at a time. A node rejects reads of a shard that
+    // it has not received yet.
+    class [[nodiscard]] Receiving {
+    public:
+        explicit Receiving(RequestGate& gate) : gate_(gate) { gate_.receptions_.fetch_add(1); }
+        Receiving(const Receiving&) = delete;
+        Receiving& operator=(const Receiving&) = delete;
+        ~Receiving() {
+            gate_.receptions_.fetch_add(1);
+            gate_.receptions_.notify_all();
+        }
+
+    private:
+        RequestGate& gate_;
+    };
+
+    // Decides whether to retry a request that missed its quorum, since some nodes may have rejected it only because
+    // they were still receiving its shard.
+    class Attempts {
+    public:
+        explicit Attempts(RequestGate& gate) : gate_(gate) {}
+
+        // Waits for the transfer in progress, if any. Returns false if there was no transfer since the last attempt
+        // started.
+        bool again() {
+            const std::uint64_t now = gate_.receptions_.load();
+            if (now == seen_) return false;
+            if (now % 2 != 0) gate_.receptions_.wait(now);
+            seen_ = now + now % 2;
+            return true;
+        }
+
+    private:
+        RequestGate& gate_;
+        std::uint64_t seen_ = 0;
+    };
+
+private:
+    static constexpr ReclaimEpoch none = ~ReclaimEpoch{0};
+
+    // A request publishes its pin before reading `closed_`, and Closed sets `closed_` before scanning the pins, so at
+    // least one side sees the other.
+    typename Pins::Slot& enter() {
+        for (;;) {
+            auto& pin = pins_.enter(entered_);
+            if (!closed_.load() || pins_.held_by_this_thread() > 1) [[likely]]
+                return pin;
+            Pins::leave(pin);
+            const std::lock_guard lock(closing_); // blocks until the gate reopens
+        }
+    }
+
+    GateObserver* observer_ = nullptr;
+    std::atomic<bool> closed_{false};
+    std::atomic<ReclaimEpoch> entered_{1};
+    Pins pins_{};
+    std::mutex closing_{};
+    std::atomic<std::uint64_t> receptions_{0}; // counts starts and ends: odd while nodes receive shards
+};
+
+// A gate that never closes has nothing to wait for. Neither does a single-threaded one, because no other request can be
+// in flight; debug builds check this. Each node keeps its own check, because helper threads open, sync and close the
+// nodes in parallel.
+template <ThreadsTag Threads, bool can_close>
+    requires(!Threads::many || !can_close)
+class RequestGate<Threads, can_close> {
+public:
+    static void set_observer(GateObserver&) noexcept {}
+    static bool wait_for_earlier_requests() noexcept { return !Threads::many; } // it does not track requests
+
+    class [[nodiscard]] Pass {
+    public:
+        [[KVILT_ALWAYS_INLINE]] explicit Pass(RequestGate& gate) noexcept : entered_(gate.exclusive_use_.enter()) {}
+        [[KVILT_ALWAYS_INLINE]] ~Pass() {}
+        void end() noexcept {}
+
+    private:
+        typename detail::ExclusiveUse<Threads>::Scope entered_;
+    };
+    struct Closed {
+        explicit Closed(RequestGate&) noexcept {}
+        ~Closed() {} // non-trivial, to avoid unused-variable warnings
+    };
+    struct Receiving {
+        explicit Receiving(RequestGate&) noexcept {}
+        ~Receiving() {}
+    };
+    struct Attempts {
+        explicit Attempts(RequestGate&) noexcept {}
+        static bool again() noexcept { return false; }
+    };
+
+private:
+    detail::ExclusiveUse<Threads> exclusive_use_{};
+};
+
+} // namespace kvilt::inline KVILT_ABI::detail::ring

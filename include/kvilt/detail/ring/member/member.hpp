@@ -1,0 +1,336 @@
+// One node of a ring: its engine, its request handler, and the coordinator for its own operations.
+#pragma once
+
+#include <kvilt/detail/ring/leader/follower_repair.hpp>
+#include <kvilt/detail/ring/leader/leader_read.hpp>
+#include <kvilt/detail/ring/leader/leader_request_handler.hpp>
+#include <kvilt/detail/ring/leader/leader_write.hpp>
+#include <kvilt/detail/ring/node/request_handler.hpp>
+#include <kvilt/detail/ring/operations/fence_operation.hpp>
+#include <kvilt/detail/ring/operations/hint_delivery.hpp>
+#include <kvilt/detail/ring/operations/member_table_operation.hpp>
+#include <kvilt/detail/ring/operations/purge_operation.hpp>
+#include <kvilt/detail/ring/operations/repair_operation.hpp>
+#include <kvilt/detail/ring/quorum/read_operation.hpp>
+#include <kvilt/detail/ring/quorum/write_operation.hpp>
+
+#include <map>
+#include <memory>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+namespace kvilt::inline KVILT_ABI::detail::ring {
+
+// The component types of a ring, selected by its policies.
+template <class P_, PartitionPolicy Partition_, ReplicationPolicy Replication_>
+struct RingParts {
+    using P = P_;
+    using Partition = Partition_;
+    using Replication = Replication_;
+    using Conflict = typename P::Conflict;
+    using Threads = typename P::Threads;
+    using Coordinator = ring::Coordinator<Threads, Partition, Replication, Conflict>;
+    using CoordinatorBase = typename Coordinator::Base;
+    using Placement = typename Coordinator::Placement;
+    static constexpr bool has_leader = Coordinator::has_leader;
+    // Whether the leaders accept multi-key commits. They would bypass the version check of conflict::Version.
+    static constexpr bool has_commits =
+        has_leader && !Conflict::needs_current_value && P::MemTable::provides.has(Capability::snapshots);
+    // Whether a commit can cover all keys, because they form a single shard.
+    static constexpr bool commits_any_keys = has_commits && !Partition::provides.has(Capability::sharded);
+    using StampClock = typename Coordinator::StampClock;
+    template <class WithLeaders, class Without>
+    using Choose = std::conditional_t<has_leader, WithLeaders, Without>;
+    using RequestHandler =
+        Choose<LeaderRequestHandler<P, Coordinator>, ring::RequestHandler<P, MembersOf<P, Coordinator>>>;
+    using Write = Choose<LeaderWrite<Coordinator>, WriteOperation<Coordinator>>;
+    using Read = Choose<LeaderKeyRead<Coordinator>, ReadOperation<Coordinator>>;
+    using Pages = Choose<LeaderPage<Coordinator>, PageOperation<Coordinator>>;
+    using RepairFollowers = FollowerRepair<Coordinator>; // only in rings with leaders
+    using Repair = RepairOperation<P, CoordinatorBase>;
+    using DeliverHints = HintDelivery<P, CoordinatorBase>;
+    using Purge = PurgeOperation<CoordinatorBase>;
+    using ChangeMembers = MemberTableOperation<Coordinator>;
+    static constexpr bool has_member_table = Coordinator::has_member_table;
+};
+
+// The dependencies of a node, which must all outlive it. The node modifies the placement when the membership changes;
+// nodes in one process may share it if they handle no requests during the change.
+template <class Ring>
+struct RingContext {
+    typename Ring::Placement& placement;
+    Network& network;
+    Environment environment;
+    typename Ring::Replication::Options replication{};
+    typename Ring::Conflict::Options conflict{};
+    const FailureDetector* failure_detector = nullptr;
+    typename Ring::StampClock* shared_clock = nullptr; // shared by all nodes of a process; null if each has its own
+    ElectionLocks<typename Ring::Threads>* election_locks = nullptr;
+    LagObserver* lag_observer = nullptr;
+    const TtlState<typename Ring::Threads>* ttl_state = nullptr; // null if no value ever has a TTL
+    LeaderLeases<typename Ring::Threads>* leases = nullptr;
+};
+
+// A running node, from the opening of its engine until it stops. Stores and simulations use the same type. Thread-safe
+// under threads::Many.
+template <class Ring>
+class Member {
+public:
+    using P = typename Ring::P;
+    using Engine = engine::EngineOf<P>;
+    using Coordinator = typename Ring::Coordinator;
+    using ReceiveShards = typename Ring::template Choose<typename Ring::RepairFollowers, typename Ring::Repair>;
+
+    static Result<std::unique_ptr<Member>> open(NodeId self, std::unique_ptr<Engine> engine,
+                                                const RingContext<Ring>& context) {
+        KVILT_TRY_ASSIGN(member, prepare(self, std::move(engine), context));
+        KVILT_TRY(member->metadata_.make_durable());
+        return member;
+    }
+    // Like open(), but the caller must call metadata().make_durable() before other nodes can reach this one.
+    static Result<std::unique_ptr<Member>> prepare(NodeId self, std::unique_ptr<Engine> engine,
+                                                   const RingContext<Ring>& context) {
+        auto member = std::unique_ptr<Member>(new Member(self, std::move(engine), context));
+        KVILT_TRY(member->begin(context));
+        return member;
+    }
+
+    void receive(const Message& request, ReplySink& sink) { request_handler_.handle(request, sink); }
+
+    // A node that has lost its disk must reject requests that predate the fences it knows of, and must not issue stamps
+    // older than purged tombstones: see FenceOperation.
+    Result<void> enter_fence_epoch(std::uint64_t fence_epoch) {
+        KVILT_TRY(metadata_.reserve_time(coordinator_.stamp().time, 0));
+        KVILT_TRY(metadata_.set_fence_epoch(fence_epoch));
+        coordinator_.learn_fence_epoch(fence_epoch);
+        return {};
+    }
+
+    // Closes the node cleanly; no other call may follow. If there is no space to record the clean close, the next run
+    // gets a new incarnation and recomputes its digests, but no data is lost.
+    Result<void> close() {
+        (void)record_close();
+        return engine_->close();
+    }
+
+    Coordinator& coordinator() noexcept { return coordinator_; }
+    Engine& engine() noexcept { return *engine_; }
+    const Engine& engine() const noexcept { return *engine_; }
+    ReplicaStore<P>& replica_store() noexcept { return replica_store_; }
+    Hints<P>& hints() noexcept { return hints_; }
+    NodeMetadata<P>& metadata() noexcept { return metadata_; }
+    std::uint64_t superseded_writes() const noexcept { return request_handler_.superseded_writes(); }
+    std::uint64_t corruption_errors() const noexcept { return request_handler_.corruption_errors(); }
+    std::uint64_t failed_writes() const noexcept { return request_handler_.failed_writes(); }
+    std::vector<GroupId> groups_behind() const
+        requires(Ring::has_leader)
+    {
+        return request_handler_.groups_behind();
+    }
+    bool can_write() const noexcept { return request_handler_.can_write(); }
+    // Returns the term in which this node leads the shard's group, or 0.
+    std::uint64_t leading_term(ShardId shard)
+        requires(Ring::has_leader)
+    {
+        return request_handler_.leading_term(shard);
+    }
+
+    // See LeaderRequestHandler::serving_group(). The caller must hold a gate pass.
+    auto* serving_group(ShardId shard) noexcept
+        requires(Ring::has_leader)
+    {
+        return request_handler_.serving_group(shard);
+    }
+
+    typename Ring::Repair repair_with(NodeId peer, bool compares_only = false) {
+        return {coordinator_, replica_store_, comparer_, peer, compares_only};
+    }
+    typename Ring::Repair repair_with(NodeId peer, ShardId only) {
+        return {coordinator_, replica_store_, comparer_, std::vector<RepairLeg>{{peer, {only}}}, 0};
+    }
+    // Like repair_with(), but sends nothing to the peer.
+    typename Ring::Repair receive_from(NodeId peer) {
+        RepairLeg leg{peer, coordinator_.placement().common(coordinator_.self(), peer), true};
+        return {coordinator_, replica_store_, comparer_, std::vector<RepairLeg>{std::move(leg)}, 0};
+    }
+    // Fetches everything that this node lacks from the leaders, before other nodes can reach it. The nodes in `lost`
+    // have also lost their disks. With `moves_version`, fetches only the shards that are moving to this node.
+    typename Ring::RepairFollowers gather(std::vector<NodeId> lost = {}, std::uint64_t moves_version = 0)
+        requires(Ring::has_leader)
+    {
+        const auto& placement = coordinator_.placement();
+        for (std::uint32_t node = 0; node < placement.nodes(); ++node)
+            if (!placement.is_member(NodeId{node})) lost.push_back(NodeId{node}); // dead
+        return typename Ring::RepairFollowers(
+            coordinator_, coordinator_.self(),
+            [this](const Message& request, ReplySink& sink) { request_handler_.handle_own(request, sink); },
+            std::move(lost), moves_version);
+    }
+    typename Ring::DeliverHints deliver_hints_to(NodeId peer) { return {coordinator_, hints_, peer}; }
+
+    // ---- shard moves: see MemberTableOperation
+
+    // Returns whether this node still lacks data of shards that it has taken over.
+    bool receives_shards() const noexcept
+        requires Ring::has_member_table
+    {
+        return members_.receives();
+    }
+    std::size_t received_moves() const noexcept
+        requires Ring::has_member_table
+    {
+        return members_.received_moves().size();
+    }
+    std::uint64_t moves_version() const noexcept
+        requires Ring::has_member_table
+    {
+        return members_.moves_version();
+    }
+    // Returns the incoming shards of each source that is still a member.
+    std::map<NodeId, std::vector<ShardId>> shards_by_source() const
+        requires Ring::has_member_table
+    {
+        std::map<NodeId, std::vector<ShardId>> shards;
+        for (const ShardMove& move : members_.received_moves())
+            if (coordinator_.placement().is_member(move.from)) shards[move.from].push_back(move.shard);
+        return shards;
+    }
+    // Call after receive_shards() has failed, in a ring that delivers messages at once. Copies each source that still
+    // works, and starts to serve reads of its shards.
+    void copy_working_sources()
+        requires(!Ring::has_leader && Ring::has_member_table)
+    {
+        for (auto& [source, shards] : shards_by_source()) {
+            std::vector<RepairLeg> legs{{source, std::move(shards), true}};
+            ReceiveShards copy(coordinator_, replica_store_, comparer_, std::move(legs), members_.moves_version());
+            if (copy.run() && replica_store_.sync_if_needed(true)) members_.note_copied_source(source);
+        }
+    }
+    // Fetches each incoming shard from the source of its move. Fetches from all replicas if the source is dead, and
+    // also if the conflict policy needs the current cell: this node may have held the shard before, and would otherwise
+    // replace its own earlier writes that the source lacks.
+    ReceiveShards receive_shards()
+        requires(!Ring::has_leader)
+    {
+        const auto& placement = coordinator_.placement();
+        std::map<std::pair<NodeId, bool>, std::vector<ShardId>> shards;
+        for (const ShardMove& move : members_.received_moves()) {
+            const bool is_there = placement.is_member(move.from);
+            if (is_there) shards[{move.from, true}].push_back(move.shard);
+            if (is_there && !Ring::Conflict::needs_current_value) continue;
+            for (const NodeId replica : placement.replicas(move.shard))
+                if (replica != coordinator_.self() && placement.is_member(replica))
+                    shards[{replica, false}].push_back(move.shard);
+        }
+        std::vector<RepairLeg> legs;
+        for (auto& [peer, of_peer] : shards) legs.push_back({peer.first, std::move(of_peer), peer.second});
+        return {coordinator_, replica_store_, comparer_, std::move(legs), members_.moves_version()};
+    }
+    // With leaders, fetches the shards from a leader confirmed by a majority that excludes this node. A smaller quorum
+    // suffices only if too few replicas are left.
+    ReceiveShards receive_shards()
+        requires(Ring::has_leader && Ring::has_member_table)
+    {
+        return gather({}, members_.moves_version());
+    }
+    // Call after receive_shards() has succeeded. Does nothing if other moves have started since.
+    Result<void> finish_receiving(const ReceiveShards& received)
+        requires Ring::has_member_table
+    {
+        return members_.finish_receiving(received.moves_version());
+    }
+    // Returns whether this node has recorded the current member table. If not, it rejects all requests.
+    bool knows_members() const noexcept { return members_.version() == coordinator_.placement().placement_version(); }
+    // See NodeMembers::catch_up.
+    Result<void> catch_up_with_members()
+        requires Ring::has_member_table
+    {
+        KVILT_TRY(members_.catch_up(coordinator_.wall_us()));
+        if constexpr (Ring::has_leader) request_handler_.follow_members();
+        coordinator_.learn_fence_epoch(metadata_.fence_epoch());
+        return {};
+    }
+    // Erases this node's data of shards that have moved away.
+    Result<void> erase_given_up()
+        requires Ring::has_member_table
+    {
+        return members_.erase_given_up();
+    }
+
+private:
+    using Members = typename Ring::RequestHandler::Members;
+
+    // The members declared after `records_read_` take the incarnation and the time from those records. Their
+    // constructors have no side effects, so a failure to read the records is harmless here; begin() reports it.
+    Member(NodeId self, std::unique_ptr<Engine> engine, const RingContext<Ring>& context)
+        : engine_(std::move(engine)), metadata_(*engine_),
+          hints_(*engine_, metadata_, hint_bytes_max(context.replication)),
+          records_read_(read_records(context.environment)),
+          own_clock_(ClockOf<typename Ring::Conflict>::options(context.conflict)),
+          coordinator_(self, metadata_.incarnation(), context.placement, context.network, *context.environment.clock,
+                       context.shared_clock != nullptr ? *context.shared_clock : own_clock_, context.replication),
+          replica_store_(*engine_, metadata_, context.placement.initial_shards()), comparer_(replica_store_),
+          members_(make_members(self, context.placement)),
+          request_handler_(metadata_, replica_store_, comparer_, hints_, coordinator_, members_) {}
+
+    Result<void> read_records(const Environment& environment) {
+        KVILT_TRY(metadata_.open(environment));
+        return hints_.open();
+    }
+
+    Members make_members([[maybe_unused]] NodeId self, typename Ring::Placement& placement) {
+        if constexpr (Ring::has_member_table)
+            return Members(self, placement, metadata_, replica_store_, hints_);
+        else
+            return Members(placement);
+    }
+
+    Result<void> record_close() {
+        if constexpr (P::on_disk) KVILT_TRY(metadata_.write_text("digests", replica_store_.tree().encode()));
+        return metadata_.mark_closed();
+    }
+
+    Result<void> begin(const RingContext<Ring>& context) {
+        KVILT_TRY(records_read_);
+        coordinator_.adopt(metadata_.time());
+        coordinator_.set_failure_detector(context.failure_detector);
+        coordinator_.set_election_locks(context.election_locks);
+        coordinator_.set_lag_observer(context.lag_observer);
+        coordinator_.set_ttl_state(context.ttl_state);
+        coordinator_.set_leases(context.leases);
+        coordinator_.learn_fence_epoch(metadata_.fence_epoch());
+        replica_store_.follow(context.placement.splits());
+        if (metadata_.closed_cleanly()) {
+            KVILT_TRY_ASSIGN(digests, metadata_.read_text("digests"));
+            (void)replica_store_.tree().decode(digests); // on failure, the digests are recomputed
+        }
+        if constexpr (Ring::has_member_table) {
+            KVILT_TRY(members_.open(coordinator_.wall_us()));
+            coordinator_.learn_fence_epoch(metadata_.fence_epoch());
+        }
+        if constexpr (Ring::has_leader) KVILT_TRY(request_handler_.open());
+        return {};
+    }
+
+    static std::size_t hint_bytes_max(const typename Ring::Replication::Options& options) {
+        if constexpr (requires { options.hint_bytes_max; })
+            return options.hint_bytes_max;
+        else
+            return Ring::has_leader ? 0 : 64_MiB; // as in replication::Quorum
+    }
+
+    std::unique_ptr<Engine> engine_;
+    NodeMetadata<P> metadata_;
+    Hints<P> hints_;
+    Result<void> records_read_;
+    typename Ring::StampClock own_clock_; // unused if the nodes share a clock
+    Coordinator coordinator_;
+    ReplicaStore<P> replica_store_;
+    ReplicaComparer<P> comparer_;
+    Members members_;
+    typename Ring::RequestHandler request_handler_;
+};
+
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,0 +1,127 @@
+// Definitions for replica_source.hpp.
+#pragma once
+
+#include <kvilt/detail/ring/node/damage.hpp>
+#include <kvilt/detail/ring/node/stored_key.hpp>
+#include <kvilt/detail/ring/open/replica_source.hpp>
+
+namespace kvilt::inline KVILT_ABI::detail::ring {
+
+KVILT_DECL Result<void> ReplicaSource::read(const std::vector<Range>& ranges, const Use& use) {
+    if (is_distrusted_) return {};
+    Result<void> used;
+    for (std::size_t at = 0; access_.scan && at < ranges.size(); ++at) {
+        Result<void> scanned = access_.scan(ranges[at], [&](const Record& record) { return used = use(record); });
+        if (scanned) continue;
+        if (!used || !is_damage(scanned.error())) return scanned;
+        access_.scan = nullptr;
+    }
+    return access_.scan || ranges.empty() ? Result<void>() : read_files(ranges, use);
+}
+
+KVILT_DECL Result<void> ReplicaSource::load_metadata() {
+    if (has_read_files_) return {};
+    return read({prefix(StoredKey::own({}))}, [this](const Record& record) {
+        metadata_[std::string(record.key.substr(1))] = record.cell.value;
+        return Result<void>();
+    });
+}
+
+KVILT_DECL void ReplicaSource::distrust() {
+    is_distrusted_ = true;
+    is_settled = false;
+    holes_.assign(1, {all(), sequence_max});
+    metadata_.clear();
+}
+
+// A running node may delete a file in the meantime, which only adds a hole.
+KVILT_DECL Result<void> ReplicaSource::read_files(const std::vector<Range>& ranges, const Use& use) {
+    const bool is_flushed = access_.flush && access_.flush();
+    KVILT_TRY_ASSIGN(inventory, salvage::Inventory::take({.files = access_.files.get()}, access_.directory));
+    if (is_flushed && inventory.lists_all_files) { // ignore the files that are being written
+        inventory.logs.clear();
+        inventory.manifest.log = {};
+        std::erase_if(inventory.tables, [&listed = inventory.manifest.tables](const auto& table) {
+            return std::none_of(listed.begin(), listed.end(),
+                                [&](const TableFile& file) { return file.number == table.first; });
+        });
+    }
+    holes_.clear();
+    metadata_.clear();
+    has_read_files_ = true;
+    salvage::ShardReader reader(*access_.files, inventory, access_.decompressor, !access_.has_tables);
+    const StoredKey identity_key = StoredKey::own("ring");
+    std::size_t losses = 0;
+    const auto add_holes = [&, &files = inventory] {
+        for (; losses < reader.losses.size(); ++losses) add_hole(reader.losses[losses], files);
+    };
+    std::multimap<Bytes, const Range*> ahead;
+    for (const Range& range : ranges) ahead.emplace(range.from, &range);
+    KVILT_TRY(reader.run([&](const Record& record) -> Result<void> {
+        add_holes(); // the reader reports a loss before it passes the first key of that loss
+        if (record.key == Bytes(identity_key)) identity_ = record.cell.value;
+        for (const Hole& hole : holes_)
+            if (record.sequence <= hole.newest && hole.keys.contains(record.key)) return {};
+        if (record.key.starts_with('\0')) metadata_[std::string(record.key.substr(1))] = record.cell.value;
+        while (!ahead.empty() && !ahead.begin()->second->before_end(record.key)) ahead.erase(ahead.begin());
+        return !ahead.empty() && ahead.begin()->first <= record.key ? use(record) : Result<void>();
+    }));
+    add_holes();
+    return {};
+}
+
+KVILT_DECL void ReplicaSource::add_hole(const SalvageLoss& loss, const salvage::Inventory& inventory) {
+    Sequence newest = loss.last_commit != 0 ? loss.last_commit : sequence_max;
+    if (loss.kind == SalvageLoss::Kind::blocks) {
+        for (const TableFile& file : inventory.manifest.tables)
+            if (loss.file.ends_with(sstable::table_name(file.number))) newest = file.sequence_highest;
+        return holes_.push_back({loss.keys, newest});
+    }
+    has_lost_commits_ = true;
+    if (loss.is_one_frame)
+        for (const std::string& key : loss.probable_keys) holes_.push_back({{key, salvage::after(key)}, newest});
+    else
+        holes_.push_back({all(), access_.accepts_stale ? 0 : newest});
+}
+
+KVILT_DECL std::optional<std::string> ReplicaSource::metadata(Bytes name) const {
+    if (const auto found = metadata_.find(name); found != metadata_.end()) return found->second;
+    return is_intact_at(StoredKey::own(name)) ? std::optional(std::string()) : std::nullopt;
+}
+
+KVILT_DECL std::optional<std::uint64_t> ReplicaSource::number(Bytes name) const {
+    const auto text = metadata(name);
+    if (!text) return std::nullopt;
+    return text->size() == sizeof(std::uint64_t) ? coding::load<std::uint64_t>(text->data()) : 0;
+}
+
+KVILT_DECL std::vector<Range> ReplicaSource::holes_in(const Range& range) const {
+    std::vector<Range> parts;
+    for (const Hole& hole : holes_) {
+        Range part{std::max(range.from, hole.keys.from),
+                   hole.keys.to && range.before_end(*hole.keys.to) ? hole.keys.to : range.to};
+        if (!part.empty()) parts.push_back(std::move(part));
+    }
+    return parts;
+}
+
+KVILT_DECL bool ReplicaSource::is_intact_at(Bytes stored_key) const {
+    return std::none_of(holes_.begin(), holes_.end(), [&](const Hole& hole) { return hole.keys.contains(stored_key); });
+}
+
+// The subset shrinks only where a hole begins, so it is enough to check those keys.
+KVILT_DECL bool is_covered(const Range& range, const Sources& sources,
+                           const std::function<bool(const Sources&)>& is_enough) {
+    const auto is_covered_at = [&](Bytes key) {
+        Sources intact;
+        for (const ReplicaSource* const source : sources)
+            if (source->is_intact_at(key)) intact.push_back(source);
+        return !intact.empty() && is_enough(intact);
+    };
+    for (const ReplicaSource* const source : sources)
+        for (const Range& hole : source->holes_in(range))
+            if (!is_covered_at(hole.from)) return false;
+    return is_covered_at(range.from);
+}
+
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,0 +1,243 @@
+// Anti-entropy: two nodes compare the shards that both replicate, and exchange the cells that differ.
+#pragma once
+
+#include <kvilt/detail/ring/node/replica_comparer.hpp>
+#include <kvilt/detail/ring/operations/sequential_operation.hpp>
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace kvilt::inline KVILT_ABI::detail::ring {
+
+// One part of a repair: the shards to compare with one peer.
+struct RepairLeg {
+    NodeId peer{};
+    std::vector<ShardId> shards{}; // ascending
+    bool only_receives = false;    // the peer is giving up these shards, so nothing is sent to it
+};
+
+// A key whose cell a repair still has to send or request.
+struct RepairKey {
+    ShardId shard = 0;
+    std::string key{};
+};
+
+// Descends both nodes' Merkle trees where the digests differ, compares the keys in the leaves that it reaches, and
+// exchanges the cells that differ, so traffic is proportional to the divergence. Afterwards both nodes have the join of
+// what they had at the start. May run concurrently with writes and other repairs. With `compares_only`, it only counts
+// the differing keys.
+template <class P, class Coordinator>
+class RepairOperation : public SequentialOperation<Coordinator> {
+public:
+    RepairOperation(Coordinator& coordinator, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer, NodeId peer,
+                    bool compares_only = false)
+        : SequentialOperation<Coordinator>(coordinator, "repair"), replica_store_(replica_store), comparer_(comparer),
+          compares_only_(compares_only), leg_{peer, coordinator.placement().common(coordinator.self(), peer)} {}
+
+    // Compares only the listed shards, with one peer at a time. `moves_version` identifies the moves through which this
+    // node is receiving shards: see NodeMembers.
+    RepairOperation(Coordinator& coordinator, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer,
+                    std::vector<RepairLeg> legs, std::uint64_t moves_version)
+        : SequentialOperation<Coordinator>(coordinator, "receive shards"), replica_store_(replica_store),
+          comparer_(comparer), compares_only_(false), legs_(std::move(legs)), moves_version_(moves_version) {}
+    std::uint64_t moves_version() const noexcept { return moves_version_; }
+
+    std::uint64_t received() const noexcept { return received_; } // cells that changed this replica
+    std::uint64_t sent() const noexcept { return sent_; } // cells that the peer lacked or had in another version
+    std::uint64_t differing() const noexcept { return differing_; } // keys that differed
+
+private:
+    static constexpr std::size_t leaves_per_message = 64;
+    static constexpr std::size_t cells_per_message = 64;
+    static constexpr std::size_t bytes_per_message = 256 * 1024;
+
+    enum class Phase : std::uint8_t { compare, list, exchange };
+
+    Result<void> send_next() override {
+        switch (phase_) {
+        case Phase::compare:
+            return compare();
+        case Phase::list:
+            return list();
+        case Phase::exchange:
+            return exchange();
+        }
+        return {};
+    }
+
+    Result<void> handle_reply(const Message& reply) override {
+        switch (phase_) {
+        case Phase::compare:
+            return on_digests(reply);
+        case Phase::list:
+            return on_key_digests(reply);
+        case Phase::exchange:
+            return on_cells(reply);
+        }
+        return {};
+    }
+
+    // ---- find the leaves that differ
+
+    Result<void> compare() {
+        if (level_ == 0 && !leg_.shards.empty()) nodes_ = {0};
+        if (nodes_.empty()) {
+            phase_ = Phase::list;
+            return {};
+        }
+        const std::string nodes = payload::encode_numbers(nodes_);
+        KVILT_TRY_ASSIGN(digests, comparer_.digests(leg_.shards, level_, nodes));
+        digests_ = payload::decode_numbers<std::uint64_t>(digests);
+        this->ask(leg_.peer,
+                  {.kind = MessageKind::digests, .tree_level = level_, .context = encoded_shards_, .payload = nodes});
+        return {};
+    }
+
+    Result<void> on_digests(const Message& reply) {
+        const auto theirs = payload::decode_numbers<std::uint64_t>(reply.payload);
+        if (theirs.size() != nodes_.size()) return malformed();
+        const SharedDigestTree tree(replica_store_.tree(), leg_.shards);
+        std::vector<std::uint32_t> below;
+        for (std::size_t at = 0; at < nodes_.size(); ++at) {
+            const std::uint32_t node = nodes_[at];
+            if (theirs[at] == digests_[at]) continue;
+            if (tree.is_leaf_level(level_)) {
+                leaves_.push_back(node);
+                continue;
+            }
+            const std::size_t begin = node * tree.fan;
+            const std::size_t end = std::min(begin + tree.fan, tree.width(level_ + 1));
+            for (std::size_t child = begin; child < end; ++child) below.push_back(static_cast<std::uint32_t>(child));
+        }
+        nodes_ = std::move(below);
+        ++level_;
+        return {};
+    }
+
+    // ---- find the keys that differ in those leaves
+
+    Result<void> list() {
+        if (listed_ == leaves_.size()) {
+            begin_next_leg();
+            return {};
+        }
+        const std::size_t end = std::min(listed_ + leaves_per_message, leaves_.size());
+        asked_leaves_.assign(leaves_.begin() + static_cast<std::ptrdiff_t>(listed_),
+                             leaves_.begin() + static_cast<std::ptrdiff_t>(end));
+        listed_ = end;
+        const std::string leaves = payload::encode_numbers(asked_leaves_);
+        this->ask(leg_.peer, {.kind = MessageKind::keys, .context = encoded_shards_, .payload = leaves});
+        return {};
+    }
+
+    void begin_next_leg() {
+        if (legs_.empty()) return this->finish();
+        leg_ = std::move(legs_.back());
+        legs_.pop_back();
+        encoded_shards_ = payload::encode_numbers(leg_.shards);
+        phase_ = Phase::compare;
+        level_ = 0;
+        nodes_.clear();
+        leaves_.clear();
+        listed_ = 0;
+    }
+
+    Result<void> on_key_digests(const Message& reply) {
+        KVILT_TRY_ASSIGN(ours, comparer_.key_digests(leg_.shards, asked_leaves_));
+        std::map<std::pair<ShardId, Bytes>, std::uint64_t> here;
+        payload::for_each_key_digest(ours, [&](const payload::KeyDigest& key_digest) {
+            here[{key_digest.shard, key_digest.key}] = key_digest.digest;
+        });
+        const bool read = payload::for_each_key_digest(reply.payload, [&](const payload::KeyDigest& key_digest) {
+            const auto found = here.find({key_digest.shard, key_digest.key});
+            if (found != here.end() && found->second == key_digest.digest)
+                here.erase(found);
+            else
+                to_request_.push_back({key_digest.shard, std::string(key_digest.key)});
+        });
+        if (!read) return malformed();
+        std::set<std::pair<ShardId, Bytes>> differing;
+        for (const RepairKey& repair_key : to_request_) differing.insert({repair_key.shard, repair_key.key});
+        for (const auto& [repair_key, digest] : here) {
+            if (!leg_.only_receives) to_send_.push_back({repair_key.first, std::string(repair_key.second)});
+            differing.insert(repair_key);
+        }
+        differing_ += differing.size();
+        if (compares_only_) {
+            to_request_.clear();
+            to_send_.clear();
+        }
+        phase_ = Phase::exchange;
+        return {};
+    }
+
+    // ---- exchange the cells
+
+    Result<void> exchange() {
+        if (to_request_.empty() && to_send_.empty()) {
+            phase_ = Phase::list;
+            return {};
+        }
+        std::string cells;
+        for (std::size_t count = 0; !to_send_.empty() && count < cells_per_message && cells.size() < bytes_per_message;
+             ++count) {
+            const RepairKey repair_key = std::move(to_send_.back());
+            to_send_.pop_back();
+            KVILT_TRY_ASSIGN(found, replica_store_.append_cell(cells, repair_key.shard, repair_key.key));
+            sent_ += found;
+        }
+        std::string wanted;
+        for (std::size_t count = 0; !to_request_.empty() && count < cells_per_message; ++count) {
+            payload::append_key_digest(wanted, to_request_.back().shard, to_request_.back().key, 0);
+            to_request_.pop_back();
+        }
+        this->ask(leg_.peer, {.kind = MessageKind::exchange, .context = wanted, .payload = cells});
+        return {};
+    }
+
+    Result<void> on_cells(const Message& reply) {
+        if (!this->has_current_placement()) // this node may have given up or split these shards
+            return failure(Errc::unavailable, "repair", "the ring's membership has changed: try again");
+        return replica_store_.write_and_sync(false, [&]() -> Result<void> {
+            Result<bool> written = true;
+            const bool read = payload::for_each_cell(reply.payload, [&](const payload::Entry& entry) {
+                if (!written.ok() || !P::Conflict::well_formed(entry.cell)) return;
+                this->coordinator().adopt(P::Conflict::time(entry.cell));
+                written = replica_store_.write_cold(entry.shard, entry.key, entry.cell, this->fence_epoch(),
+                                                    engine::SyncBy::caller);
+                received_ += written.ok() && *written;
+            });
+            if (!read) return malformed();
+            if (!written.ok()) return std::unexpected(std::move(written).error());
+            return {};
+        });
+    }
+
+    static Result<void> malformed() { return failure(Errc::corruption, "repair", "a response is malformed"); }
+
+    ReplicaStore<P>& replica_store_;
+    ReplicaComparer<P>& comparer_;
+    bool compares_only_;
+    RepairLeg leg_{};               // the current leg
+    std::vector<RepairLeg> legs_{}; // the remaining legs
+    std::string encoded_shards_{};  // the current leg's shards, encoded; empty: all shared shards
+    std::uint64_t moves_version_ = 0;
+    Phase phase_ = Phase::compare;
+    std::uint8_t level_ = 0;
+    std::vector<std::uint32_t> nodes_{};   // tree nodes of `level_` to compare
+    std::vector<std::uint64_t> digests_{}; // this node's digests of nodes_
+    std::vector<std::uint32_t> leaves_{};  // leaves whose digests differ
+    std::vector<std::uint32_t> asked_leaves_{};
+    std::size_t listed_ = 0;
+    std::vector<RepairKey> to_request_{};
+    std::vector<RepairKey> to_send_{};
+    std::uint64_t received_ = 0;
+    std::uint64_t sent_ = 0;
+    std::uint64_t differing_ = 0;
+};
+
+} // namespace kvilt::inline KVILT_ABI::detail::ring

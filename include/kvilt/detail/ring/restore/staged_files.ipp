@@ -1,0 +1,77 @@
+// Definitions for staged_files.hpp.
+#pragma once
+
+#include <kvilt/detail/ring/node/damage.hpp>
+#include <kvilt/detail/ring/restore/staged_files.hpp>
+
+namespace kvilt::inline KVILT_ABI::detail::ring {
+
+KVILT_DECL Result<void> StagedFiles::discard() {
+    const auto names = files_.list(staged());
+    if (!names) return names.error() == Errc::not_found ? Result<void>() : std::unexpected(names.error());
+    for (const std::string& name : *names) KVILT_TRY(files_.remove(detail::join_path(staged(), name)));
+    (void)files_.remove(staged()); // an empty directory does no harm
+    return {};
+}
+
+KVILT_DECL Result<void> StagedFiles::install() {
+    KVILT_TRY_ASSIGN(lock, files_.lock(directory_, LockMode::exclusive));
+    KVILT_TRY(files_.sync_directory(staged()));
+    KVILT_TRY(enter(removing));
+    KVILT_TRY(remove_old());
+    return move_new();
+}
+
+KVILT_DECL Result<bool> StagedFiles::resume() {
+    KVILT_TRY_ASSIGN(has_copy, files_.exists(detail::join_path(staged(), "CURRENT")));
+    if (!has_copy) return false;
+    const auto step = detail::read_head(files_, detail::join_path(directory_, "CURRENT"), 64);
+    if (!step && step.error() != Errc::not_found) return std::unexpected(step.error());
+    if (!step || (*step != removing && *step != moving)) return false;
+    KVILT_TRY_ASSIGN(lock, files_.lock(directory_, LockMode::exclusive));
+    KVILT_TRY(files_.sync_directory(directory_)); // the step may not be durable yet
+    if (*step == removing) KVILT_TRY(remove_old());
+    KVILT_TRY(move_new());
+    return true;
+}
+
+KVILT_DECL bool StagedFiles::holds_data(Bytes name) noexcept {
+    using Of = detail::FileKind;
+    for (const Of kind : {Of::log, Of::table, Of::manifest, Of::archive, Of::timelines, Of::lineage})
+        if (detail::kind_of_file(name) == kind) return true;
+    return false;
+}
+
+KVILT_DECL Result<void> StagedFiles::enter(Bytes step) {
+    KVILT_TRY(files_.sync_directory(directory_)); // completes the previous step
+    std::string temporary = detail::join_path(directory_, "CURRENT.new");
+    KVILT_TRY_ASSIGN(file, detail::create_temporary(files_, temporary));
+    KVILT_TRY(file->write_at(0, step));
+    KVILT_TRY(file->sync());
+    KVILT_TRY(file->close());
+    KVILT_TRY(files_.rename(temporary, detail::join_path(directory_, "CURRENT")));
+    return files_.sync_directory(directory_);
+}
+
+KVILT_DECL Result<void> StagedFiles::remove_old() {
+    KVILT_TRY_ASSIGN(names, files_.list(directory_));
+    for (const std::string& name : names) {
+        if (!holds_data(name)) continue;
+        const std::string path = detail::join_path(directory_, name);
+        const Result<void> removed = detail::remove_own(files_, path);
+        if (!removed) KVILT_TRY(is_damage(removed.error()) ? files_.remove(path) : removed);
+    }
+    return enter(moving);
+}
+
+KVILT_DECL Result<void> StagedFiles::move_new() {
+    KVILT_TRY_ASSIGN(names, files_.list(staged()));
+    for (const std::string& name : names)
+        if (holds_data(name))
+            KVILT_TRY(files_.rename(detail::join_path(staged(), name), detail::join_path(directory_, name)));
+    KVILT_TRY_ASSIGN(current, detail::read_head(files_, detail::join_path(staged(), "CURRENT"), 64));
+    KVILT_TRY(enter(current));
+    return discard();
+}
+
+} // namespace kvilt::inline KVILT_ABI::detail::ring
