@@ -3,16 +3,10 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
-#include <kvilt/detail/env/lifetime.hpp>
-#include <kvilt/detail/ring/maintenance/health.hpp>
-#include <kvilt/detail/ring/maintenance/repair_scheduler.hpp>
-#include <kvilt/detail/ring/membership/member_changes.hpp>
-#include <kvilt/detail/ring/restore/rebuild.hpp>
+#include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/ring/fault_injection.hpp>
 #include <kvilt/ring/node_status.hpp>
 
-#include <mutex>
-#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -42,7 +36,6 @@ class ClusterAdmin {
 public:
     /// @cond
     using Cluster = detail::ring::Cluster<Ring>;
-    using Member = detail::ring::Member<Ring>;
 
     explicit ClusterAdmin(detail::BackendRef<Cluster> cluster) : cluster_(std::move(cluster)) {}
     /// @endcond
@@ -52,15 +45,13 @@ public:
     std::vector<NodeStatus> nodes() const {
         const auto call = cluster_.enter();
         call.check().value();
-        const ScopedTimeout short_timeout(cluster_->nodes().supervisor());
-        const Pass pass(cluster_->nodes().gate());
-        std::vector<NodeStatus> list;
-        for (std::uint32_t node = 0; node < cluster_->placement().nodes(); ++node)
-            if (cluster_->known(NodeId{node})) list.push_back(status(NodeId{node}));
-        return list;
+        return cluster_->control().nodes();
     }
 
     /// Returns the ring's current problems, or an empty list if it is healthy.
+    ///
+    /// An empty list means that every replica has every write, apart from those in flight. Following the advice of a
+    /// problem never loses a write, unless you pass DataLoss::accept.
     ///
     /// This only reports what the ring already knows and does not scan any data, so it is cheap enough to poll.
     ///
@@ -68,8 +59,7 @@ public:
     std::vector<HealthProblem> health() const {
         const auto call = cluster_.enter();
         call.check().value();
-        const Pass pass(cluster_->nodes().gate());
-        return detail::ring::HealthCheck<Cluster>(*cluster_).run();
+        return cluster_->control().health();
     }
 
     /// Returns the status of every node as seen by `observer`, including its own, ordered by node number.
@@ -81,26 +71,7 @@ public:
     /// @retval Errc::invalid_argument The ring has no node `observer`.
     /// @retval Errc::unavailable The observer is down.
     /// @retval Errc::closed The store has been closed.
-    Result<std::vector<PeerView>> view(NodeId observer) const {
-        const auto call = cluster_.enter();
-        KVILT_TRY(cluster_.check(call));
-        const Pass pass(cluster_->nodes().gate());
-        KVILT_TRY(cluster_->check_known(observer));
-        if (!cluster_->node_slot(observer).is_running())
-            return failure(Errc::unavailable, "show view", "node " + std::to_string(observer.number) + " is down");
-        std::vector<PeerView> peers;
-        for (std::uint32_t number = 0; number < cluster_->placement().nodes(); ++number) {
-            const NodeId node{number};
-            if (!cluster_->known(node)) continue;
-            std::optional<Liveness> heard;
-            if (const auto* const supervisor = cluster_->nodes().supervisor()) heard = supervisor->view(observer, node);
-            const bool is_reachable = cluster_->scheduler().repairer().can_communicate(observer, node);
-            const Liveness liveness = heard.value_or(is_reachable ? Liveness::alive : Liveness::dead);
-            const bool is_failing = liveness == Liveness::alive && cluster_->node_slot(node).is_failing();
-            peers.push_back({node, is_failing ? Liveness::suspect : liveness});
-        }
-        return peers;
-    }
+    Result<std::vector<PeerView>> view(NodeId observer) const { return run(&Control::view, observer); }
 
     /// Returns the nodes that hold the replicas of `key`, in order of preference.
     /// @throws Exception With `Errc::closed` if the store has been closed.
@@ -136,21 +107,7 @@ public:
     /// @retval Errc::corruption The node's data is damaged.
     /// @retval Errc::read_only The node had stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Result<void> stop(NodeId node) {
-        const auto call = cluster_.enter();
-        KVILT_TRY(cluster_.check(call));
-        const auto short_timeout = cluster_->lifecycle().before_stopping(node, detail::ring::NodeFiles::needed);
-        const std::lock_guard lock(cluster_->operator_mutex());
-        KVILT_TRY(cluster_->check_known(node));
-        KVILT_TRY(cluster_->lifecycle().check_stoppable(node));
-        cluster_->nodes().drain();
-        const auto reserve = cluster_->opener().use_reserve();
-        if (cluster_->node_slot(node).is_running())
-            (void)cluster_->lifecycle().begin_generation(node); // on failure, closing the node reports the error
-        const auto stopped = cluster_->node_slot(node).detach();
-        cluster_->node_slot(node).change_record([](auto& record) { record.stopped = true; });
-        return stopped == nullptr ? Result<void>{} : cluster_->lifecycle().close_detached(node, *stopped);
-    }
+    Result<void> stop(NodeId node) { return run(&Control::stop, node); }
 
     /// Starts a node from the data in its directory and brings it up to date.
     ///
@@ -167,32 +124,23 @@ public:
     /// @retval Errc::full A node ran out of space.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Result<void> start(NodeId node) {
-        const auto call = cluster_.enter();
-        KVILT_TRY(cluster_.check(call));
-        const std::lock_guard lock(cluster_->operator_mutex());
-        KVILT_TRY(cluster_->check_known(node));
-        cluster_->node_slot(node).change_record([](auto& record) { record.stopped = false; });
-        cluster_->nodes().drain();
-        return cluster_->scheduler().start_unless_stopped(node);
-    }
+    Result<void> start(NodeId node) { return run(&Control::start, node); }
 
     /// Rebuilds a lost or damaged node in its current directory, using the data on the other replicas.
     ///
-    /// All nodes are verified first, and damaged ones are repaired, even from replicas that may have missed writes. If
-    /// that repairs `node`, the call is done. Its data is never deleted while a node that must refill it is damaged.
+    /// All nodes are verified first, and damaged ones are repaired. If that repairs `node`, the call is done.
     ///
     /// Otherwise, any data that is readable on the node is sent to the other replicas. The node's files are then
     /// deleted, and it copies its shards from those replicas. It serves no requests until the copy is complete.
     ///
-    /// Other nodes may be lost at the same time, as long as every shard has a surviving replica.
-    /// RebuildReport::shards_short counts the shards that may have lost acknowledged writes. If the node is down after
-    /// a failed call, the rebuild is incomplete and you should retry it.
+    /// Other nodes may be lost at the same time. Unless `loss` is DataLoss::accept, the remaining ones must be known to
+    /// have every write that was acknowledged at the standard level, so the call is always safe to try. If the node is
+    /// down after a failed call, the rebuild is incomplete and you should retry it.
     ///
     /// @retval Errc::invalid_argument The ring has no such node.
-    /// @retval Errc::unavailable Another node must be started or rebuilt first, or a shard has no other running
-    ///   replica; in both cases the node's files are left intact. Also returned if a node stops responding during the
-    ///   rebuild.
+    /// @retval Errc::unavailable Another node must be started or rebuilt first, or the rebuild could lose writes; in
+    /// both
+    ///   cases the node's files are left intact. Also returned if a node stops responding during the rebuild.
     /// @retval Errc::incompatible The directory belongs to another node, ring or composition.
     /// @retval Errc::locked Another store has the node's directory open. Nothing in that directory is deleted.
     /// @retval Errc::io A system call failed on one of the nodes.
@@ -200,14 +148,15 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Result<RebuildReport> rebuild(NodeId node) { return rebuild({node}, detail::ring::AcceptedLoss::some_writes); }
+    Result<RebuildReport> rebuild(NodeId node, DataLoss loss = DataLoss::refuse) {
+        return rebuild(std::vector{node}, loss);
+    }
 
-    /// Rebuilds several nodes, **accepting the loss of any shard that has no surviving replica**.
-    ///
-    /// Apart from that, this works like rebuild(NodeId). RebuildReport::shards_empty counts the shards that were lost.
+    /// Rebuilds several nodes in turn, each like the other overload. Those that are down come first.
     ///
     /// @retval Errc::invalid_argument One of the nodes is not in the ring.
-    /// @retval Errc::unavailable Another node is down and must be started first, or a node stopped responding.
+    /// @retval Errc::unavailable Another node is down and must be started first, the rebuild could lose writes, or
+    ///   a node stopped responding.
     /// @retval Errc::incompatible A directory belongs to another node, ring or composition.
     /// @retval Errc::locked Another store has the node's directory open. Nothing in that directory is deleted.
     /// @retval Errc::io A system call failed on one of the nodes.
@@ -215,8 +164,8 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Result<RebuildReport> rebuild(const std::vector<NodeId>& nodes) {
-        return rebuild(nodes, detail::ring::AcceptedLoss::everything);
+    Result<RebuildReport> rebuild(const std::vector<NodeId>& nodes, DataLoss loss = DataLoss::refuse) {
+        return run(&Control::rebuild, nodes, loss);
     }
 
     /// Runs a full anti-entropy pass over all running nodes.
@@ -236,11 +185,7 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Result<RepairReport> repair() {
-        const auto call = cluster_.enter();
-        KVILT_TRY(cluster_.check(call));
-        return cluster_->scheduler().repair();
-    }
+    Result<RepairReport> repair() { return run(&Control::repair); }
 
     /// Performs a bounded amount of routine maintenance, continuing where the previous call left off.
     ///
@@ -253,7 +198,7 @@ public:
     MaintainReport maintain(const MaintainOptions& options = {}) {
         const auto call = cluster_.enter();
         call.check().value();
-        return cluster_->scheduler().run(options);
+        return cluster_->control().maintain(options);
     }
 
     /// Runs `maintain(options)` on a background thread every `interval` until the store is closed.
@@ -266,9 +211,7 @@ public:
     [[nodiscard]] Result<void> maintain_every(Duration interval, const MaintainOptions& options = {}) {
         static_assert(Ring::Threads::many && Ring::P::on_disk, "kvilt: maintain_every() requires an on-disk ring with "
                                                                "threads::Many. Call maintain() periodically instead.");
-        const auto call = cluster_.enter();
-        KVILT_TRY(cluster_.check(call));
-        return cluster_->scheduler().run_every(interval, options);
+        return run(&Control::maintain_every, interval, options);
     }
 
     /// Verifies the checksums of all data on every running node, and repairs the nodes that are damaged.
@@ -281,11 +224,7 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Result<std::uint64_t> scrub() {
-        const auto call = cluster_.enter();
-        KVILT_TRY(cluster_.check(call));
-        return cluster_->scheduler().scrub();
-    }
+    Result<std::uint64_t> scrub() { return run(&Control::scrub); }
 
     /// Compares the replicas without repairing them.
     ///
@@ -294,11 +233,7 @@ public:
     /// @retval Errc::io A system call failed on one of the nodes.
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::closed The store has been closed.
-    Result<std::uint64_t> differences() {
-        const auto call = cluster_.enter();
-        KVILT_TRY(cluster_.check(call));
-        return cluster_->scheduler().count_differences();
-    }
+    Result<std::uint64_t> differences() { return run(&Control::differences); }
 
     // ---- Membership changes
 
@@ -321,9 +256,7 @@ public:
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> join(const NodeSpec& spec = {}, const MoveProgress& progress = {}) {
-        const auto call = cluster_.enter();
-        KVILT_TRY(cluster_.check(call));
-        return changes().join(spec, progress);
+        return change_members(&Control::join, spec, progress);
     }
 
     /// Decommissions a running node: moves its shards to the other nodes, then removes it and deletes its data.
@@ -338,9 +271,7 @@ public:
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> leave(NodeId node, const MoveProgress& progress = {}) {
-        const auto call = cluster_.enter();
-        KVILT_TRY(cluster_.check(call));
-        return changes().leave(node, progress);
+        return change_members(&Control::change, Change{Change::Kind::leave, node}, progress);
     }
 
     /// Removes a node that is permanently down, and re-replicates its shards from the surviving replicas.
@@ -353,17 +284,22 @@ public:
     /// @param progress An optional callback, invoked after each batch of shards.
     /// @retval Errc::invalid_argument The node is running or unknown, or the ring would be left with fewer nodes than
     ///   replicas.
-    /// @retval Errc::unavailable A shard has no other running replica, or another node is down and must be started
-    ///   first.
+    /// @retval Errc::unavailable The node may have the only copy of some writes (see DataLoss), or another node is
+    ///   down and must be started first.
     /// @retval Errc::io A system call failed on one of the nodes.
     /// @retval Errc::full A node ran out of space.
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> remove(NodeId node, const MoveProgress& progress = {}) {
-        const auto call = cluster_.enter();
-        KVILT_TRY(cluster_.check(call));
-        return changes().remove(node, progress);
+        return remove(node, DataLoss::refuse, progress);
+    }
+
+    /// Like the other overload, and with its errors. With DataLoss::accept, it also removes a node that may have the
+    /// only copy of some writes, as long as each of its shards has another replica.
+    /// @retval Errc::unavailable A shard has no other running replica, or another node must be started first.
+    Result<MoveReport> remove(NodeId node, DataLoss loss, const MoveProgress& progress = {}) {
+        return change_members(&Control::remove, node, loss, progress);
     }
 
     /// Rebuilds a node in the new directory given by `spec`, typically because its disk has failed or filled up.
@@ -376,8 +312,8 @@ public:
     ///
     /// @retval Errc::invalid_argument The ring has no such node, the node already uses this directory, or the capacity
     ///   is not between 1e-9 and 1e9.
-    /// @retval Errc::unavailable A shard has no other running replica, or another node is down and must be started
-    ///   first.
+    /// @retval Errc::unavailable The node may have the only copy of some writes (see DataLoss), or another node is
+    ///   down and must be started first.
     /// @retval Errc::exists The directory is not empty, or overlaps another node's directory.
     /// @retval Errc::not_found The parent of the directory does not exist.
     /// @retval Errc::incompatible The old or the new directory belongs to another node or ring.
@@ -386,10 +322,8 @@ public:
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
-    Result<RebuildReport> replace(NodeId node, const NodeSpec& spec) {
-        const auto call = cluster_.enter();
-        KVILT_TRY(cluster_.check(call));
-        return changes().replace(node, spec);
+    Result<RebuildReport> replace(NodeId node, const NodeSpec& spec, DataLoss loss = DataLoss::refuse) {
+        return change_members(&Control::replace, node, spec, loss);
     }
 
     /// Changes the weight of a node, and moves shards until every node has its proportional share.
@@ -405,9 +339,7 @@ public:
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> set_capacity(NodeId node, double capacity, const MoveProgress& progress = {}) {
-        const auto call = cluster_.enter();
-        KVILT_TRY(cluster_.check(call));
-        return changes().set_capacity(node, capacity, progress);
+        return change_members(&Control::change, Change{Change::Kind::specify, node, {.capacity = capacity}}, progress);
     }
 
     /// Splits the shard that contains `key` in two. Requires partition::Range.
@@ -429,10 +361,9 @@ public:
         static_assert(detail::ring::shards_can_split<Ring>,
                       "kvilt: split() requires a ring that uses partition::Range and supports membership changes. Use "
                       "such a ring, or use partition::Slots with more slots.");
-        const auto call = cluster_.enter();
-        KVILT_TRY(cluster_.check(call));
         KVILT_TRY(detail::check_no_row_key(key));
-        return changes().split({std::string(key)}, progress);
+        return change_members(&Control::change, Change{.kind = Change::Kind::split, .keys = {std::string(key)}},
+                              progress);
     }
 
     /// Finishes an interrupted membership change and creates any missing replicas. Does nothing if no shard needs to
@@ -446,81 +377,31 @@ public:
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<MoveReport> continue_moves(const MoveProgress& progress = {}) {
-        const auto call = cluster_.enter();
-        KVILT_TRY(cluster_.check(call));
-        return changes().continue_moves(progress);
+        return change_members(&Control::change, Change(), progress);
     }
 
     /// Returns the handle that injects crashes, network partitions and slow disks, for tests and drills.
     FaultInjection<Ring> faults() const { return FaultInjection<Ring>(cluster_); }
 
 private:
-    using ScopedTimeout = detail::ring::Supervisor::ScopedTimeout;
+    using Control = detail::ring::ControlPlane;
+    using Change = detail::ring::MemberChange;
     using Pass = typename Cluster::Gate::Pass; // holding a Pass blocks membership changes
 
-    auto changes() const {
+    template <class Call, class... Args>
+    std::invoke_result_t<Call, Control&, const Args&...> run(Call function, const Args&... args) const {
+        const auto call = cluster_.enter();
+        KVILT_TRY(cluster_.check(call));
+        const detail::RunningCallback running(&*cluster_); // a MoveProgress cannot close the store
+        return (cluster_->control().*function)(args...);
+    }
+    auto change_members(const auto&... args) const {
         static_assert(detail::ring::members_can_change<Ring>,
                       "kvilt: membership changes require partition::Single, Ring, Slots or Range, and either "
                       "replication::Quorum or "
                       "LeaderFollower<N> with N >= 3 and without Ack::async. Use these policies, or copy the data into "
                       "a new store with the nodes that you want. A custom partition policy needs Map::shard_sizes().");
-        if constexpr (detail::ring::members_can_change<Ring>)
-            return detail::ring::MemberChanges<Ring>(*cluster_);
-        else
-            return detail::ring::NoMemberChanges();
-    }
-
-    NodeStatus status(NodeId node) const {
-        NodeStatus status{.node = node};
-        const auto& placement = cluster_->placement();
-        for (ShardId shard = 0; shard < placement.shards(); ++shard) status.shards += placement.is_replica(shard, node);
-        auto& node_slot = cluster_->node_slot(node);
-        status.liveness = node_slot.is_failing() ? Liveness::suspect : node_slot.liveness();
-        if (const detail::ring::IsolatedNode* const isolated = node_slot.isolated()) {
-            status.disk_latency = detail::from_us(isolated->latency_us());
-            status.queued_bytes = isolated->queue().bytes();
-        }
-        status.is_up = node_slot.with([&](Member& member) {
-            Clock* const clock = node_slot.isolated() != nullptr ? cluster_->environment().clock : nullptr;
-            const Stats stats = node_slot.is_congested() ? Stats() : member.engine().stats(clock);
-            status.memtable_keys = stats.memtable_keys;
-            status.disk_bytes = stats.disk_bytes();
-            status.memory_bytes = stats.memory_bytes();
-            status.hints = member.hints().count();
-            status.hint_bytes = member.hints().bytes();
-            status.hints_dropped = member.hints().dropped();
-            status.superseded_writes = member.superseded_writes();
-            status.corruption_errors = member.corruption_errors();
-        });
-        detail::ring::NodeRecord record = node_slot.record();
-        status.directory = std::move(record.directory);
-        if (!status.is_up) status.down_reason = std::move(record.down_reason);
-        return status;
-    }
-
-    // Rebuilds lost nodes before damaged ones, because a damaged node may still hold data that a lost node needs.
-    Result<RebuildReport> rebuild(const std::vector<NodeId>& nodes, detail::ring::AcceptedLoss accepted) {
-        const auto call = cluster_.enter();
-        KVILT_TRY(cluster_.check(call));
-        const std::lock_guard lock(cluster_->operator_mutex());
-        for (const NodeId node : nodes) KVILT_TRY(cluster_->check_known(node));
-        detail::ring::Rebuild<Ring> rebuild(*cluster_, accepted);
-        std::vector<NodeId> damaged;
-        const RebuildReport repairs = cluster_->scheduler().repair_before_rebuilding(nodes, accepted);
-        const std::vector<NodeId>& repaired = repairs.rebuilt;
-        for (const NodeId node : nodes)
-            if (std::find(repaired.begin(), repaired.end(), node) != repaired.end())
-                continue;
-            else if (cluster_->node_slot(node).is_running())
-                damaged.push_back(node);
-            else
-                KVILT_TRY(rebuild.run(node));
-        for (const NodeId node : damaged) KVILT_TRY(rebuild.run(node));
-        for (const NodeId node : nodes) cluster_->scheduler().deliver_hints_to(node);
-        RebuildReport report = rebuild.report();
-        report.rebuilt.insert(report.rebuilt.begin(), repaired.begin(), repaired.end());
-        report.shards_short += repairs.shards_short;
-        return report;
+        return run(args...);
     }
 
     detail::BackendRef<Cluster> cluster_;

@@ -7,7 +7,6 @@
 #include <kvilt/detail/env/lifetime.hpp>
 #include <kvilt/detail/ring/cluster.hpp>
 
-#include <mutex>
 #include <utility>
 
 namespace kvilt::inline KVILT_ABI {
@@ -32,12 +31,7 @@ public:
     Result<void> crash(NodeId node) {
         const auto call = cluster_.enter();
         KVILT_TRY(cluster_.check(call));
-        const auto short_timeout = cluster_->lifecycle().before_stopping(node, detail::ring::NodeFiles::abandoned);
-        const std::lock_guard lock(cluster_->operator_mutex());
-        KVILT_TRY(cluster_->check_known(node));
-        KVILT_TRY(cluster_->lifecycle().check_stoppable(node));
-        (void)cluster_->node_slot(node).detach();
-        return {};
+        return cluster_->control().crash(node);
     }
 
     /// Simulates a network partition by dropping all messages from `from` to `to`. Messages in the opposite direction
@@ -49,8 +43,7 @@ public:
         const Pass pass(cluster_->nodes().gate());
         cluster_->network().cut(from, to);
         for (const NodeId node : {from, to})
-            if (cluster_->known(node))
-                cluster_->node_slot(node).change_record([](auto& record) { ++record.dirty_epoch; });
+            if (cluster_->known(node)) cluster_->node_slot(node).report()->on_missed_write();
     }
 
     /// Restores the link from `from` to `to` after cut().
@@ -87,11 +80,10 @@ public:
         const auto call = cluster_.enter();
         KVILT_TRY(cluster_.check(call));
         const Pass pass(cluster_->nodes().gate());
-        KVILT_TRY(cluster_->check_known(node));
+        KVILT_TRY(cluster_->nodes().check_known(node));
         if (cluster_->nodes().supervisor() == nullptr)
             return failure(Errc::invalid_argument, "delay disk", "the store's executor does not dedicate threads");
-        if constexpr (detail::ring::isolates_disks<Ring>)
-            cluster_->nodes().disks().inject_delay(cluster_->node_slot(node).record().directory, detail::to_us(delay));
+        cluster_->nodes().disks()->inject_delay(cluster_->node_slot(node).state().directory(), detail::to_us(delay));
         return {};
     }
 

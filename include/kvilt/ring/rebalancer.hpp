@@ -118,7 +118,7 @@ public:
             KVILT_TRY(find_large(keys));
             keys.resize(std::min(keys.size(), detail::shards::shards_max - members().shards()));
             if (!keys.empty()) {
-                KVILT_TRY_ASSIGN(moved, changes().split(keys, {}));
+                KVILT_TRY_ASSIGN(moved, cluster().control().change({.kind = Change::split, .keys = keys}, {}));
                 report.bytes = moved.bytes;
                 report.splits = std::move(keys);
                 return report;
@@ -132,7 +132,7 @@ public:
         while (report.exchanges < exchanges_max && plan.imbalance() > goal) {
             const std::vector<detail::ring::ShardMove> exchange = in_shards(plan.next_exchange());
             if (exchange.empty()) break;
-            KVILT_TRY_ASSIGN(moved, changes().move(exchange, {}));
+            KVILT_TRY_ASSIGN(moved, cluster().control().change({.kind = Change::move, .moves = exchange}, {}));
             ++report.exchanges;
             report.bytes += moved.bytes;
         }
@@ -155,7 +155,7 @@ private:
     static constexpr std::uint64_t read_at_once = 4; // one step scans up to this multiple of bytes_per_shard
 
     Cluster& cluster() const { return detail::BackendAccess::backend(*store_); }
-    detail::ring::MemberChanges<Ring> changes() const { return detail::ring::MemberChanges<Ring>(cluster()); }
+    using Change = detail::ring::MemberChange::Kind;
     detail::ring::MemberTable members() const {
         const typename Cluster::Gate::Pass pass(cluster().nodes().gate());
         return cluster().placement().members();
@@ -242,7 +242,7 @@ private:
     // Scans a shard on one of its replicas and returns its size. If it is too large, appends split points to `keys`.
     // Splits fall only between partition keys.
     Result<std::uint64_t> divide(ShardId shard, std::vector<std::string>& keys) const {
-        const std::lock_guard lock(cluster().operator_mutex());
+        const std::lock_guard lock(cluster().nodes().operator_mutex());
         std::uint64_t bytes = 0, of_part = 0;
         std::string last;
         std::vector<std::string> found;

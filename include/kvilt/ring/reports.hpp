@@ -27,7 +27,7 @@ struct HealthProblem {
     enum class Kind : std::uint8_t {
         node_stopped,   ///< The node was stopped with ClusterAdmin::stop().
         node_down,      ///< The node is down, but its data is believed to be intact.
-        node_lost,      ///< The node cannot start because its data is missing or damaged.
+        node_lost,      ///< The node cannot start because its data is missing or damaged. It is safe to call rebuild().
         node_read_only, ///< The node rejects writes because a write or sync failed, or background work found
                         ///< corruption.
         node_damaged,   ///< The node is running, but has encountered corrupt data.
@@ -48,6 +48,11 @@ struct HealthProblem {
         maintenance_failed, ///< A maintenance task has failed and will be repeated. HealthProblem::text gives the
                             ///< error.
         directory_failed,   ///< The ring opened without the store's own directory, and maintenance still cannot use it.
+
+        /// The node cannot start, and its disk or another missing one may hold the only copy of some writes. Bring such
+        /// a disk back. Until then, the node can be rebuilt, replaced or removed only with DataLoss::accept.
+        node_needed,
+        node_foreign, ///< The node's directory holds something else, which the ring leaves untouched.
     };
 
     Kind kind{};            ///< The kind of problem, for use by programs.
@@ -61,6 +66,16 @@ struct HealthProblem {
         stream << problem.text;
         return stream;
     }
+};
+
+/// Whether ClusterAdmin::rebuild(), replace() and remove() may give up writes that the ring has promised to keep.
+enum class DataLoss : bool {
+    /// The call fails, and deletes nothing, unless the other nodes are known to have all of those writes.
+    refuse,
+    /// Gives up whatever exists only in missing or damaged files, of any node, even if a missing disk returns later.
+    /// Keys
+    /// may vanish or go back to older values, erased keys may return, and a commit may survive only in part.
+    accept,
 };
 
 /// The result of ClusterAdmin::repair().

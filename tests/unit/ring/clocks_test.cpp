@@ -79,7 +79,8 @@ TEST_CASE("peers reject a clock that is far ahead until it is corrected and the 
     CHECK(put(ring, 0, "still ahead") ==
           Errc::outcome_unknown); // a clock never returns times before the ones it has given
     for (const std::uint32_t other : {1u, 2u}) {
-        auto repair = ring[0].repair_with(NodeId{other});
+        const auto owned = ring[0].compare_with(NodeId{other}, detail::ring::Exchange::both_ways);
+        auto& repair = *owned;
         ring.finish(repair);
         REQUIRE(repair.result());
     }

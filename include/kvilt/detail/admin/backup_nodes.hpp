@@ -107,15 +107,15 @@ private:
 template <class Cluster>
 NodeId find_unreadable_node(Cluster& cluster) {
     const auto short_timeout = cluster.nodes().scoped_timeout();
-    const std::lock_guard members(cluster.upkeep().members_mutex);
-    const std::lock_guard others(cluster.operator_mutex());
+    const std::lock_guard members(cluster.nodes().members_mutex());
+    const std::lock_guard others(cluster.nodes().operator_mutex());
     std::vector<NodeId> unreadable;
     for (NodeId node{0}; node.number < cluster.placement().nodes(); ++node.number) {
         auto& slot = cluster.node_slot(node);
         bool is_readable = !cluster.known(node);
         slot.with([&](auto& member) {
             const auto verified = member.engine().verify();
-            if (!verified.ok()) slot.note_error(verified.error());
+            if (!verified.ok()) slot.report()->on_error(verified.error());
             is_readable = verified.ok() || verified.error() == Errc::corruption;
         });
         if (!is_readable) unreadable.push_back(node);
@@ -144,11 +144,11 @@ private:
         if constexpr (!Cluster::Ring::P::durable) KVILT_TRY(ring_.flush());
         const auto short_timeout = ring_.nodes().scoped_timeout();
         // These locks prevent shard moves and tombstone purges until the backup has pinned its files.
-        std::unique_lock members(ring_.upkeep().members_mutex);
-        std::unique_lock others(ring_.operator_mutex());
+        std::unique_lock members(ring_.nodes().members_mutex());
+        std::unique_lock others(ring_.nodes().operator_mutex());
         const OpenNodes nodes(ring_, left_out);
         if (nodes.engines().empty()) return failure(Errc::unavailable, "back up", "no node is running");
-        const auto& root = ring_.opener().root();
+        const auto& root = ring_.control().root();
         engine::StoreFiles files{.root = &ring_.disk()};
         for (const auto* const one : nodes.engines()) files.engines.push_back(&one->disk());
         files.pin = [&] { // the first write with a TTL changes the ring's manifest

@@ -8,15 +8,13 @@
 #include <kvilt/detail/ring/client/cluster_scan.hpp>
 #include <kvilt/detail/ring/client/load_meter.hpp>
 #include <kvilt/detail/ring/commit/ring_committer.hpp>
-#include <kvilt/detail/ring/control/ring_nodes.hpp>
+#include <kvilt/detail/ring/maintenance/control_plane.hpp>
+#include <kvilt/detail/ring/member/cluster_options.hpp>
+#include <kvilt/detail/ring/member/replica_copy.hpp>
 #include <kvilt/detail/ring/node/long_stamps.hpp>
-#include <kvilt/detail/ring/open/node_lifecycle.hpp>
-#include <kvilt/detail/ring/open/node_opener.hpp>
 #include <kvilt/detail/ring/protocol/key_context.hpp>
 #include <kvilt/detail/ring/protocol/metadata_levels.hpp>
 #include <kvilt/detail/ring/repair/engine_calls.hpp>
-#include <kvilt/detail/ring/repair/member_table_updater.hpp>
-#include <kvilt/ring/reports.hpp>
 #include <kvilt/ring/request_options.hpp>
 
 #include <algorithm>
@@ -31,14 +29,11 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
-template <class Ring>
-class RepairScheduler;
-
 // A Backend: see docs/design/backend.md.
 //
 // Thread-safe under threads::Many: each thread coordinates its own requests, and nodes serve requests in parallel.
 template <class Ring_>
-class Cluster final {
+class Cluster final : RingProtocol {
 public:
     using Ring = Ring_;
     using P = typename Ring::P;
@@ -52,19 +47,21 @@ public:
 
     // A node whose engine cannot be opened stays down and records the reason, while the others start. Fails if an
     // engine is locked or was written by a different composition, or if no node can be opened.
-    template <class... Where>
-    static Result<std::unique_ptr<Cluster>> open(Options options, const Where&... where) {
+    static Result<std::unique_ptr<Cluster>> open(Options options, const std::string& directory,
+                                                 const Environment& environment) {
         static_assert(Backend<Cluster>);
-        NodeOpener<Ring> opening(options, where...);
-        const auto reserve = opening.use_reserve();
-        KVILT_TRY(opening.open_directory(options.partition));
-        auto cluster = std::unique_ptr<Cluster>(new Cluster(std::move(options), std::move(opening)));
-        if (cluster->options_.monitored) cluster->nodes_.monitor().enable();
-        KVILT_TRY(cluster->lifecycle().start_ring());
+        std::unique_ptr<EngineFactory> engines(new EngineFactoryOf<typename P::Storage>(options.engine));
+        auto control = std::make_unique<ControlPlane>(options.traits(), std::move(engines), directory, environment);
+        KVILT_TRY(control->open_directory(options.partition.nodes));
+        auto cluster = std::unique_ptr<Cluster>(new Cluster(options, environment, std::move(control)));
+        KVILT_TRY(cluster->control_->open(cluster->nodes_, *cluster));
         return cluster;
     }
-
-    ~Cluster() { lifecycle().abandon_ring(); }
+    static Result<std::unique_ptr<Cluster>> open(const Options& options) {
+        Environment environment = Environment::system();
+        environment.executor = nullptr; // in-memory nodes never block on I/O: see in_parallel()
+        return open(options, {}, environment);
+    }
 
     // ---- The Backend interface. The store's own coordinator, called the front, runs these requests.
 
@@ -110,7 +107,7 @@ public:
         const auto& all = detail::as_ring_options<PutOptions>(options);
         const detail::SchemaCheck* const schema_checks[] = {&schema_check};
         if (value) return put(key, *value, all, front(), IgnoredCell(), schema_checks);
-        upkeep_.has_tombstones.store(true, std::memory_order_relaxed);
+        upkeep().has_tombstones.store(true, std::memory_order_relaxed);
         return write({key,
                       RecordKind::tombstone,
                       {},
@@ -291,7 +288,7 @@ public:
         auto written = write({key, RecordKind::put, value, options.context, options.level, options.sync, deadline,
                               nullptr, nullptr, schema_checks},
                              via, see);
-        if (deadline != no_deadline) ttl_state_.note_deadline(deadline); // a failed write may have taken effect, too
+        if (deadline != no_deadline) ttl_state().note_deadline(deadline); // a failed write may have taken effect, too
         return written;
     }
     // Every write of a client enters here. Errc::invalid_argument: its context was not read from its key.
@@ -310,11 +307,7 @@ public:
         KVILT_TRY(check_sizes(request.key.size(), request.value.size()));
         KVILT_TRY(Engine::check_sync({.sync = request.sync}));
         if constexpr (marks_first_ttl<C>)
-            if (request.deadline != no_deadline && !ttl_state_.in_use()) {
-                ttl_state_.enable(opening_);
-                if (nodes_.supervisor() == nullptr)
-                    lifecycle().share_ttl_marker(); // otherwise the scheduler waits for the disks
-            }
+            if (request.deadline != no_deadline && !ttl_state().in_use()) control_->enable_ttls();
         if constexpr (P::durable)
             if (request.level != ConsistencyLevel::standard && !request.sync) note_write_level(request.level);
         StoreCall call = request.kind == RecordKind::put ? StoreCall::put : StoreCall::erase;
@@ -339,8 +332,8 @@ public:
         auto written = request_through(via, call, write_once);
         if constexpr (Prunes<C>) {
             if (must_prune)
-                (void)prune();
-            else if (!written && written.error() == Errc::full && must_prune_at(request.key) && prune())
+                (void)control_->prune();
+            else if (!written && written.error() == Errc::full && must_prune_at(request.key) && control_->prune())
                 return request_through(via, call, write_once);
         }
         return written;
@@ -349,7 +342,7 @@ public:
     // If the policy keeps siblings, an erase without a context first reads the key, and erases the siblings that it
     // saw.
     Result<WriteSummary> erase(Bytes key, const RingWriteOptions& options, NodeId via) {
-        upkeep_.has_tombstones.store(true, std::memory_order_relaxed);
+        upkeep().has_tombstones.store(true, std::memory_order_relaxed);
         if constexpr (!C::total_order) {
             if (options.context.empty()) {
                 std::string context;
@@ -391,88 +384,36 @@ public:
 
     Result<void> sync() {
         const std::uint64_t begin_ns = nodes_.monitor().begin();
-        Result<void> synced = engine_calls().sync([](auto& engine) -> Result<void> {
-            if constexpr (P::durable)
-                return engine.sync();
-            else
-                return {};
-        });
+        Result<void> synced = EngineCalls(nodes_).sync();
         nodes_.monitor().end(StoreCall::sync, begin_ns, synced);
         return synced;
     }
     Result<void> flush() {
-        return engine_calls().run("flush", [](auto& engine) -> Result<void> {
-            if constexpr (P::tables)
-                return engine.flush();
-            else
-                return {};
-        });
+        return EngineCalls(nodes_).run("flush", [](NodeEngine& engine) { return engine.flush(); });
     }
     Result<void> compact() {
-        return engine_calls().run("compact", [](auto& engine) { return engine.compact(); });
+        return EngineCalls(nodes_).run("compact", [](NodeEngine& engine) { return engine.compact(); });
     }
     Result<void> compact_range(const Range& range) {
         if constexpr (P::tables)
-            return engine_calls().run("compact", in_each_shard(range, [](Engine& engine, const Range& keys) {
-                                          return engine.compact_range(keys);
-                                      }));
+            return EngineCalls(nodes_).run("compact", in_each_shard(range, [](Engine& engine, const Range& keys) {
+                                               return engine.compact_range(keys);
+                                           }));
         else
             return compact();
     }
     Result<std::uint64_t> approximate_size(const Range& range) const {
         std::uint64_t bytes = 0;
-        KVILT_TRY(each_engine(in_each_shard(range, [&](Engine& engine, const Range& keys) -> Result<void> {
+        KVILT_TRY(control_->each_engine(in_each_shard(range, [&](Engine& engine, const Range& keys) -> Result<void> {
             KVILT_TRY_ASSIGN(in_shard, engine.approximate_size(keys));
             bytes += in_shard;
             return {};
         })));
         return bytes;
     }
-    // Also brings back nodes that missed a membership change because they could not write.
-    Result<void> resume() {
-        KVILT_TRY(each_engine([](auto& engine) -> Result<void> {
-            if constexpr (P::on_disk)
-                return engine.resume();
-            else
-                return {};
-        }));
-        if constexpr (members_can_change<Ring>) {
-            const std::lock_guard lock(operator_mutex_);
-            return members().catch_up_if_behind();
-        }
-        return {};
-    }
-    Result<std::uint64_t> verify() const {
-        std::uint64_t bytes = 0;
-        KVILT_TRY(each_engine([&](auto& engine) -> Result<void> {
-            if constexpr (P::on_disk) {
-                auto checked = engine.verify();
-                if (!checked.ok()) {
-                    Error error = std::move(checked).error();
-                    error.subject = without_engine_advice(std::move(error.subject));
-                    return std::unexpected(std::move(error));
-                }
-                bytes += *checked;
-            }
-            return {};
-        }));
-        if constexpr (P::on_disk) KVILT_TRY(nodes_.check_all_running("verify"));
-        return bytes;
-    }
-    Stats stats() const {
-        Stats sum;
-        bool any = false;
-        const Supervisor::ScopedTimeout short_timeout(nodes_.supervisor());
-        (void)nodes_.each([&](NodeId node, Node& member) -> Result<void> {
-            if (nodes_.is_congested(node)) return {};
-            if (std::exchange(any, true))
-                sum.add(member.engine().stats());
-            else
-                sum = member.engine().stats();
-            return {};
-        });
-        return sum;
-    }
+    Result<void> resume() { return control_->resume(); }
+    Result<std::uint64_t> verify() const { return control_->verify(); }
+    Stats stats() const { return nodes_.stats(); }
 
     // For a Database. The ring measures requests, so the engines' waits and tasks stay empty.
     template <class Metrics>
@@ -486,60 +427,48 @@ public:
         return {};
     }
 
-    Result<void> close() { return lifecycle().close_ring(); }
+    Result<void> close() { return control_->close(); }
 
     // ---- The parts of the ring, for administration and repair
 
     RingNodes<Ring>& nodes() noexcept { return nodes_; }
-    const typename Ring::Placement& placement() const noexcept { return nodes_.placement(); }
+    const typename Ring::Placement& placement() const noexcept { return placement_; }
     NodeId front() const noexcept { return nodes_.front(); }
     bool known(NodeId node) const noexcept { return nodes_.known(node); }
-    // Validates a node that an operator has named.
-    Result<void> check_known(NodeId node) {
-        const typename Gate::Pass pass(nodes_.gate());
-        if (known(node)) return {};
-        return failure(Errc::invalid_argument, "name node",
-                       "there is no node " + std::to_string(node.number) + ": nodes() lists them");
-    }
     NodeSlot<Ring>& node_slot(NodeId node) const noexcept { return nodes_.slot(node); }
     Coordinator& front_coordinator() noexcept { return *front_; }
     detail::InProcessNetwork& network() noexcept { return nodes_.network(); }
-    auto& operator_mutex() noexcept { return operator_mutex_; } // held while nodes start, stop or are repaired
     BulkRequests<Cluster> bulk() noexcept { return BulkRequests<Cluster>(*this); }
     auto& writer_gate() noexcept { return writer_gate_; }
     auto& copy_counter() noexcept { return copy_counter_; } // see BulkRequests
-    auto& upkeep() noexcept { return upkeep_; }
-    auto& ttl_state() const noexcept { return ttl_state_; }
-    const auto& disk() const noexcept { return opening_.root().disk(); }
+    RingUpkeep& upkeep() const noexcept { return nodes_.upkeep(); }
+    TtlState& ttl_state() const noexcept { return nodes_.ttl_state(); }
+    const auto& disk() const noexcept { return control_->root().disk(); }
     auto& load_meter() const noexcept { return load_meter_; }
     RingLoad load() const {
         const typename Gate::Pass pass(nodes_.gate());
         RingLoad load = load_meter_.load(placement().shards());
-        load.time = environment_.clock->monotonic_time();
+        load.time = environment().clock->monotonic_time();
         return load;
     }
 
-    RepairScheduler<Ring>& scheduler() noexcept { return *scheduler_; }
-    NodeOpener<Ring>& opener() noexcept { return opening_; }
-    NodeLifecycle<Ring> lifecycle() noexcept { return NodeLifecycle<Ring>(*this); }
-    MemberTableUpdater<Ring> members() noexcept { return MemberTableUpdater<Ring>(*this); }
+    ControlPlane& control() const noexcept { return *control_; }
     const Options& options() const noexcept { return options_; }
-    const Environment& environment() const noexcept { return environment_; }
+    const Environment& environment() const noexcept { return nodes_.environment(); }
 
 private:
-    friend NodeLifecycle<Ring>; // for context(), engine_calls() and start_front()
     friend LeaderReads<Ring>;
     friend RingSnapshot<Ring>;
 
     struct Unused {};
 
-    Cluster(Options options, NodeOpener<Ring>&& opening)
-        : options_(std::move(options)), environment_(opening.environment()),
-          nodes_(options_.partition, *environment_.clock), opening_(std::move(opening)),
-          scheduler_(std::make_unique<RepairScheduler<Ring>>(*this)) {
+    Cluster(const Options& options, const Environment& given, std::unique_ptr<ControlPlane> control)
+        : options_(options), placement_(initial_placement(Ring::Replication::replication_factor)),
+          nodes_(options_.traits(), given, placement_), control_(std::move(control)) {
+        if (options_.monitored) nodes_.monitor().enable();
         if constexpr (Ring::has_leader) leases_.emplace(placement().groups_max());
         engine::OptionsOf<P> whole = options_.engine;
-        if constexpr (P::tables) engine::fit_defaults_to_memory(whole, environment_.files->memory_limit_bytes());
+        if constexpr (P::tables) engine::fit_defaults_to_memory(whole, environment().files->memory_limit_bytes());
         work_memory_ = engine::make_work_memory(whole);
     }
 
@@ -561,9 +490,7 @@ private:
                 if (auto then = at.snapshot->snapshot->read(key, found); !then.ok())
                     done = std::unexpected(then.error());
         } else if (at.level != ConsistencyLevel::standard || !LeaderReads<Ring>(*this).read_leased(key, found)) {
-            return read(key, at.level, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
-                cell ? found.assign(*cell) : found.clear();
-            });
+            return read_copy(key, at.level, found);
         }
         nodes_.monitor().end(StoreCall::get, begin_ns, done);
         return done;
@@ -585,32 +512,83 @@ private:
         return nullptr;
     }
 
-    RingContext<Ring> context() {
-        return {nodes_.placement(),
-                nodes_.network(),
-                environment_,
-                options_.replication,
-                options_.conflict,
-                &nodes_,
-                stamp_clock_.get(),
-                &nodes_.election_locks(),
-                nodes_.lag_observer(),
-                &ttl_state_,
-                leases()};
+    typename Ring::Placement initial_placement(std::size_t copies) const {
+        return {typename Ring::Partition::Map(options_.partition, copies), copies};
     }
 
-    // Creates the front, given the latest stamp time and fence epoch that any node has stored.
-    void start_front(std::uint64_t time, std::uint64_t fence_epoch) {
+    // ---- RingProtocol
+
+    void place_initial_shards([[maybe_unused]] std::size_t copies) override {
+        if constexpr (Ring::Placement::replication_factor_can_change) {
+            options_.partition.nodes = placement_.map().nodes();
+            placement_ = initial_placement(copies);
+        }
+    }
+    void start_front(std::uint64_t time, std::uint64_t epoch) override {
         stamp_clock_ = std::make_unique<typename Ring::StampClock>(ClockOf<C>::options(options_.conflict), time);
-        const auto incarnation = static_cast<std::uint32_t>(environment_.random->next() >> 33);
-        front_.emplace(front(), incarnation, nodes_.placement(), nodes_.network(), *environment_.clock, *stamp_clock_,
+        const auto incarnation = static_cast<std::uint32_t>(environment().random->next() >> 33);
+        front_.emplace(front(), incarnation, nodes_.placement(), nodes_.network(), *environment().clock, *stamp_clock_,
                        options_.replication);
-        front_->learn_fence_epoch(fence_epoch);
+        front_->learn_fence_epoch(epoch);
         front_->set_failure_detector(&nodes_);
-        front_->set_election_locks(&nodes_.election_locks());
+        front_->set_election_locks(&election_locks_);
         front_->set_lag_observer(nodes_.lag_observer());
-        front_->set_ttl_state(&ttl_state_);
+        front_->set_ttl_state(&ttl_state());
         front_->set_leases(leases());
+    }
+    Result<std::unique_ptr<Replica>> make_replica(NodeId node, std::unique_ptr<NodeEngine> storage) override {
+        return Node::prepare(node, std::move(storage),
+                             {placement_, network(), environment(), options_.replication, options_.conflict, &nodes_,
+                              stamp_clock_.get(), &election_locks_, nodes_.lag_observer(), &ttl_state(), leases()});
+    }
+    std::unique_ptr<ReplicaCopy> make_copy(NodeEngine& storage, NodeMetadata& metadata) override {
+        return std::unique_ptr<ReplicaCopy>(new ReplicaCopyOf<P>(storage, metadata, placement_));
+    }
+    CellFacts describe(const Cell& cell) const override {
+        CellFacts facts{.has_value = C::values(cell) != 0};
+        if constexpr (HasDeadlines<C>) facts.deadline = C::deadline(cell);
+        if constexpr (Ring::has_leader) facts.position = C::position(cell);
+        return facts;
+    }
+    std::uint64_t fence_epoch(std::uint64_t seen) noexcept override {
+        front_->learn_fence_epoch(seen);
+        return front_->fence_epoch();
+    }
+    Result<void> fence(const std::vector<NodeId>& lost) override {
+        FenceOperation<typename Ring::CoordinatorBase> operation(*front_, lost);
+        Result<void> fenced = operation.run();
+        front_->learn_fence_epoch(operation.new_fence_epoch()); // even a failed fence may have reached some nodes
+        return fenced;
+    }
+    AnyOperation purge(ShardId begin, ShardId end, std::function<void(bool)> hold, std::uint64_t entered) override {
+        return AnyOperation(new typename Ring::Purge(*front_, begin, end, std::move(hold), entered));
+    }
+    AnyOperation repair_followers(NodeId node, bool only_node) override {
+        return ring::repair_followers<Ring>(*front_, node, only_node, &upkeep().closing);
+    }
+    Result<ChangedMembers> change_members([[maybe_unused]] const MemberChange& change,
+                                          [[maybe_unused]] std::size_t moves_max,
+                                          [[maybe_unused]] const std::vector<NodeId>& lost) override {
+        if constexpr (members_can_change<Ring>) {
+            typename Ring::ChangeMembers operation(*front_, change, moves_max, lost);
+            KVILT_TRY(operation.run());
+            return ChangedMembers{operation.table(), operation.applied(), operation.settled()};
+        }
+        return failure(Errc::invalid_argument, "change members", "this ring has fixed membership");
+    }
+    Result<Deadline> remove_expired(Bytes key) override {
+        CellBuffer found;
+        KVILT_TRY(read_copy(key, ConsistencyLevel::standard, found));
+        return found.cell() ? describe(*found.cell()).deadline : no_deadline;
+    }
+
+    // ---- Helpers of the requests
+
+    // Like read(), for callers outside the hot paths, which share one instantiation.
+    Result<void> read_copy(Bytes key, ConsistencyLevel level, CellBuffer& found) const {
+        return read(key, level, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
+            cell ? found.assign(*cell) : found.clear();
+        });
     }
 
     MetadataLevels metadata_levels(Bytes key) const {
@@ -637,31 +615,17 @@ private:
         return {};
     }
 
-    // Called by writes that produce a long vector clock. Only one call in 1,024 runs a purge, because the clock may be
-    // impossible to shorten.
-    [[KVILT_NOINLINE]] bool prune() {
-        if (prunings_.fetch_add(1) % 1'024 != 0) return false;
-        const std::unique_lock lock(operator_mutex_, std::try_to_lock);
-        if (!lock) return false; // the lock's holder may be waiting for this thread to leave a node
-        std::uint64_t bytes = 0;
-        return scheduler_->repairer().purge(bytes).ok();
-    }
     [[KVILT_NOINLINE]] bool must_prune_at(Bytes key) const {
-        bool must_prune = false;
-        (void)read(key, ConsistencyLevel::one, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
-            must_prune = cell && has_long_stamp<C>(*cell);
-        });
-        return must_prune;
+        CellBuffer found;
+        return read_copy(key, ConsistencyLevel::one, found) && found.cell() && has_long_stamp<C>(*found.cell());
     }
 
     // Calls act(Coordinator&) with the coordinator of `via`, and returns its Result.
     template <class Act>
     std::invoke_result_t<Act&, Coordinator&> coordinate(NodeId via, Act act) const {
         if (via == front()) return act(*front_);
-        std::optional<std::invoke_result_t<Act&, Coordinator&>> result;
-        if (NodeSlot<Ring>* const slot = nodes_.find_slot(via))
-            slot->with([&](Node& member) { result.emplace(act(member.coordinator())); });
-        if (result) return std::move(*result);
+        if (const ReplicaSlot* const slot = nodes_.find_slot(via))
+            if (const auto replica = slot->enter()) return act(static_cast<Node&>(*replica).coordinator());
         return failure(Errc::unavailable, "coordinate", "node " + std::to_string(via.number) + " is down");
     }
     // Like coordinate(), but if the quorum fails because replicas are still receiving the shard or being repaired,
@@ -674,7 +638,7 @@ private:
             if (!result.ok() && result.error() == Errc::unavailable) {
                 if (attempts.again()) continue;
                 if constexpr (isolates_disks<Ring>)
-                    if (!std::exchange(has_waited, true) && upkeep_.repair_outage.wait()) continue;
+                    if (!std::exchange(has_waited, true) && upkeep().repair_outage.wait()) continue;
             }
             return result;
         }
@@ -689,19 +653,6 @@ private:
         return result;
     }
 
-    // Calls act() for the engine of each running node, and returns the first error.
-    Result<void> each_engine(detail::FunctionRef<Result<void>(Engine&)> act) const {
-        const Supervisor::ScopedTimeout short_timeout(nodes_.supervisor());
-        nodes_.drain();
-        return nodes_.each([&](NodeId, Node& member) {
-            Result<void> result = act(member.engine());
-            if constexpr (isolates_disks<Ring>) // a node with a quarantined disk counts as down
-                if (nodes_.supervisor() != nullptr && isolated_disk_of(member.engine()).is_quarantined())
-                    return Result<void>();
-            return result;
-        });
-    }
-
     // Returns a function of an engine that calls act(engine, keys) with the stored keys that `range` has in each shard.
     template <class Act>
     auto in_each_shard(const Range& range, Act act) const {
@@ -710,7 +661,8 @@ private:
             const typename Gate::Pass pass(nodes_.gate());
             shards = placement().shards();
         }
-        return [&range, act, shards](Engine& engine) -> Result<void> {
+        return [&range, act, shards](NodeEngine& erased) -> Result<void> {
+            Engine& engine = NodeEngineOf<typename P::Storage>::unwrap(erased);
             for (ShardId shard = 0; shard < shards; ++shard) {
                 const StoredKey end = range.to ? StoredKey::data(shard, *range.to) : StoredKey::shard(shard + 1);
                 KVILT_TRY(act(engine, kvilt::range(Bytes(StoredKey::data(shard, range.from)), Bytes(end))));
@@ -721,19 +673,13 @@ private:
 
     [[KVILT_NOINLINE]] void note_write_level(ConsistencyLevel level) {
         const auto plan = Ring::Replication::write_plan(level, options_.replication);
-        if (plan && plan->needed < standard_plan().needed && !has_weak_writes_.load()) has_weak_writes_.store(true);
-    }
-    WritePlan standard_plan() const {
-        return Ring::Replication::write_plan(ConsistencyLevel::standard, options_.replication).value_or(WritePlan());
-    }
-    EngineCalls<Ring> engine_calls() const {
-        const WritePlan plan = standard_plan();
-        return {nodes_, environment_.executor, plan, has_weak_writes_.load() ? 1 : plan.needed};
+        std::atomic<bool>& has_weak_writes = upkeep().has_weak_writes;
+        if (plan && plan->needed < nodes_.traits().write.needed && !has_weak_writes.load()) has_weak_writes.store(true);
     }
 
     Options options_;
-    Environment environment_;
-    mutable TtlState<typename P::Threads> ttl_state_{};
+    typename Ring::Placement placement_;
+    ElectionLocks<typename P::Threads> election_locks_{};
     [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<Ring::has_leader, std::optional<LeaderLeases<typename P::Threads>>,
                                                    Unused> leases_{};
     [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<Ring::has_commits, WriterGate<typename P::Threads>, Unused>
@@ -743,16 +689,11 @@ private:
     // future.
     std::unique_ptr<typename Ring::StampClock> stamp_clock_{};
     mutable std::optional<Coordinator> front_{};
-    mutable NodeOpener<Ring> opening_; // holds the lock of the store's directory
-    [[KVILT_NO_UNIQUE_ADDRESS]] typename P::Threads::Mutex operator_mutex_{};
-    typename P::Threads::template Atomic<std::uint32_t> prunings_{0};
     typename P::Threads::template Atomic<std::uint64_t> copy_counter_{0};
-    typename P::Threads::template Atomic<bool> has_weak_writes_{false}; // unsynced, and below the standard level
-    RingUpkeep<typename P::Threads> upkeep_{environment_};
     mutable LoadMeter<typename P::Threads> load_meter_{};
     std::shared_ptr<void> collections_in_use_{};
     std::shared_ptr<engine::WorkMemory> work_memory_{};
-    std::unique_ptr<RepairScheduler<Ring>> scheduler_;
+    std::unique_ptr<ControlPlane> control_; // declared last, because its destructor stops the nodes
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

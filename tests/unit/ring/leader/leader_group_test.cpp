@@ -81,10 +81,10 @@ private:
         detail::engine::OptionsOf<P> options;
         options.create = fresh;
         options.log.segment_bytes_min = 4096;
-        engine_ = Engine::open(std::move(options), "node", world_->environment()).value();
-        metadata_ = std::make_unique<NodeMetadata<P>>(*engine_);
+        engine_ = std::make_unique<Storage>(Engine::open(std::move(options), "node", world_->environment()).value());
+        metadata_ = std::make_unique<NodeMetadata>(*engine_);
         metadata_->open(world_->environment()).value();
-        replica_store_ = std::make_unique<ReplicaStore<P>>(*engine_, *metadata_, 1);
+        replica_store_ = std::make_unique<ReplicaStore<P>>(Storage::unwrap(*engine_), *metadata_, 1);
         group_ = std::make_unique<GroupParticipant<P>>(self(), true, shards_, 0, *replica_store_, *metadata_,
                                                        RecentWrites(recent_max_, 1_MiB));
         group_->open().value();
@@ -100,8 +100,9 @@ private:
     std::size_t recent_max_;
     const std::vector<ShardId> shards_{0};
     std::unique_ptr<MemoryWorld> world_;
-    std::unique_ptr<Engine> engine_{};
-    std::unique_ptr<NodeMetadata<P>> metadata_{};
+    using Storage = NodeEngineOf<P::Storage>;
+    std::unique_ptr<Storage> engine_{};
+    std::unique_ptr<NodeMetadata> metadata_{};
     std::unique_ptr<ReplicaStore<P>> replica_store_{};
     std::unique_ptr<GroupParticipant<P>> group_{};
 };

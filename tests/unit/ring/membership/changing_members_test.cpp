@@ -310,15 +310,12 @@ private:
         } else if (what < 22) {
             member.erase_given_up().value();
         } else if (what < 40) {
-            using DeliverHints = typename Ring::DeliverHints;
             const NodeId to{static_cast<std::uint32_t>(random_.below(nodes_.size()))};
-            if (&nodes_[to.number] != &node)
-                launch(node, std::unique_ptr<DeliverHints>(new DeliverHints(member.deliver_hints_to(to))),
-                       [](DeliverHints*) {});
+            if (&nodes_[to.number] != &node) launch(node, member.deliver_hints_to(to), [](detail::ring::Operation*) {});
         } else if (what < 41 && is_member(node)) {
             using Purge = typename Ring::Purge;
             launch(node, std::make_unique<Purge>(member.coordinator()), [this](Purge* operation) {
-                if (operation != nullptr) purged += operation->purged_keys();
+                if (operation != nullptr) purged += operation->totals().items;
             });
         }
     }

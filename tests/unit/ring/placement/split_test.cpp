@@ -19,7 +19,8 @@ namespace {
 
 template <class Store>
 Result<MoveReport> split_at_row(Store& store, Bytes placed) {
-    return detail::ring::MemberChanges(detail::BackendAccess::backend(store)).split({std::string(placed)}, {});
+    return detail::BackendAccess::backend(store).control().change(
+        {.kind = detail::ring::MemberChange::Kind::split, .keys = {std::string(placed)}}, {});
 }
 
 // A ring, and a std::map with what should be in it.

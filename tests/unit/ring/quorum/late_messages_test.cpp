@@ -53,7 +53,8 @@ TEST_CASE("a repair ignores replies to earlier steps however old they are") {
     ManualDeliveryRing ring;
     for (int n = 0; n < 3'000; ++n) REQUIRE(ring.put(0, "key " + std::to_string(n), "value"));
     ring.lose_disk(1);
-    auto gather = ring[1].repair_with(NodeId{0});
+    const auto owned = ring[1].compare_with(NodeId{0}, detail::ring::Exchange::both_ways);
+    auto& gather = *owned;
     std::vector<std::uint64_t> seen;
     gather.start();
     while (HeldMessage held = ring.take([](const Message&) { return true; })) {
@@ -70,7 +71,8 @@ TEST_CASE("a repair ignores answers that arrive after a fence") {
     ManualDeliveryRing ring;
     REQUIRE(ring.put(0, "key", "value"));
     ring.lose_disk(2);
-    auto repair = ring[2].repair_with(NodeId{0});
+    const auto owned = ring[2].compare_with(NodeId{0}, detail::ring::Exchange::both_ways);
+    auto& repair = *owned;
     repair.start();
     HeldMessage cells; // the reply that contains the value
     while (HeldMessage held = ring.take([](const Message&) { return true; })) {
@@ -86,7 +88,7 @@ TEST_CASE("a repair ignores answers that arrive after a fence") {
     Ring::Purge purge(ring[0].coordinator());
     ring.finish(purge);
     REQUIRE(purge.result());
-    REQUIRE(purge.purged_keys() == 1);
+    REQUIRE(purge.totals().items == 1);
     repair.reply(cells->message());
     CHECK(ring.at(2, "key") == "nothing");
     CHECK(repair.result().error() == Errc::unavailable);
@@ -127,7 +129,7 @@ TEST_CASE("after a purge no node writes stamps below the purged ones") {
     Ring::Purge purge(ring[ahead].coordinator());
     ring.finish(purge);
     REQUIRE(purge.result());
-    REQUIRE(purge.purged_keys() == 1);
+    REQUIRE(purge.totals().items == 1);
     for (std::uint32_t node = 0; node < 4; ++node) {
         CHECK(ring[node].coordinator().stamp().time > before);
         ring.crash(node);
@@ -143,7 +145,7 @@ TEST_CASE("a node with a new disk and clock writes stamps above the purged ones 
         REQUIRE(ring.erase(0, "key"));
         Ring::Purge purge(ring[0].coordinator());
         ring.finish(purge);
-        REQUIRE(purge.purged_keys() == 1);
+        REQUIRE(purge.totals().items == 1);
         ring.lose_disk(2);
         REQUIRE(ring[2].coordinator().stamp().time < before);
         if (by_refusal) {
@@ -208,7 +210,8 @@ TEST_CASE("a write acknowledged by a lost disk is completed by another replica e
             REQUIRE(ring[2].enter_fence_epoch(fence.new_fence_epoch()));
         }
         for (const std::uint32_t other : {0u, 1u}) {
-            auto gather = ring[2].repair_with(NodeId{other});
+            const auto owned = ring[2].compare_with(NodeId{other}, detail::ring::Exchange::both_ways);
+            auto& gather = *owned;
             ring.finish(gather);
             REQUIRE(gather.result());
         }

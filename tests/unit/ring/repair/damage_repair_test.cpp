@@ -1,4 +1,6 @@
 // Bad bits on several disks: maintenance restores every key that has an intact, current copy, and invents nothing.
+#include <kvilt/detail/ring/restore/staged_files.hpp>
+
 #include "../isolation/slow_world.hpp"
 #include <optional>
 
@@ -168,7 +170,7 @@ TEST_CASE_TEMPLATE("a key without an intact copy stays unreadable, and no node i
     CHECK(ring.store->cluster().rebuild(NodeId{0}).error() == Errc::unavailable);
     for (const NodeStatus& node : ring.store->cluster().nodes()) CHECK(node.is_up);
     CHECK(!ring.store->get(key(100)).ok());
-    ring.store->cluster().rebuild({NodeId{0}, NodeId{1}, NodeId{2}}).value();
+    ring.store->cluster().rebuild({NodeId{0}, NodeId{1}, NodeId{2}}, DataLoss::accept).value();
     CHECK(ring.store->get(key(100)).value() == std::nullopt);
     CHECK(ring.store->get(key(10)).value() == ring.current(10));
 }
@@ -195,16 +197,17 @@ TEST_CASE("a replica that has missed a write does not replace its damaged copies
             ring.maintain();
             CHECK(ring.problems().contains("no intact replica that is known to be current"));
             CHECK(!ring.store->get(key(100)).ok());
-            CHECK(ring.store->cluster().rebuild(NodeId{0}).value().shards_short != 0);
+            CHECK(ring.store->cluster().rebuild(NodeId{0}).error() == Errc::unavailable);
+            CHECK(ring.store->cluster().rebuild(NodeId{0}, DataLoss::accept).value().shards_short != 0);
         }
 }
 
-TEST_CASE("a node that was rebuilt from damaged replicas does not vouch for the keys that they could not send") {
+TEST_CASE("a lost node is not rebuilt without the keys that are damaged on all other replicas") {
     DamagedRing<Careful> ring;
     for (const int node : {1, 2}) ring.damage_value(node, 100);
     lose_disk(*ring.world, "ring/node-0");
     ring.open();
-    ring.store->cluster().rebuild(NodeId{0}).value();
+    CHECK(ring.store->cluster().rebuild(NodeId{0}).error() == Errc::unavailable);
     ring.maintain();
     CHECK(ring.problems().contains("no intact replica"));
     CHECK(!ring.store->get(key(100)).ok());
@@ -220,7 +223,7 @@ TEST_CASE_TEMPLATE("an old copy of a node brings no purged key back", Store, Car
     SUBCASE("if its identity record is damaged and the operator accepts any loss") {
         ring.damage_identity(0);
         ring.open();
-        ring.store->cluster().rebuild(std::vector{NodeId{0}}).value();
+        ring.store->cluster().rebuild(NodeId{0}, DataLoss::accept).value();
     }
     SUBCASE("if the other nodes are too damaged to start") {
         for (const int node : {1, 2}) ring.flip(node, "CURRENT", [](const std::string&) { return 12U; });
@@ -253,7 +256,7 @@ TEST_CASE("a node that has lost its identity record is used only as a last resor
         ring.open();
         ring.maintain();
         CHECK(ring.problems().contains("node 0 may be an old copy"));
-        ring.store->cluster().rebuild(std::vector{NodeId{0}}).value();
+        ring.store->cluster().rebuild(NodeId{0}, DataLoss::accept).value();
     } else {
         for (const int node : {1, 2}) ring.flip(node, "CURRENT", [](const std::string&) { return 12U; });
         const auto refused = Careful::open("ring", {}, ring.world->environment());
@@ -295,7 +298,8 @@ TEST_CASE("a power loss during a repair loses nothing") {
         ring.store.reset();
         ring.world = std::move(crashed);
         ring.open();
-        ring.store->cluster().rebuild(NodeId{1}).value(); // after a power loss, node 2 is not known to be current
+        // After a power loss, node 2 is not known to be current.
+        ring.store->cluster().rebuild(NodeId{1}, DataLoss::accept).value();
         ring.maintain();
         ring.check_healed();
     }

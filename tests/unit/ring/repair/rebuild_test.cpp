@@ -56,15 +56,17 @@ TEST_CASE_TEMPLATE("two lost disks can be rebuilt in any order and no key with a
     for (const bool together : {false, true}) {
         MemoryWorld world;
         auto store = with_keys<Store>(world, 7);
+        // The two could have acknowledged writes by themselves since the others last ran.
+        CHECK(store.cluster().rebuild({NodeId{1}, NodeId{2}}).error() == Errc::unavailable);
         if (together) {
-            const RebuildReport report = store.cluster().rebuild({NodeId{1}, NodeId{2}}).value();
+            const RebuildReport report = store.cluster().rebuild({NodeId{1}, NodeId{2}}, DataLoss::accept).value();
             CHECK(report.rebuilt == std::vector{NodeId{1}, NodeId{2}});
             CHECK(report.lost.empty());
             CHECK(report.shards_short > 0);
             CHECK(report.shards_short < report.shards);
             CHECK(report.shards_empty == 0);
         } else {
-            CHECK(store.cluster().rebuild(NodeId{1}).value().lost == std::vector{NodeId{2}});
+            CHECK(store.cluster().rebuild(NodeId{1}, DataLoss::accept).value().lost == std::vector{NodeId{2}});
             CHECK(store.cluster().repair().value().skipped == std::vector{NodeId{2}});
             const RebuildReport last = store.cluster().rebuild(NodeId{2}).value();
             CHECK(last.lost.empty());
@@ -93,7 +95,7 @@ TEST_CASE_TEMPLATE("keys with no surviving replica are abandoned only at the ope
     const auto refused = store.cluster().rebuild(NodeId{1});
     REQUIRE(!refused);
     CHECK(refused.error() == Errc::unavailable);
-    const RebuildReport report = store.cluster().rebuild(lost).value();
+    const RebuildReport report = store.cluster().rebuild(lost, DataLoss::accept).value();
     CHECK(report.shards_empty > 0);
     CHECK(found(store, keys) == keys - gone);
     for (int n = 0; n < keys; ++n) store.put(key(n), value(n)).value();
@@ -138,7 +140,7 @@ TEST_CASE("a node that can still start is not abandoned") {
     CHECK(store.cluster().rebuild(NodeId{1}).error() == Errc::unavailable);
     CHECK(store.cluster().rebuild({NodeId{1}, NodeId{2}}).error() == Errc::unavailable);
     store.cluster().start(NodeId{0}).value();
-    store.cluster().rebuild({NodeId{1}, NodeId{2}}).value();
+    store.cluster().rebuild({NodeId{1}, NodeId{2}}, DataLoss::accept).value();
     CHECK(found(store, keys) == keys);
 }
 
@@ -229,7 +231,7 @@ TEST_CASE("a rebuild deletes no file until the other replicas have the values th
     cut_off(store, {NodeId{0}});
     const auto refused = cluster.rebuild(NodeId{0});
     REQUIRE(!refused);
-    CHECK(refused.error().message().contains("did not accept the rescued data"));
+    CHECK(refused.error().message().contains("cannot reach all nodes"));
     cluster.faults().heal_all();
     CHECK(cluster.rebuild(NodeId{0}).value().cells_saved != 0);
     CHECK(cluster.differences().value() == 0);

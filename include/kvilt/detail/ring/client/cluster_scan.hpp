@@ -6,7 +6,7 @@
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/ring/commit/ring_snapshot.hpp>
-#include <kvilt/detail/ring/control/ring_nodes.hpp>
+#include <kvilt/detail/ring/member/ring_nodes.hpp>
 #include <kvilt/detail/ring/protocol/cell_value.hpp>
 #include <kvilt/detail/ring/protocol/key_context.hpp>
 #include <kvilt/detail/ring/quorum/page_operation.hpp>

@@ -2,14 +2,14 @@
 // docs/decisions/0090-let-a-copy-stamp-its-own-writes.md
 //
 // The nodes that are present hold all acknowledged writes of a shard if either of these is true:
-// 1. One of its present replicas has missed no write: see NodeRecord::complete_in.
+// 1. One of its present replicas has missed no write: see Writes::acknowledged.
 // 2. The absent nodes are too few to have acknowledged a write by themselves.
 // Hinted handoff and anti-entropy then copy the writes to all present replicas, if necessary. The barrier succeeds once
 // the remaining replicas are too few to answer a read, so nodes may stop and start afterwards.
 #pragma once
 
 #include <kvilt/detail/core/assert.hpp>
-#include <kvilt/detail/ring/control/ring_nodes.hpp>
+#include <kvilt/detail/ring/member/ring_nodes.hpp>
 #include <kvilt/detail/ring/quorum/replica_set.hpp>
 
 #include <algorithm>
@@ -60,12 +60,11 @@ private:
         survey(includes_suspects);
         if (covers_all(Ring::has_leader)) return true; // the leader is the most recent of the present replicas
         if constexpr (!Ring::has_leader) {
-            const std::lock_guard lock(cluster_.operator_mutex());
+            const std::lock_guard lock(cluster_.nodes().operator_mutex());
             survey(includes_suspects);
             for (NodeState& node : nodes_) node.is_present = node.is_present && !node.slot->is_congested();
             if (!covers_all(true)) return false;
-            const Result<void> spread =
-                cluster_.scheduler().reconcile_nodes([this](NodeId node) { return is_present(node); });
+            const Result<void> spread = cluster_.control().reconcile([this](NodeId node) { return is_present(node); });
             if (spread) return true;
             obstacle_ = "some writes may be on too few replicas, and cannot be copied to the others (" +
                         spread.error().message() + "): fix the problems that health() reports, and try again";
@@ -90,10 +89,8 @@ private:
             if (!includes_suspects && node.slot->is_failing()) continue;
             const Pass pass(cluster_.nodes().gate());
             node.is_present = node.slot->with([&](const Member<Ring>& member) {
-                const NodeRecord record = node.slot->record();
-                if (record.dirty_epoch == record.settled_epoch &&
-                    member.failed_writes() == record.settled_failed_writes)
-                    node.complete_in = record.complete_in;
+                if (node.slot->state().has_all(Writes::acknowledged))
+                    node.complete_in = cluster_.placement().placement_version();
                 if constexpr (Ring::has_leader) node.groups_behind = member.groups_behind();
                 if constexpr (members_can_change<Ring>) node.is_receiving = member.receives_shards();
             });
@@ -146,7 +143,7 @@ private:
         for (NodeId node{0}; write_.uses_fallback_nodes && node.number < nodes_.size(); ++node.number) {
             if (nodes_[node.number].slot == nullptr || is_present(node)) continue;
             absent += std::find(replicas.begin(), replicas.end(), node) == replicas.end();
-            if (absent == write_.needed || nodes_[node.number].slot->record().is_down_with_hints) return blame(node);
+            if (absent == write_.needed || nodes_[node.number].slot->state().counters().hints != 0) return blame(node);
         }
         return true;
     }

@@ -2,8 +2,8 @@
 // docs/design/ring_commits.md
 #pragma once
 
-#include <kvilt/detail/ring/control/ring_nodes.hpp>
 #include <kvilt/detail/ring/leader/replica_pin.hpp>
+#include <kvilt/detail/ring/member/ring_nodes.hpp>
 #include <kvilt/detail/ring/protocol/operation.hpp>
 
 #include <array>
@@ -59,7 +59,7 @@ public:
                 ReplicaRead operation(replica, read);
                 const Result<void>& done = nodes.run(operation, ClientRequest::Kind::read);
                 if (done) return {};
-                replica.slot->note_error(done.error());
+                replica.slot->report()->on_error(done.error());
                 if (!error) error = done.error();
             }
         return error ? std::unexpected(std::move(*error)) : lost();

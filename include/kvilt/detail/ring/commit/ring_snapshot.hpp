@@ -89,7 +89,7 @@ public:
                 return false;
             });
         }));
-        if (tombstones != 0) cluster_.upkeep_.skipped_tombstones.fetch_add(tombstones, std::memory_order_relaxed);
+        if (tombstones != 0) cluster_.upkeep().skipped_tombstones.fetch_add(tombstones, std::memory_order_relaxed);
         return page;
     }
 

@@ -6,7 +6,6 @@
 
 #include <atomic>
 #include <thread>
-#include <type_traits>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
@@ -20,16 +19,8 @@ inline void pause_between_polls(unsigned& polls) {
 
 // Starts out closed. open() and close() need external synchronization, and must not be called while holding a
 // CallGuard. Guards may be nested.
-template <ThreadsTag Threads>
 class InFlightCalls {
-    // With a single thread there is nothing to wait for.
-    struct NoPins {
-        struct Slot {};
-        Slot& enter(const typename Threads::template Atomic<ReclaimEpoch>&) noexcept { return slot; }
-        static void leave(Slot&) noexcept {}
-        [[KVILT_NO_UNIQUE_ADDRESS]] Slot slot{};
-    };
-    using Pins = std::conditional_t<Threads::many, detail::ShortPins<Threads>, NoPins>;
+    using Pins = detail::ShortPins<threads::Many>;
 
 public:
     class [[nodiscard]] CallGuard {
@@ -43,8 +34,17 @@ public:
         explicit operator bool() const noexcept { return pin_ != nullptr; }
 
     private:
-        typename Pins::Slot* pin_;
+        Pins::Slot* pin_;
     };
+
+    // With a single thread there is nothing to wait for.
+    struct UnsharedGuard {
+        explicit UnsharedGuard(InFlightCalls& in_flight) : is_open(in_flight.is_open()) {}
+        explicit operator bool() const noexcept { return is_open; }
+        bool is_open;
+    };
+    template <ThreadsTag Threads>
+    using GuardOf = std::conditional_t<Threads::many, CallGuard, UnsharedGuard>;
 
     void open() noexcept { closed_.store(false, std::memory_order_release); }
     bool is_open() const noexcept { return !closed_.load(std::memory_order_acquire); }
@@ -52,14 +52,13 @@ public:
     // Rejects new calls, and waits for those in flight.
     void close() noexcept {
         closed_.store(true);
-        if constexpr (Threads::many)
-            for (unsigned polls = 0; pins_.oldest(none) != none;) pause_between_polls(polls);
+        for (unsigned polls = 0; pins_.oldest(none) != none;) pause_between_polls(polls);
     }
 
 private:
     // A caller publishes its pin before reading `closed_`, and close() sets `closed_` before scanning the pins, so at
     // least one side sees the other. Each thread has its own pin, so calls do not contend for a cache line.
-    typename Pins::Slot* enter() {
+    Pins::Slot* enter() {
         auto& pin = pins_.enter(entered_);
         if (!closed_.load()) [[likely]]
             return &pin;
@@ -69,9 +68,9 @@ private:
 
     static constexpr ReclaimEpoch none = ~ReclaimEpoch{0};
 
-    typename Threads::template Atomic<bool> closed_{true};
-    const typename Threads::template Atomic<ReclaimEpoch> entered_{1};
-    [[KVILT_NO_UNIQUE_ADDRESS]] Pins pins_{};
+    std::atomic<bool> closed_{true};
+    const std::atomic<ReclaimEpoch> entered_{1};
+    Pins pins_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

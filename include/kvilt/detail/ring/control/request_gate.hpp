@@ -27,17 +27,19 @@ protected:
 };
 
 // A reader-writer gate. Requests hold a Pass while they contact nodes. The gate closes for fences and membership
-// changes; while it is closed, no request is in flight and new ones wait. Thread-safe. `can_close` is false for a ring
-// that has neither fences nor membership changes.
-template <ThreadsTag Threads, bool can_close>
+// changes; while it is closed, no request is in flight and new ones wait. Thread-safe.
 class RequestGate {
-    using Pins = detail::ShortPins<Threads>;
+    using Pins = detail::ShortPins<threads::Many>;
 
 public:
-    void set_observer(GateObserver& observer) noexcept { observer_ = &observer; }
+    // Unless `is_used`, requests pass an OpenGate instead, and closing has no effect.
+    explicit RequestGate(bool is_used) : is_used_(is_used) {}
+
+    void set_observer(GateObserver& observer) noexcept { observer_ = is_used_ ? &observer : nullptr; }
 
     // Waits briefly for the requests in flight, without holding up new ones. Returns whether they have all ended.
     bool wait_for_earlier_requests() {
+        if (!is_used_) return false;
         const ReclaimEpoch now = entered_.fetch_add(1) + 1;
         for (int polls = 0; polls < 20; ++polls, std::this_thread::sleep_for(std::chrono::microseconds(200)))
             if (pins_.oldest(none) >= now) return true;
@@ -58,13 +60,14 @@ public:
         }
 
     private:
-        typename Pins::Slot* pin_;
+        Pins::Slot* pin_;
     };
 
     // Keeps the gate closed for its lifetime. A thread that holds a pass must not create one.
     class [[nodiscard]] Closed {
     public:
         explicit Closed(RequestGate& gate) : gate_(gate), lock_(gate.closing_) {
+            if (!gate_.is_used_) return;
             if (gate_.observer_ != nullptr) gate_.observer_->before_closing();
             gate_.closed_.store(true);
             for (unsigned polls = 0; gate_.pins_.oldest(none) != none;) pause_between_polls(polls);
@@ -124,7 +127,7 @@ private:
 
     // A request publishes its pin before reading `closed_`, and Closed sets `closed_` before scanning the pins, so at
     // least one side sees the other.
-    typename Pins::Slot& enter() {
+    Pins::Slot& enter() {
         for (;;) {
             auto& pin = pins_.enter(entered_);
             if (!closed_.load() || pins_.held_by_this_thread() > 1) [[likely]]
@@ -134,6 +137,7 @@ private:
         }
     }
 
+    bool is_used_;
     GateObserver* observer_ = nullptr;
     std::atomic<bool> closed_{false};
     std::atomic<ReclaimEpoch> entered_{1};
@@ -145,32 +149,20 @@ private:
 // A gate that never closes has nothing to wait for. Neither does a single-threaded one, because no other request can be
 // in flight; debug builds check this. Each node keeps its own check, because helper threads open, sync and close the
 // nodes in parallel.
-template <ThreadsTag Threads, bool can_close>
-    requires(!Threads::many || !can_close)
-class RequestGate<Threads, can_close> {
+template <ThreadsTag Threads>
+class OpenGate {
 public:
-    static void set_observer(GateObserver&) noexcept {}
-    static bool wait_for_earlier_requests() noexcept { return !Threads::many; } // it does not track requests
-
     class [[nodiscard]] Pass {
     public:
-        [[KVILT_ALWAYS_INLINE]] explicit Pass(RequestGate& gate) noexcept : entered_(gate.exclusive_use_.enter()) {}
+        [[KVILT_ALWAYS_INLINE]] explicit Pass(OpenGate& gate) noexcept : entered_(gate.exclusive_use_.enter()) {}
         [[KVILT_ALWAYS_INLINE]] ~Pass() {}
         void end() noexcept {}
 
     private:
         typename detail::ExclusiveUse<Threads>::Scope entered_;
     };
-    struct Closed {
-        explicit Closed(RequestGate&) noexcept {}
-        ~Closed() {} // non-trivial, to avoid unused-variable warnings
-    };
-    struct Receiving {
-        explicit Receiving(RequestGate&) noexcept {}
-        ~Receiving() {}
-    };
     struct Attempts {
-        explicit Attempts(RequestGate&) noexcept {}
+        explicit Attempts(OpenGate&) noexcept {}
         static bool again() noexcept { return false; }
     };
 

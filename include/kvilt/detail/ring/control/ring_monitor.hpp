@@ -12,8 +12,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 enum class Repaired : std::uint8_t { hints, cells, bytes, nodes };
 
 // Does nothing until enable() is called. Unlike an engine's calls, requests are slow enough to time every one.
-// Thread-safe under threads::Many, and never waits.
-template <ThreadsTag Threads>
+// Thread-safe, and never waits.
 class RingMonitor {
 public:
     void enable() { counts_ = std::make_unique<Counts>(); } // before the ring starts
@@ -41,9 +40,9 @@ public:
     }
 
 private:
-    using Count = typename Threads::template Atomic<std::uint64_t>;
+    using Count = std::atomic<std::uint64_t>;
     struct Counts {
-        std::array<HistogramRecorder<Threads>, store_calls> calls{};
+        std::array<HistogramRecorder<threads::Many>, store_calls> calls{};
         std::array<Count, 256> errors{};
         std::array<Count, 4> repaired{};
     };

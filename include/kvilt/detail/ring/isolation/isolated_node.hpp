@@ -55,8 +55,11 @@ public:
     // The number of events after which the node lacks writes that it was sent.
     std::uint64_t missed_writes() const noexcept { return missed_writes_.load() + queue_.failures(); }
     // Whether the node may be behind a leader: it has rejected a write, or requests have avoided it for a while.
-    bool is_lagging() const noexcept { return lagging_.load(); }
-    void set_lagging(bool lagging) noexcept { lagging_.store(lagging); }
+    // It stays so until a catch-up that began after the last note_lagging() has succeeded.
+    bool is_lagging() const noexcept { return lags_.load() != lags_repaired_.load(); }
+    void note_lagging() noexcept { lags_.fetch_add(1); }
+    void begin_catch_up() noexcept { lags_in_repair_ = lags_.load(); }
+    void end_catch_up() noexcept { lags_repaired_.store(lags_in_repair_); }
 
     // The disk of the running engine, or null while the node is down. Each start begins a new run.
     struct Run {
@@ -87,7 +90,7 @@ public:
     void assess(const Run& run, const Assessment& assessment) {
         const std::lock_guard lock(mutex_);
         if (run.number != run_.number) return;
-        if (is_suspect() && !assessment.is_suspect) set_lagging(true);
+        if (is_suspect() && !assessment.is_suspect) note_lagging();
         assign(assessment);
     }
     bool is_suspect() const noexcept { return suspect_.load(std::memory_order_relaxed); }
@@ -109,7 +112,8 @@ private:
 
     std::atomic<bool> suspect_{false};
     std::atomic<bool> slow_{false};
-    std::atomic<bool> lagging_{false};
+    std::atomic<std::uint64_t> lags_{0}, lags_repaired_{0};
+    std::uint64_t lags_in_repair_ = 0;
     std::atomic<std::uint64_t> latency_us_{0};
     std::atomic<std::uint64_t> missed_writes_{0};
     mutable std::mutex mutex_{};

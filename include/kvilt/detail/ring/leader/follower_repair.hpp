@@ -43,21 +43,18 @@ public:
         : Base(coordinator), node_(node), local_handler_(std::move(local_handler)), lost_(std::move(lost)),
           moves_version_(moves_version) {}
 
-    // Catches up only the given node, and skips the scan for tombstones left behind by an unfinished purge. Call before
-    // start().
-    void only_catch_up_node() noexcept { only_catches_up_node_ = true; }
-
-    // Gives up the scan for tombstones once `closing` is set. The next repair repeats it.
-    void stop_sweeping_if(const std::atomic<bool>& closing) noexcept { closing_ = &closing; }
+    // Call before start(). `only_node` leaves the other followers alone, and skips the scan for tombstones that an
+    // unfinished purge has left behind. That scan also ends once `closing` is set; the next repair repeats it.
+    void limit(bool only_node, const std::atomic<bool>* closing) noexcept {
+        only_catches_up_node_ = only_node, closing_ = closing;
+    }
 
     std::uint64_t moves_version() const noexcept { return moves_version_; }
-    std::uint64_t received() const noexcept { return this->cells_sent(); } // as in RepairOperation
+    RepairTotals totals() const noexcept override { return {this->bytes(), this->cells_sent(), repaired_followers_}; }
 
     void expire() override {
         if (!this->done()) this->fail(Errc::unavailable, "catch up", "a node is not responding");
     }
-
-    std::uint64_t repaired_followers() const noexcept { return repaired_followers_; } // followers that have caught up
 
 private:
     void begin() override {

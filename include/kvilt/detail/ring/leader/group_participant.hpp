@@ -50,7 +50,7 @@ public:
     // `shards` are the group's shards. `is_replica` is false if all nodes vote and this node does not replicate the
     // group.
     GroupParticipant(NodeId self, bool is_replica, std::span<const ShardId> shards, GroupId group,
-                     ReplicaStore<P>& replica_store, NodeMetadata<P>& metadata, const RecentWrites& recent)
+                     ReplicaStore<P>& replica_store, NodeMetadata& metadata, const RecentWrites& recent)
         : self_(self), is_replica_(is_replica), shards_(shards), replica_store_(replica_store),
           state_(replica_store, metadata, group), undo_(replica_store, shards), recent_(recent) {}
 
@@ -248,6 +248,9 @@ public:
         if (state_.position() < at && waiting_pins_.size() < waiting_pins_max) waiting_pins_.push_back({at, pin});
     }
 
+    // Returns whether the replica may hold part of a commit. Requires exclusive access.
+    bool is_torn() const noexcept { return state_.incomplete() && !state_.fallback(); }
+
     // Returns whether this node has rejected a write, and has not caught up since.
     bool is_behind() const {
         const std::lock_guard lock(mutex_);
@@ -352,7 +355,7 @@ private:
                 .position = state_.position(),
                 .is_leader = leading_term() != 0,
                 .incomplete = state_.incomplete(),
-                .is_torn = state_.incomplete() && !state_.fallback()};
+                .is_torn = is_torn()};
     }
     Result<GroupStatus> rejected_status() {
         KVILT_TRY_ASSIGN(now, status());

@@ -23,7 +23,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 template <class P>
 class GroupState {
 public:
-    GroupState(ReplicaStore<P>& replica_store, NodeMetadata<P>& metadata, GroupId group)
+    GroupState(ReplicaStore<P>& replica_store, NodeMetadata& metadata, GroupId group)
         : replica_store_(replica_store), metadata_(metadata), group_(group), position_name_(position_record(group)),
           terms_name_(terms_record(group)) {}
 
@@ -156,7 +156,7 @@ private:
     }
 
     ReplicaStore<P>& replica_store_;
-    NodeMetadata<P>& metadata_;
+    NodeMetadata& metadata_;
     GroupId group_;
     std::string position_name_;
     std::string terms_name_;

@@ -21,7 +21,7 @@ public:
     using Group = GroupParticipant<P>;
     using Members = MembersOf<P, Coordinator>;
 
-    LeaderRequestHandler(NodeMetadata<P>& metadata, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer,
+    LeaderRequestHandler(NodeMetadata& metadata, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer,
                          Hints<P>& hints, Coordinator& coordinator, Members& members)
         : base_(metadata, replica_store, comparer, hints, coordinator, members), metadata_(metadata),
           replica_store_(replica_store), coordinator_(coordinator), members_(members) {}
@@ -98,6 +98,9 @@ public:
         for (GroupId group = 0; group < groups_.size(); ++group)
             if (groups_[group] != nullptr && groups_[group]->is_behind()) behind.push_back(group);
         return behind;
+    }
+    bool is_torn() const {
+        return std::any_of(groups_.begin(), groups_.end(), [](const auto& group) { return group && group->is_torn(); });
     }
 
 private:
@@ -462,7 +465,7 @@ private:
     }
 
     RequestHandler<P, Members> base_;
-    NodeMetadata<P>& metadata_;
+    NodeMetadata& metadata_;
     ReplicaStore<P>& replica_store_;
     Coordinator& coordinator_;
     Members& members_;

@@ -1,6 +1,7 @@
 // One node of a ring: its engine, its request handler, and the coordinator for its own operations.
 #pragma once
 
+#include <kvilt/detail/ring/control/replica.hpp>
 #include <kvilt/detail/ring/leader/follower_repair.hpp>
 #include <kvilt/detail/ring/leader/leader_read.hpp>
 #include <kvilt/detail/ring/leader/leader_request_handler.hpp>
@@ -69,14 +70,26 @@ struct RingContext {
     typename Ring::StampClock* shared_clock = nullptr; // shared by all nodes of a process; null if each has its own
     ElectionLocks<typename Ring::Threads>* election_locks = nullptr;
     LagObserver* lag_observer = nullptr;
-    const TtlState<typename Ring::Threads>* ttl_state = nullptr; // null if no value ever has a TTL
+    const TtlState* ttl_state = nullptr; // null if no value ever has a TTL
     LeaderLeases<typename Ring::Threads>* leases = nullptr;
 };
+
+// Returns null in a ring without leaders. See FollowerRepair.
+template <class Ring>
+AnyOperation repair_followers([[maybe_unused]] typename Ring::Coordinator& coordinator, [[maybe_unused]] NodeId node,
+                              [[maybe_unused]] bool only_node, [[maybe_unused]] const std::atomic<bool>* closing) {
+    if constexpr (Ring::has_leader) {
+        auto* const operation = new typename Ring::RepairFollowers(coordinator, node);
+        operation->limit(only_node, closing);
+        return AnyOperation(operation);
+    }
+    return nullptr;
+}
 
 // A running node, from the opening of its engine until it stops. Stores and simulations use the same type. Thread-safe
 // under threads::Many.
 template <class Ring>
-class Member {
+class Member final : public Replica {
 public:
     using P = typename Ring::P;
     using Engine = engine::EngineOf<P>;
@@ -85,15 +98,16 @@ public:
 
     static Result<std::unique_ptr<Member>> open(NodeId self, std::unique_ptr<Engine> engine,
                                                 const RingContext<Ring>& context) {
-        KVILT_TRY_ASSIGN(member, prepare(self, std::move(engine), context));
+        std::unique_ptr<Member> member(new Member(self, std::make_unique<Storage>(std::move(engine)), context));
+        KVILT_TRY(member->begin(context));
         KVILT_TRY(member->metadata_.make_durable());
         return member;
     }
     // Like open(), but the caller must call metadata().make_durable() before other nodes can reach this one.
-    static Result<std::unique_ptr<Member>> prepare(NodeId self, std::unique_ptr<Engine> engine,
-                                                   const RingContext<Ring>& context) {
-        auto member = std::unique_ptr<Member>(new Member(self, std::move(engine), context));
-        KVILT_TRY(member->begin(context));
+    static Result<std::unique_ptr<Replica>> prepare(NodeId self, std::unique_ptr<NodeEngine> storage,
+                                                    const RingContext<Ring>& context) {
+        std::unique_ptr<Replica> member(new Member(self, std::move(storage), context));
+        KVILT_TRY(static_cast<Member&>(*member).begin(context));
         return member;
     }
 
@@ -101,16 +115,16 @@ public:
 
     // A node that has lost its disk must reject requests that predate the fences it knows of, and must not issue stamps
     // older than purged tombstones: see FenceOperation.
-    Result<void> enter_fence_epoch(std::uint64_t fence_epoch) {
+    Result<void> enter_fence_epoch(std::uint64_t fence_epoch) override {
         KVILT_TRY(metadata_.reserve_time(coordinator_.stamp().time, 0));
         KVILT_TRY(metadata_.set_fence_epoch(fence_epoch));
         coordinator_.learn_fence_epoch(fence_epoch);
         return {};
     }
 
-    // Closes the node cleanly; no other call may follow. If there is no space to record the clean close, the next run
+    // If there is no space to record the clean close, the next run
     // gets a new incarnation and recomputes its digests, but no data is lost.
-    Result<void> close() {
+    Result<void> close() override {
         (void)record_close();
         return engine_->close();
     }
@@ -120,16 +134,24 @@ public:
     const Engine& engine() const noexcept { return *engine_; }
     ReplicaStore<P>& replica_store() noexcept { return replica_store_; }
     Hints<P>& hints() noexcept { return hints_; }
-    NodeMetadata<P>& metadata() noexcept { return metadata_; }
-    std::uint64_t superseded_writes() const noexcept { return request_handler_.superseded_writes(); }
-    std::uint64_t corruption_errors() const noexcept { return request_handler_.corruption_errors(); }
-    std::uint64_t failed_writes() const noexcept { return request_handler_.failed_writes(); }
-    std::vector<GroupId> groups_behind() const
-        requires(Ring::has_leader)
-    {
-        return request_handler_.groups_behind();
+    NodeCounters counters() const noexcept override {
+        return {request_handler_.failed_writes(),
+                request_handler_.corruption_errors(),
+                request_handler_.superseded_writes(),
+                hints_.count(),
+                hints_.bytes(),
+                hints_.dropped()};
     }
-    bool can_write() const noexcept { return request_handler_.can_write(); }
+    bool can_write() const noexcept override { return request_handler_.can_write(); }
+    bool has_long_stamps() const noexcept override { return hints_.has_long_stamps(); }
+    std::vector<GroupId> groups_behind() const override {
+        if constexpr (Ring::has_leader) return request_handler_.groups_behind();
+        return {};
+    }
+    bool is_torn() const override {
+        if constexpr (Ring::has_leader) return request_handler_.is_torn();
+        return false;
+    }
     // Returns the term in which this node leads the shard's group, or 0.
     std::uint64_t leading_term(ShardId shard)
         requires(Ring::has_leader)
@@ -144,69 +166,54 @@ public:
         return request_handler_.serving_group(shard);
     }
 
-    typename Ring::Repair repair_with(NodeId peer, bool compares_only = false) {
-        return {coordinator_, replica_store_, comparer_, peer, compares_only};
+    std::uint64_t fence_epoch() const noexcept override { return coordinator_.fence_epoch(); }
+    AnyOperation fence(const std::vector<NodeId>& lost) override {
+        return AnyOperation(new FenceOperation<typename Ring::CoordinatorBase>(coordinator_, lost));
     }
-    typename Ring::Repair repair_with(NodeId peer, ShardId only) {
-        return {coordinator_, replica_store_, comparer_, std::vector<RepairLeg>{{peer, {only}}}, 0};
+    AnyOperation compare_with(NodeId peer, Exchange exchange, std::optional<ShardId> only = {}) override {
+        using Repair = typename Ring::Repair;
+        if (!only && exchange != Exchange::receive_only)
+            return AnyOperation(
+                new Repair(coordinator_, replica_store_, comparer_, peer, exchange == Exchange::compare_only));
+        const RepairLeg leg{peer,
+                            only ? std::vector{*only} : coordinator_.placement().common(coordinator_.self(), peer),
+                            exchange == Exchange::receive_only};
+        return AnyOperation(new Repair(coordinator_, replica_store_, comparer_, std::vector{leg}, 0));
     }
-    // Like repair_with(), but sends nothing to the peer.
-    typename Ring::Repair receive_from(NodeId peer) {
-        RepairLeg leg{peer, coordinator_.placement().common(coordinator_.self(), peer), true};
-        return {coordinator_, replica_store_, comparer_, std::vector<RepairLeg>{std::move(leg)}, 0};
+    AnyOperation deliver_hints_to(NodeId peer) override {
+        return AnyOperation(new typename Ring::DeliverHints(coordinator_, hints_, peer));
     }
-    // Fetches everything that this node lacks from the leaders, before other nodes can reach it. The nodes in `lost`
-    // have also lost their disks. With `moves_version`, fetches only the shards that are moving to this node.
-    typename Ring::RepairFollowers gather(std::vector<NodeId> lost = {}, std::uint64_t moves_version = 0)
-        requires(Ring::has_leader)
-    {
-        const auto& placement = coordinator_.placement();
-        for (std::uint32_t node = 0; node < placement.nodes(); ++node)
-            if (!placement.is_member(NodeId{node})) lost.push_back(NodeId{node}); // dead
-        return typename Ring::RepairFollowers(
-            coordinator_, coordinator_.self(),
-            [this](const Message& request, ReplySink& sink) { request_handler_.handle_own(request, sink); },
-            std::move(lost), moves_version);
+    AnyOperation fetch_from_leaders([[maybe_unused]] const std::vector<NodeId>& lost) override {
+        if constexpr (Ring::has_leader) return AnyOperation(new ReceiveShards(gather(lost, 0)));
+        return nullptr;
     }
-    typename Ring::DeliverHints deliver_hints_to(NodeId peer) { return {coordinator_, hints_, peer}; }
+    Result<bool> merge(ShardId shard, Bytes key, const Cell& cell, NodeId hint_for) override {
+        KVILT_TRY(check_stamp<typename Ring::Conflict>(cell));
+        coordinator_.adopt(cell);
+        const std::uint64_t epoch = metadata_.fence_epoch();
+        if (hint_for == no_node) return replica_store_.write_cold(shard, key, cell, epoch, engine::SyncBy::caller);
+        KVILT_TRY(hints_.store_moved({hint_for, shard, key, epoch}, cell, coordinator_.wall_us()));
+        return false;
+    }
 
     // ---- shard moves: see MemberTableOperation
 
-    // Returns whether this node still lacks data of shards that it has taken over.
-    bool receives_shards() const noexcept
-        requires Ring::has_member_table
-    {
-        return members_.receives();
+    std::span<const ShardMove> incoming_moves() const noexcept override {
+        if constexpr (Ring::has_member_table)
+            if (members_.receives()) return members_.received_moves();
+        return {};
     }
-    std::size_t received_moves() const noexcept
-        requires Ring::has_member_table
-    {
-        return members_.received_moves().size();
-    }
-    std::uint64_t moves_version() const noexcept
-        requires Ring::has_member_table
-    {
-        return members_.moves_version();
-    }
-    // Returns the incoming shards of each source that is still a member.
-    std::map<NodeId, std::vector<ShardId>> shards_by_source() const
-        requires Ring::has_member_table
-    {
-        std::map<NodeId, std::vector<ShardId>> shards;
-        for (const ShardMove& move : members_.received_moves())
-            if (coordinator_.placement().is_member(move.from)) shards[move.from].push_back(move.shard);
-        return shards;
-    }
-    // Call after receive_shards() has failed, in a ring that delivers messages at once. Copies each source that still
-    // works, and starts to serve reads of its shards.
-    void copy_working_sources()
-        requires(!Ring::has_leader && Ring::has_member_table)
-    {
-        for (auto& [source, shards] : shards_by_source()) {
-            std::vector<RepairLeg> legs{{source, std::move(shards), true}};
-            ReceiveShards copy(coordinator_, replica_store_, comparer_, std::move(legs), members_.moves_version());
-            if (copy.run() && replica_store_.sync_if_needed(true)) members_.note_copied_source(source);
+    bool receives_shards() const noexcept { return !incoming_moves().empty(); }
+    Result<void> copy_incoming_shards([[maybe_unused]] RepairTotals& totals) override {
+        if constexpr (Coordinator::members_can_change) {
+            auto operation = receive_shards();
+            const Result<void>& done = operation.run();
+            totals = operation.totals();
+            if constexpr (!Ring::has_leader)
+                if (!done) copy_working_sources();
+            return done ? finish_receiving(operation) : done;
         }
+        return {};
     }
     // Fetches each incoming shard from the source of its move. Fetches from all replicas if the source is dead, and
     // also if the conflict policy needs the current cell: this node may have held the shard before, and would otherwise
@@ -241,31 +248,28 @@ public:
     {
         return members_.finish_receiving(received.moves_version());
     }
-    // Returns whether this node has recorded the current member table. If not, it rejects all requests.
-    bool knows_members() const noexcept { return members_.version() == coordinator_.placement().placement_version(); }
-    // See NodeMembers::catch_up.
-    Result<void> catch_up_with_members()
-        requires Ring::has_member_table
-    {
-        KVILT_TRY(members_.catch_up(coordinator_.wall_us()));
-        if constexpr (Ring::has_leader) request_handler_.follow_members();
+    bool knows_members() const noexcept override {
+        return members_.version() == coordinator_.placement().placement_version();
+    }
+    Result<void> catch_up_with_members() override {
+        if constexpr (Ring::has_member_table) KVILT_TRY(members_.catch_up(coordinator_.wall_us()));
+        if constexpr (Ring::has_member_table && Ring::has_leader) request_handler_.follow_members();
         coordinator_.learn_fence_epoch(metadata_.fence_epoch());
         return {};
     }
-    // Erases this node's data of shards that have moved away.
-    Result<void> erase_given_up()
-        requires Ring::has_member_table
-    {
-        return members_.erase_given_up();
+    Result<void> erase_given_up() override {
+        if constexpr (Ring::has_member_table) return members_.erase_given_up();
+        return {};
     }
 
 private:
+    using Storage = NodeEngineOf<typename P::Storage>;
     using Members = typename Ring::RequestHandler::Members;
 
     // The members declared after `records_read_` take the incarnation and the time from those records. Their
     // constructors have no side effects, so a failure to read the records is harmless here; begin() reports it.
-    Member(NodeId self, std::unique_ptr<Engine> engine, const RingContext<Ring>& context)
-        : engine_(std::move(engine)), metadata_(*engine_),
+    Member(NodeId self, std::unique_ptr<NodeEngine> storage, const RingContext<Ring>& context)
+        : Replica(std::move(storage)), engine_(&Storage::unwrap(*storage_)),
           hints_(*engine_, metadata_, hint_bytes_max(context.replication)),
           records_read_(read_records(context.environment)),
           own_clock_(ClockOf<typename Ring::Conflict>::options(context.conflict)),
@@ -274,6 +278,29 @@ private:
           replica_store_(*engine_, metadata_, context.placement.initial_shards()), comparer_(replica_store_),
           members_(make_members(self, context.placement)),
           request_handler_(metadata_, replica_store_, comparer_, hints_, coordinator_, members_) {}
+
+    // With `moves_version`, fetches only the shards that are moving to this node.
+    ReceiveShards gather(std::vector<NodeId> lost, std::uint64_t moves_version) {
+        for (NodeId node{0}; node.number < coordinator_.placement().nodes(); ++node.number)
+            if (!coordinator_.placement().is_member(node)) lost.push_back(node); // dead
+        const auto handle = [this](const Message& request, ReplySink& sink) {
+            request_handler_.handle_own(request, sink);
+        };
+        return ReceiveShards(coordinator_, coordinator_.self(), handle, std::move(lost), moves_version);
+    }
+
+    // Call after receive_shards() has failed. Copies each source that still works, and starts to serve reads of its
+    // shards.
+    void copy_working_sources() {
+        for (NodeId source{0}; source.number < coordinator_.placement().nodes(); ++source.number) {
+            RepairLeg leg{source, {}, true};
+            for (const ShardMove& move : members_.received_moves())
+                if (move.from == source) leg.shards.push_back(move.shard);
+            if (leg.shards.empty() || !coordinator_.placement().is_member(source)) continue;
+            ReceiveShards copy(coordinator_, replica_store_, comparer_, std::vector{leg}, members_.moves_version());
+            if (copy.run() && replica_store_.sync_if_needed(true)) members_.note_copied_source(source);
+        }
+    }
 
     Result<void> read_records(const Environment& environment) {
         KVILT_TRY(metadata_.open(environment));
@@ -321,8 +348,7 @@ private:
             return Ring::has_leader ? 0 : 64_MiB; // as in replication::Quorum
     }
 
-    std::unique_ptr<Engine> engine_;
-    NodeMetadata<P> metadata_;
+    Engine* engine_;
     Hints<P> hints_;
     Result<void> records_read_;
     typename Ring::StampClock own_clock_; // unused if the nodes share a clock

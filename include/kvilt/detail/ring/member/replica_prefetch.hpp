@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/engine/read/prefetch_lookup.hpp>
-#include <kvilt/detail/ring/control/node_slot.hpp>
+#include <kvilt/detail/ring/member/node_slot.hpp>
 #include <kvilt/detail/ring/node/stored_key.hpp>
 
 #include <array>
@@ -23,7 +23,7 @@ public:
     bool step() { return lookup_ && lookup_->step(); }
 
 private:
-    std::optional<typename InFlightCalls<typename P::Threads>::CallGuard> guard_{};
+    std::optional<InFlightCalls::GuardOf<typename P::Threads>> guard_{};
     std::optional<engine::PrefetchLookup<typename P::Storage>> lookup_{};
 };
 

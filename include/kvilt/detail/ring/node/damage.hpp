@@ -2,9 +2,12 @@
 #pragma once
 
 #include <kvilt/core/error.hpp>
+#include <kvilt/core/node_id.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
+
+inline std::string name_of(NodeId node) { return "node " + std::to_string(node.number); }
 
 // A file is corrupt, or the device reported an I/O error.
 inline bool is_damage(const Error& error) noexcept {

@@ -24,7 +24,7 @@ inline std::string fallback_record(GroupId group) { return std::string(fallback_
 template <class P>
 class GroupRecords {
 public:
-    explicit GroupRecords(const NodeMetadata<P>& metadata) : metadata_(metadata) {}
+    explicit GroupRecords(const NodeMetadata& metadata) : metadata_(metadata) {}
 
     // A group that splits off inherits its parent's vote, position and terms. This is valid because a prefix of the
     // parent's writes is also a prefix of the writes to any subset of its shards.
@@ -60,7 +60,7 @@ private:
         return {};
     }
 
-    const NodeMetadata<P>& metadata_;
+    const NodeMetadata& metadata_;
     std::map<std::string, std::string> changed_{};
 };
 

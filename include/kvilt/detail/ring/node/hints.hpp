@@ -28,6 +28,17 @@ struct Hint {
     Cell cell() const noexcept { return {RecordKind::put, stamp, value}; }
 };
 
+struct TimedCell {
+    Cell cell;
+    std::uint64_t since_us;
+};
+
+// Decodes the record of a hint: see Hints::pack().
+inline TimedCell unpack_hint(const Cell& cell) noexcept {
+    if (cell.stamp.size() < 8) return {cell, 0};
+    return {{RecordKind::put, cell.stamp.substr(8), cell.value}, coding::load<std::uint64_t>(cell.stamp.data())};
+}
+
 // Stores one joined cell per target node and key, with the original stamps. A hint may be the only copy of an
 // acknowledged write, so it is removed only after delivery and never expires. Once the hints exceed `bytes_max`, new
 // ones are rejected, are counted in dropped(), and do not count toward the write quorum. Thread-safe under
@@ -39,7 +50,7 @@ public:
     template <class T>
     using Atomic = typename P::Threads::template Atomic<T>;
 
-    Hints(engine::EngineOf<P>& engine, NodeMetadata<P>& metadata, std::size_t bytes_max)
+    Hints(engine::EngineOf<P>& engine, NodeMetadata& metadata, std::size_t bytes_max)
         : engine_(engine), updater_(engine), metadata_(metadata), bytes_max_(bytes_max) {}
 
     // Counts the hints that are already stored.
@@ -77,7 +88,7 @@ public:
     // Calls use(const Cell&) with the hint for `node`, if there is one.
     Result<bool> read(NodeId node, ShardId shard, Bytes key, UseCell use) const {
         return engine_.read_newest(StoredKey::hint(node, shard, key),
-                                   [&](const Record& record) { use(unpack(record.cell).cell); });
+                                   [&](const Record& record) { use(unpack_hint(record.cell).cell); });
     }
 
     // Returns about `bytes_max` bytes of hints for `node`, starting after `after`, or at the first hint if it is null.
@@ -100,7 +111,7 @@ public:
         std::size_t bytes = 0;
         const auto decide = [&](const Record* current, Cell& made) -> engine::Decision {
             if (current == nullptr) return false;
-            const Cell existing = unpack(current->cell).cell;
+            const Cell existing = unpack_hint(current->cell).cell;
             if (digest_of(existing) != digest_of(hint.cell())) return false;
             bytes = stored_bytes(stored, existing);
             metadata_.end_fallback_incarnation();
@@ -173,7 +184,7 @@ private:
         std::size_t after = 0;
         std::string scratch;
         const auto decide = [&](const Record* current, Cell& made) -> engine::Decision {
-            const TimedCell existing = current == nullptr ? TimedCell{{}, now_us} : unpack(current->cell);
+            const TimedCell existing = current == nullptr ? TimedCell{{}, now_us} : unpack_hint(current->cell);
             KVILT_TRY(metadata_.admit(hint_key.fence_epoch));
             before = current == nullptr ? 0 : stored_bytes(stored, existing.cell);
             Cell kept;
@@ -194,11 +205,6 @@ private:
         return {};
     }
 
-    struct TimedCell {
-        Cell cell;
-        std::uint64_t since_us;
-    };
-
     // A stored hint prefixes the stamp with its 8-byte creation time, which version 0.1.0 uses to expire old hints.
     static Cell pack(const Cell& cell, std::uint64_t since_us, std::string& scratch) {
         scratch.clear();
@@ -207,10 +213,6 @@ private:
         const std::size_t stamp = scratch.size();
         scratch.append(cell.value);
         return {RecordKind::put, Bytes(scratch).substr(0, stamp), Bytes(scratch).substr(stamp)};
-    }
-    static TimedCell unpack(const Cell& cell) noexcept {
-        if (cell.stamp.size() < 8) return {cell, 0};
-        return {{RecordKind::put, cell.stamp.substr(8), cell.value}, coding::load<std::uint64_t>(cell.stamp.data())};
     }
 
     static std::size_t stored_bytes(Bytes stored, const Cell& cell) noexcept {
@@ -221,7 +223,7 @@ private:
         auto scan = engine_.cursor(std::move(range), {}, KeySpace::all);
         for (typename engine::Scan<typename P::Storage>::Verified verified; scan.next();) {
             KVILT_TRY(scan.verify_current(verified)); // the receiver will compute a new checksum
-            if (!visit(scan.key(), unpack(scan.cell()).cell)) return {};
+            if (!visit(scan.key(), unpack_hint(scan.cell()).cell)) return {};
         }
         return scan.status();
     }
@@ -237,7 +239,7 @@ private:
 
     engine::EngineOf<P>& engine_;
     engine::Updater<typename P::Storage> updater_;
-    NodeMetadata<P>& metadata_;
+    NodeMetadata& metadata_;
     std::size_t bytes_max_;
     bool has_long_stamps_ = false;
     Atomic<std::uint64_t> bytes_{0};

@@ -18,8 +18,7 @@
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Returns the member table that the node has recorded, if any, or Errc::corruption if it is malformed.
-template <class P>
-Result<std::optional<MemberTable>> read_member_table(const BasicNodeMetadata<P>& metadata) {
+inline Result<std::optional<MemberTable>> read_member_table(const NodeMetadata& metadata) {
     KVILT_TRY_ASSIGN(encoded, metadata.read_text("members"));
     if (encoded.empty()) return std::optional<MemberTable>();
     auto table = MemberTable::decode(encoded);
@@ -55,7 +54,7 @@ class NodeMembers {
 public:
     static constexpr bool has_table = true;
 
-    NodeMembers(NodeId self, Placement& placement, NodeMetadata<P>& metadata, ReplicaStore<P>& replica_store,
+    NodeMembers(NodeId self, Placement& placement, NodeMetadata& metadata, ReplicaStore<P>& replica_store,
                 Hints<P>& hints)
         : self_(self), placement_(placement), metadata_(metadata), replica_store_(replica_store), hints_(hints),
           version_(placement.placement_version()) {}
@@ -234,7 +233,7 @@ private:
 
     NodeId self_;
     Placement& placement_;
-    NodeMetadata<P>& metadata_;
+    NodeMetadata& metadata_;
     ReplicaStore<P>& replica_store_;
     Hints<P>& hints_;
     PlacementVersion version_;

@@ -3,9 +3,7 @@
 
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/core/coding.hpp>
-#include <kvilt/detail/core/function_ref.hpp>
-#include <kvilt/detail/engine/engine.hpp>
-#include <kvilt/detail/ring/node/stored_key.hpp>
+#include <kvilt/detail/ring/node/node_engine.hpp>
 #include <kvilt/env/environment.hpp>
 
 #include <mutex>
@@ -29,16 +27,15 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 //   checked       the time of this node's last complete scrub
 //   expiry        1 if the ring has ever stored a value with a TTL, and 2 once the node's manifest is up to date
 //                 as well: see TtlState
-//   unsettled     the u32 numbers of the nodes that may have lacked writes when the ring last shut down
+//   unsettled     the u32 numbers of the nodes that may have lacked writes when this node last shut down
 //   probe         written to find out whether the node accepts writes again, and never read
 //   whole         1 if the node has all keys that it replicates. An unfinished rebuild leaves no such record, and the
 //                 node must then not serve requests
 //
 // Thread-safe under threads::Many. All records share one WAL, so a record survives a crash whenever a later one does.
-template <class P>
-class BasicNodeMetadata {
+class NodeMetadata {
 public:
-    explicit BasicNodeMetadata(engine::Engine<P>& engine) : engine_(engine) {}
+    explicit NodeMetadata(NodeEngine& engine) : engine_(engine) {}
 
     // Starts a run, with a new incarnation unless the previous run closed cleanly. Call make_durable() before issuing a
     // stamp with it. The incarnation is random for in-memory nodes, and also for the first run on a disk, which may be
@@ -53,7 +50,7 @@ public:
         KVILT_TRY_ASSIGN(expiry, read("expiry"));
         has_ttl_marker_.store(expiry != 0);
         KVILT_TRY_ASSIGN(closed, read("closed"));
-        closed_cleanly_ = P::on_disk && closed == 1;
+        closed_cleanly_ = closed == 1;
         KVILT_TRY_ASSIGN(ended, read("ended"));
         lost_nothing_ = closed_cleanly_ || (ended != 0 && ended == end_of_run(*environment.clock, last_incarnation));
         is_first_run_ = last_incarnation == 0;
@@ -61,8 +58,7 @@ public:
         KVILT_TRY_ASSIGN(borrowed, read("borrowed"));
         fallback_incarnation_.store(borrowed == 0 ? (random.next() >> 34) + 1 : borrowed);
         fallback_incarnation_max_.store(fallback_incarnation_.load());
-        incarnation_ =
-            static_cast<std::uint32_t>(last_incarnation == 0 || !P::on_disk ? fresh : last_incarnation + 1 - closed);
+        incarnation_ = static_cast<std::uint32_t>(last_incarnation == 0 ? fresh : last_incarnation + 1 - closed);
         KVILT_TRY(write("closed", 0));
         return write("incarnation", incarnation_);
     }
@@ -70,14 +66,13 @@ public:
     // Reads all metadata records and hints, to verify that nothing the node reads at startup is corrupt.
     Result<void> check_readable() const {
         std::vector<std::string> stored{std::string(Bytes(StoredKey::own("a name that no record has")))};
-        for (const Range& range : {prefix(StoredKey::own({})), prefix(StoredKey::all_hints())}) {
-            auto scan = engine_.cursor(range, {}, KeySpace::all);
-            while (scan.next())
-                if (scan.key().front() == stored.front().front()) stored.emplace_back(scan.key());
-            KVILT_TRY(scan.status());
-        }
+        for (const Range& range : {prefix(StoredKey::own({})), prefix(StoredKey::all_hints())})
+            KVILT_TRY(engine_.scan(range, [&](const Record& record) -> Result<void> {
+                if (record.key.front() == stored.front().front()) stored.emplace_back(record.key);
+                return {};
+            }));
         for (const std::string& key : stored) // a point lookup also reads the filters
-            KVILT_TRY(view_stored(key, [](Bytes) {}));
+            KVILT_TRY(engine_.view(key, [](Bytes) {}));
         return {};
     }
 
@@ -97,7 +92,7 @@ public:
     // reboots.
     Result<void> mark_ended(const Clock& clock) {
         const std::uint64_t ended = end_of_run(clock, incarnation_);
-        return ended == 0 ? Result<void>{} : write("ended", ended);
+        return ended == 0 || !engine_.survives_process() ? Result<void>{} : write("ended", ended);
     }
 
     // Returns an upper bound on the number of writes that this engine has ever accepted.
@@ -187,7 +182,7 @@ public:
     using UseValue = detail::FunctionRef<void(Bytes)>;
 
     // Calls use() with the named record. Returns false if there is none.
-    Result<bool> view(Bytes name, UseValue use) const { return view_stored(StoredKey::own(name), use); }
+    Result<bool> view(Bytes name, UseValue use) const { return engine_.view(StoredKey::own(name), use); }
 
     // Returns the named numeric record, or 0 if there is none.
     Result<std::uint64_t> read(Bytes name) const {
@@ -203,7 +198,7 @@ public:
         KVILT_TRY(view(name, [&](Bytes value) { text = value; }));
         return text;
     }
-    Result<void> write_text(Bytes name, Bytes text) { return engine_.write(StoredKey::own(name), text, Always(), {}); }
+    Result<void> write_text(Bytes name, Bytes text) { return engine_.put(StoredKey::own(name), text); }
     // Like write_text(), for records that the node cannot run without. May exceed the memory budget.
     Result<void> write_own(Bytes name, Bytes text) { return engine_.put_metadata(StoredKey::own(name), text); }
 
@@ -218,29 +213,14 @@ public:
         return engine_.put_metadata(StoredKey::own(name), {text, sizeof text});
     }
 
-    // Makes everything in the engine as durable as its log and table policies allow.
-    Result<void> make_durable() {
-        if constexpr (P::durable)
-            return engine_.sync();
-        else if constexpr (P::on_disk)
-            return engine_.flush();
-        else
-            return {};
-    }
+    Result<void> make_durable() { return engine_.make_durable(); }
 
-    // Returns a token for this boot and incarnation, or 0 if the WAL can lose writes at process exit or reboots cannot
-    // be detected.
+    // Returns a token for this boot and incarnation, or 0 if reboots cannot be detected.
     static std::uint64_t end_of_run(const Clock& clock, std::uint64_t incarnation) {
-        if constexpr (P::LogKind::provides.has(Trait::survives_process))
-            return clock.boot_id() == 0 ? 0 : mix(clock.boot_id(), incarnation);
-        return 0;
+        return clock.boot_id() == 0 ? 0 : mix(clock.boot_id(), incarnation);
     }
 
 private:
-    Result<bool> view_stored(Bytes stored_key, UseValue use) const {
-        return detail::view_value(engine_, stored_key, {}, use);
-    }
-
     [[KVILT_NOINLINE]] Result<void> step_to(std::uint64_t time, std::uint64_t step) {
         if (!detail::lock_unless_stuck(mutex_)) return detail::would_wait();
         const std::lock_guard lock(mutex_, std::adopt_lock);
@@ -250,7 +230,7 @@ private:
         return {};
     }
 
-    engine::Engine<P>& engine_;
+    NodeEngine& engine_;
     std::uint32_t incarnation_ = 0;
     bool closed_cleanly_ = false;
     bool lost_nothing_ = false;
@@ -258,16 +238,12 @@ private:
     static constexpr std::uint64_t fallback_incarnations_reserved = 64;
 
     bool fallback_incarnation_ended_ = true; // guarded by the engine's writer lock
-    typename P::Threads::template Atomic<std::uint64_t> fallback_incarnation_{0};
-    typename P::Threads::template Atomic<std::uint64_t> fallback_incarnation_max_{0};
-    typename P::Threads::template Atomic<std::uint64_t> fence_epoch_{0};
-    typename P::Threads::template Atomic<std::uint64_t> time_{0};
-    typename P::Threads::template Atomic<bool> has_ttl_marker_{false};
-    [[KVILT_NO_UNIQUE_ADDRESS]] typename P::Threads::Mutex mutex_{};
+    std::atomic<std::uint64_t> fallback_incarnation_{0};
+    std::atomic<std::uint64_t> fallback_incarnation_max_{0};
+    std::atomic<std::uint64_t> fence_epoch_{0};
+    std::atomic<std::uint64_t> time_{0};
+    std::atomic<bool> has_ttl_marker_{false};
+    std::mutex mutex_{};
 };
-
-// The metadata does not depend on the conflict policy.
-template <class P>
-using NodeMetadata = BasicNodeMetadata<typename P::Storage>;
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

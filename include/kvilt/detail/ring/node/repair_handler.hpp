@@ -28,8 +28,8 @@ public:
     using C = typename P::Conflict;
     using Coordinator = CoordinatorBaseOf<typename P::Threads, C>;
 
-    RepairHandler(NodeMetadata<P>& metadata, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer,
-                  Hints<P>& hints, Coordinator& coordinator)
+    RepairHandler(NodeMetadata& metadata, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer, Hints<P>& hints,
+                  Coordinator& coordinator)
         : metadata_(metadata), replica_store_(replica_store), comparer_(comparer), hints_(hints),
           coordinator_(coordinator) {}
 
@@ -206,7 +206,7 @@ private:
         return result;
     }
 
-    NodeMetadata<P>& metadata_;
+    NodeMetadata& metadata_;
     ReplicaStore<P>& replica_store_;
     ReplicaComparer<P>& comparer_;
     Hints<P>& hints_;

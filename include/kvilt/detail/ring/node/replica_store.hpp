@@ -31,7 +31,7 @@ public:
     using C = typename P::Conflict;
     using Tree = DigestTree<typename P::Threads>;
 
-    ReplicaStore(engine::EngineOf<P>& engine, NodeMetadata<P>& metadata, std::size_t shards)
+    ReplicaStore(engine::EngineOf<P>& engine, NodeMetadata& metadata, std::size_t shards)
         : engine_(engine), updater_(engine), metadata_(metadata), shards_(shards), tree_(shards),
           newest_(metadata.time()) {}
 
@@ -359,12 +359,7 @@ private:
         return scan.status();
     }
 
-    Range range_from(ShardId shard, Bytes from) const {
-        const ShardId number = shards_.number(shard);
-        const Bytes end = shards_.to(shard);
-        return {std::string(Bytes(StoredKey::data(number, std::max(from, shards_.from(shard))))),
-                std::string(Bytes(end.empty() ? StoredKey::shard(number + 1) : StoredKey::data(number, end)))};
-    }
+    Range range_from(ShardId shard, Bytes from) const { return ring::stored_range(shards_, shard, from); }
     Range range_below(ShardId shard, Bytes end) const {
         Range range = range_from(shard, {});
         if (!end.empty()) range.to = std::min(*range.to, std::string(Bytes(stored(shard, end))));
@@ -393,7 +388,7 @@ private:
 
     engine::EngineOf<P>& engine_;
     engine::Updater<typename P::Storage> updater_;
-    NodeMetadata<P>& metadata_;
+    NodeMetadata& metadata_;
     shards::StoredShards shards_;
     std::size_t splits_ = 0; // number of splits applied to shards_
     Tree tree_;

@@ -22,7 +22,7 @@ public:
     using Coordinator = CoordinatorBaseOf<typename P::Threads, C>;
     using Members = Members_;
 
-    RequestHandler(NodeMetadata<P>& metadata, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer,
+    RequestHandler(NodeMetadata& metadata, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer,
                    Hints<P>& hints, Coordinator& coordinator, Members& members)
         : metadata_(metadata), replica_store_(replica_store), hints_(hints), coordinator_(coordinator),
           members_(members), repair_(metadata, replica_store, comparer, hints, coordinator) {}
@@ -295,7 +295,7 @@ private:
         return {};
     }
 
-    NodeMetadata<P>& metadata_;
+    NodeMetadata& metadata_;
     ReplicaStore<P>& replica_store_;
     Hints<P>& hints_;
     Coordinator& coordinator_;

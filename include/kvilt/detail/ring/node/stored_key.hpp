@@ -3,7 +3,9 @@
 
 #include <kvilt/core/bytes.hpp>
 #include <kvilt/core/node_id.hpp>
+#include <kvilt/core/range.hpp>
 #include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/shards/stored_shards.hpp>
 
 #include <array>
 #include <bit>
@@ -79,5 +81,13 @@ private:
     std::unique_ptr<char[]> long_{};
     char short_[128];
 };
+
+// Returns the stored keys of a shard, from the user's key `from` on.
+inline Range stored_range(const shards::StoredShards& shards, ShardId shard, Bytes from = {}) {
+    const ShardId number = shards.number(shard);
+    const Bytes end = shards.to(shard);
+    return {std::string(Bytes(StoredKey::data(number, std::max(from, shards.from(shard))))),
+            std::string(Bytes(end.empty() ? StoredKey::shard(number + 1) : StoredKey::data(number, end)))};
+}
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -9,7 +9,7 @@
 #include <kvilt/detail/engine/store_directory.hpp>
 #include <kvilt/detail/ring/open/members_file.hpp>
 #include <kvilt/detail/ring/open/ring_directory.hpp>
-#include <kvilt/detail/ring/placement/member_table.hpp>
+#include <kvilt/detail/ring/placement/shard_placement.hpp>
 #include <kvilt/env/file_system.hpp>
 
 #include <algorithm>
@@ -41,8 +41,7 @@ public:
     // In a restored ring, drops the directories instead, because they belong to the original.
     KVILT_DECL NodeList with_stored_paths(const NodeList& given) const;
 
-    template <class Placement>
-    void follow(const Placement& placement) {
+    void follow(const PlacementBase& placement) {
         paths_.clear();
         for (const MemberTable::Member& member : placement.members().members)
             paths_.push_back(path_of(NodeId{static_cast<std::uint32_t>(paths_.size())}, member.spec));
@@ -52,8 +51,7 @@ public:
     // Recovers the membership after the store's directory was lost. The initial nodes, and later ones too, may have
     // left the ring, so the placement adopts the latest table that departed nodes left behind. Returns the path of that
     // table's file, or an empty string.
-    template <class Placement>
-    std::string follow_departed_nodes(Placement& placement) {
+    std::string follow_departed_nodes(PlacementBase& placement) {
         std::string found;
         for (bool again = true; std::exchange(again, false);) {
             follow(placement);
@@ -78,8 +76,7 @@ public:
 
     // Returns another member whose directory equals, contains or lies inside the directory of `node`, or no_node. This
     // is possible because users can choose any directory.
-    template <class Placement>
-    NodeId neighbour(NodeId node, const Placement& placement) const {
+    NodeId neighbour(NodeId node, const PlacementBase& placement) const {
         for (std::uint32_t other = 0; other < std::min(paths_.size(), placement.nodes()); ++other)
             if (NodeId{other} != node && placement.is_member(NodeId{other}) &&
                 (is_within(of(node), paths_[other]) || is_within(paths_[other], of(node))))

@@ -1,116 +1,100 @@
 // Starts and stops the nodes of a ring: all of them when it opens and closes, and single ones in between.
 #pragma once
 
-#include <kvilt/detail/ring/control/in_parallel.hpp>
-#include <kvilt/detail/ring/control/ring_nodes.hpp>
+#include <kvilt/detail/ring/control/ring_core.hpp>
 #include <kvilt/detail/ring/open/node_opener.hpp>
-#include <kvilt/detail/ring/open/ring_identity.hpp>
 
-#include <algorithm>
-#include <cstdint>
 #include <list>
-#include <memory>
-#include <string>
-#include <utility>
-#include <vector>
+#include <set>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
-template <class Ring>
-class Cluster;
-template <class Ring>
-class MemberChanges;
-
-// Whether the files of a node that is being stopped will be opened again.
-enum class NodeFiles : bool { abandoned, needed };
-
-// Has no state of its own. While the ring is open, single nodes start and stop under the cluster's operator_mutex().
-template <class Ring>
+// While the ring is open, single nodes start and stop under operator_mutex().
 class NodeLifecycle {
-    using P = typename Ring::P;
-    using C = typename Ring::Conflict;
-    using Engine = engine::EngineOf<P>;
-    using Node = Member<Ring>;
-    using Gate = typename RingNodes<Ring>::Gate;
-
 public:
-    explicit NodeLifecycle(Cluster<Ring>& cluster)
-        : cluster_(cluster), nodes_(cluster.nodes()), opener_(cluster.opener()) {}
+    using Timeouts = std::list<Supervisor::ScopedTimeout>;
+
+    NodeLifecycle(RingCore& ring, RingProtocol& protocol, NodeOpener& opener)
+        : ring_(ring), protocol_(protocol), opener_(opener) {}
 
     // ---- The whole ring
 
-    Result<void> start_ring() {
-        KVILT_TRY(isolate_disks());
-        KVILT_TRY(opener_.begin(nodes_.placement()));
-        nodes_.grow(nodes_.placement().nodes());
-        const bool may_lack_quorum = opener_.damaged_nodes() > 1;
-        KVILT_TRY(start_nodes());
-        cluster_.scheduler().mark_unsettled_nodes_dirty();
-        if (may_lack_quorum) KVILT_TRY(cluster_.scheduler().repair_at_open());
-        KVILT_TRY(opener_.update_root(nodes_.placement().members()));
-        if (marks_first_ttl<C> && cluster_.ttl_state().in_use()) (void)opener_.add_ttl_marker(); // the nodes have it
-        (void)share_generations(); // a node that misses them learns them later
-        deliver_hints_after_opening();
-        opener_.end_watch();
-        if constexpr (members_can_change<Ring>) // if a source is down, the moves complete when the change is resumed
-            (void)cluster_.members().complete_moves([](const auto&, std::size_t) {});
-        if constexpr (replication_factor_can_change<Ring>)
-            KVILT_TRY(MemberChanges<Ring>(cluster_).change_replication_factor());
-        if constexpr (!Ring::has_leader)
-            if (opener_.reads_may_miss()) {
-                KVILT_TRY(reconcile_for_read_quorum());
-                opener_.set_all_written();
-                KVILT_TRY(begin_generation());
+    // Starts the nodes whose engines are open, with a single sync per node for all startup metadata.
+    Result<void> start_all() {
+        std::vector<std::unique_ptr<NodeEngine>> engines = opener_.take_engines();
+        KVILT_TRY(start_front(engines));
+        std::vector<Result<std::unique_ptr<Replica>>> replicas;
+        for (NodeId node{0}; node.number < engines.size(); ++node.number) {
+            ring_.slot(node).report()->on_directory_change(opener_.directory_of(node));
+            auto& engine = engines[node.number];
+            if (engine == nullptr && ring_.known(node)) note_failed_open(node, *opener_.down_reason(node));
+            replicas.push_back(engine != nullptr ? prepare(node, std::move(engine)) : std::unique_ptr<Replica>());
+        }
+        const auto started =
+            in_parallel(ring_.environment().executor, replicas.size(), [&](std::size_t at) -> Result<void> {
+                if (!replicas[at]) return std::unexpected(replicas[at].error());
+                return *replicas[at] != nullptr ? (*replicas[at])->metadata().make_durable() : Result<void>();
+            });
+        bool any = false;
+        Result<void> first;
+        for (NodeId node{0}; node.number < replicas.size(); ++node.number) {
+            if (const Result<void>& result = started[node.number]; !result) {
+                if (!opener_.can_go_on_without(result.error())) return result;
+                note_failed_open(node, result.error());
+                if (first) first = result;
+            } else if (*replicas[node.number] != nullptr) {
+                opener_.ring_identity().publish_generation(node);
+                ring_.slot(node).attach(std::move(*replicas[node.number]), ReplicaState::Start::with_ring);
+                any = true;
             }
-        if constexpr (isolates_disks<Ring>)
-            if (nodes_.supervisor() != nullptr) KVILT_TRY(cluster_.scheduler().start_healing());
-        return {};
+        }
+        hear_running_nodes();
+        return any ? Result<void>() : first;
     }
 
-    Result<void> close_ring() {
-        const auto short_timeout = before_stopping_all();
-        nodes_.drain();
-        cluster_.scheduler().stop();
-        const auto reserve = opener_.use_reserve();
-        cluster_.scheduler().save_unsettled_nodes();
-        Result<void> covered = cluster_.engine_calls().check_running_nodes_suffice("close");
-        (void)begin_generation(); // on failure, closing the affected node reports the error
-        std::vector<std::unique_ptr<Node>> members;
-        std::vector<std::shared_ptr<NodeDisk>> disks;
-        for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node) {
-            if (const IsolatedNode* const isolated = nodes_.slot(NodeId{node}).isolated())
-                disks.push_back(isolated->current_run().disk);
-            members.push_back(nodes_.slot(NodeId{node}).detach());
-        }
-        const auto close_one = [&](std::size_t number) -> Result<void> {
-            if (members[number] == nullptr) return {};
-            return close_detached(NodeId{static_cast<std::uint32_t>(number)}, *members[number]);
+    // Call before the first request, which the nodes that are still down will miss.
+    void begin_service() {
+        is_serving_ = true;
+        for (const NodeId node : ring_.members())
+            if (!ring_.is_running(node)) ring_.slot(node).report()->on_missed_write();
+    }
+    bool is_serving() const noexcept { return is_serving_; }
+
+    // A node that has not been able to start may still tell what the others had missed.
+    void hear_damaged_node(const ReplicaSource& source) {
+        if (silent_nodes() < ring_.promised_copies() || ring_.slot(source.node).state().run() != 0) return;
+        const std::uint64_t end = NodeMetadata::end_of_run(ring_.clock(), source.number("incarnation").value_or(0));
+        const auto unsettled = source.metadata("unsettled");
+        hear(source.node, unsettled && (source.number("closed") == 1U || (end != 0 && source.number("ended") == end)),
+             unsettled.value_or(""));
+    }
+
+    // Stops running nodes in an orderly way, and returns the first error. Unless it `closes` them, it only records the
+    // shutdown, without a sync. A node that cannot record it counts as killed at its next start.
+    Result<void> shut_down(const std::vector<NodeId>& nodes, bool closes) {
+        std::vector<std::uint64_t> dropped;
+        for (const NodeId node : nodes) dropped.push_back(ring_.slot(node).dropped_writes());
+        std::string unsettled;
+        for (const NodeId node : ring_.members())
+            if (!ring_.is_current(node) || !ring_.slot(node).state().has_all(Writes::reachable))
+                coding::append(unsettled, node.number);
+        std::vector<std::unique_ptr<Replica>> replicas;
+        for (const NodeId node : nodes) replicas.push_back(ring_.slot(node).detach());
+        const auto end_one = [&](std::size_t at) -> Result<void> {
+            if (replicas[at] == nullptr) return {};
+            ReplicaSlot& slot = ring_.slot(nodes[at]);
+            NodeMetadata& metadata = replicas[at]->metadata();
+            const bool is_orderly =
+                slot.dropped_writes() == dropped[at] && (metadata.read_text("unsettled").value_or("?") == unsettled ||
+                                                         metadata.write_own("unsettled", unsettled));
+            if (!closes) return is_orderly ? metadata.mark_ended(ring_.clock()) : Result<void>();
+            KVILT_TRY(is_orderly ? replicas[at]->close() : replicas[at]->storage().close());
+            slot.note_synced_elsewhere(slot.crashed_run());
+            return {};
         };
-        auto results = in_parallel(cluster_.environment().executor, members.size(), close_one);
-        for (const auto& disk : disks)
-            if (disk != nullptr && disk->is_quarantined()) return disk->quarantine_error();
-        for (Result<void>& closed : results) KVILT_TRY(std::move(closed));
-        return covered;
-    }
-
-    // Stops a ring that was not closed, with at most one write per node to record the shutdown. If it fails, the node
-    // is reconciled with the others after the next open.
-    void abandon_ring() noexcept {
-        std::list<Supervisor::ScopedTimeout> short_timeout;
-        KVILT_TRY_BLOCK {
-            short_timeout = before_stopping_all();
-            nodes_.drain();
-        }
-        KVILT_CATCH(...) {}
-        cluster_.scheduler().stop();
-        KVILT_TRY_BLOCK { cluster_.scheduler().save_unsettled_nodes(); }
-        KVILT_CATCH(...) {}
-        for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node) {
-            const std::unique_ptr<Node> member = nodes_.slot(NodeId{node}).detach();
-            if (member == nullptr || nodes_.slot(NodeId{node}).lacks_dropped_writes()) continue;
-            KVILT_TRY_BLOCK { (void)member->metadata().mark_ended(*cluster_.environment().clock); }
-            KVILT_CATCH(...) {}
-        }
+        for (Result<void>& ended : in_parallel(closes ? ring_.environment().executor : nullptr, nodes.size(), end_one))
+            KVILT_TRY(std::move(ended));
+        return {};
     }
 
     // ---- Stopping one node
@@ -118,74 +102,93 @@ public:
     // Bounds the time for which stopping `node` waits for its disk, and for work that holds the operator's lock. If the
     // node's files are still needed and its disk is not known to be slow, that disk gets the full timeout. Keep the
     // result until the node has stopped.
-    std::list<Supervisor::ScopedTimeout> before_stopping(NodeId node, NodeFiles files) const {
-        std::list<Supervisor::ScopedTimeout> short_timeout;
-        if constexpr (isolates_disks<Ring>) {
-            if (nodes_.supervisor() == nullptr) return short_timeout;
-            if (files == NodeFiles::abandoned) short_timeout.emplace_back(nodes_.supervisor());
-            const NodeSlot<Ring>* const slot = nodes_.find_slot(node);
-            const auto disk = slot != nullptr ? slot->isolated()->current_run().disk : nullptr;
-            if (disk == nullptr) {
-                // A restart on a disk that is still slow would hold the operator's lock for many calls.
-                if (const NodeRecord record = slot != nullptr ? slot->record() : NodeRecord();
-                    record.stalled || (record.down_reason && *record.down_reason == Errc::io))
-                    nodes_.disks().quarantine(record.directory);
-                return short_timeout;
-            }
-            std::uint64_t timeout_us = to_us(nodes_.slow_disk_options().disk_timeout);
-            if (files == NodeFiles::abandoned || slot->is_congested())
-                timeout_us = std::min(timeout_us, Supervisor::short_timeout_us);
-            short_timeout.emplace_back(nodes_.supervisor(), disk->directory(), timeout_us);
+    Timeouts before_stopping(NodeId node, bool needs_files) const {
+        Timeouts timeouts;
+        const ReplicaSlot* const slot = ring_.find_slot(node);
+        if (ring_.supervisor() == nullptr || slot == nullptr) return timeouts;
+        if (!needs_files) timeouts.emplace_back(ring_.supervisor());
+        const ReplicaState state = slot->state();
+        std::uint64_t timeout_us = to_us(ring_.traits().slow_disks.disk_timeout);
+        if (!needs_files || slot->is_congested()) timeout_us = std::min(timeout_us, Supervisor::short_timeout_us);
+        if (const auto disk = slot->disk())
+            timeouts.emplace_back(ring_.supervisor(), disk->directory(), timeout_us);
+        else if (state.phase() == NodePhase::stalled || (state.down_reason() && *state.down_reason() == Errc::io))
+            ring_.disks()->quarantine(state.directory()); // a restart on a slow disk would hold the lock for many calls
+        return timeouts;
+    }
+    Timeouts before_stopping_all() const {
+        Timeouts all;
+        const RequestGate::Pass pass(ring_.gate());
+        for (const NodeId node : ring_.members()) {
+            all.splice(all.end(), before_stopping(node, /*needs_files=*/true));
+            if (!ring_.is_running(node)) // maintenance may be starting or repairing it
+                all.emplace_back(ring_.supervisor(), ring_.slot(node).state().directory(),
+                                 Supervisor::short_timeout_us);
         }
-        return short_timeout;
+        return all;
     }
 
     // A node cannot be stopped while a client's thread is stuck inside it, which takes `write_on_calling_thread`.
-    Result<void> check_stoppable([[maybe_unused]] NodeId node) const {
-        if constexpr (isolates_disks<Ring>)
-            if (nodes_.slot(node).is_congested())
-                if (const auto disk = nodes_.slot(node).isolated()->current_run().disk; disk && disk->has_inline_call())
-                    return failure(Errc::unavailable, "stop node",
-                                   "an unsynced write to node " + std::to_string(node.number) +
-                                       " is stuck in the kernel: try again when it has returned");
-        return {};
+    Result<void> check_stoppable(NodeId node) const {
+        const auto disk = ring_.slot(node).disk();
+        if (!ring_.slot(node).is_congested() || disk == nullptr || !disk->has_inline_call()) return {};
+        return failure(Errc::unavailable, "stop node",
+                       "an unsynced write to " + name_of(node) +
+                           " is stuck in the kernel: try again when it has returned");
     }
-
-    // Records a clean close only if the node has all writes. Otherwise, its next run is compared with the others.
-    Result<void> close_detached(NodeId node, Node& member) const {
-        KVILT_TRY(nodes_.slot(node).lacks_dropped_writes() ? member.engine().close() : member.close());
-        nodes_.slot(node).set_may_have_unsynced_writes(false);
+    // Stops the node without writing anything.
+    Result<void> kill(NodeId node) {
+        KVILT_TRY(check_stoppable(node));
+        (void)ring_.slot(node).detach();
         return {};
     }
 
     // ---- Starting one node
 
-    // Checks whether a node that is down could be started, without starting it.
-    Result<void> check_startable(NodeId node) const {
-        if constexpr (P::on_disk) {
-            KVILT_TRY_ASSIGN(engine, opener_.open_engine(node, false));
-            return opener_.admit(node, *engine);
+    // Verifies all files of a running node, or checks that one that is down could start. Updates its state.
+    Result<void> examine(NodeId node) {
+        ReplicaSlot& slot = ring_.slot(node);
+        if (slot.is_running()) {
+            (void)slot.state(); // the verification disproves only the errors that have been counted so far
+            const auto verified = slot.replica()->storage().verify();
+            verified.ok() ? slot.report()->on_verified() : slot.report()->on_error(verified.error());
+            KVILT_TRY(verified);
+        } else if (const auto engine = opener_.reopen_engine(node); !engine) {
+            return note_failed_open(node, engine.error());
+        } else {
+            slot.report()->on_files_examined(NodeFiles::intact, {});
         }
-        return failure(Errc::not_found, "open node", "the node kept its data only in memory");
+        return {};
     }
-    // Opens a node from its files. Errc::not_found or Errc::corruption: the node must be rebuilt.
-    Result<std::unique_ptr<Node>> open_existing(NodeId node) {
-        KVILT_TRY_ASSIGN(engine, opener_.open_engine(node, false));
-        if constexpr (P::on_disk) {
-            KVILT_TRY(opener_.admit(node, *engine));
-            KVILT_TRY(opener_.ring_identity().advance_generation(node, *engine));
-        }
-        if constexpr (members_can_change<Ring>) KVILT_TRY(cluster_.members().adopt_newer_members(*engine));
-        return open_member(node, std::move(engine));
+
+    // Starts a node from its files. It is then missing the writes since it stopped.
+    Result<void> start(NodeId node, ReplicaState::Start how = ReplicaState::Start::later) {
+        const auto reserve = opener_.use_reserve();
+        auto replica = open_existing(node);
+        if (!replica) return note_failed_open(node, replica.error());
+        // An old copy of a node can start while all nodes that know better are down.
+        for (const NodeId other : ring_.members(node))
+            if (const auto current = opener_.ring_identity().check_current(other);
+                !current && ring_.is_running(other)) {
+                KVILT_TRY(kill(other));
+                note_failed_open(other, current.error());
+            }
+        ring_.slot(node).attach(std::move(*replica), how);
+        return is_serving_ ? share_generations() : Result<void>();
     }
+
     // Opens a node with a new, empty engine. Its directory must not contain an engine.
-    Result<std::unique_ptr<Node>> create_empty(NodeId node) {
+    Result<std::unique_ptr<Replica>> create_empty(NodeId node) {
         KVILT_TRY_ASSIGN(engine, opener_.open_engine(node, true));
-        return open_member(node, std::move(engine));
+        return open_replica(node, std::move(engine));
     }
-    Result<void> mark_complete(NodeId node, Node& member) {
-        if constexpr (P::on_disk) KVILT_TRY(opener_.ring_identity().replace_node(node, member.engine()));
-        return member.metadata().set_complete();
+    // Starts a node from create_empty() once it has all of its shards.
+    Result<void> start_new(NodeId node, std::unique_ptr<Replica> replica, ReplicaState::Start how) {
+        if (ring_.traits().is_on_disk) KVILT_TRY(opener_.ring_identity().replace_node(node, replica->storage()));
+        KVILT_TRY(replica->metadata().set_complete());
+        ring_.slot(node).report()->on_release();
+        ring_.slot(node).attach(std::move(replica), how);
+        return {};
     }
 
     // ---- Metadata that every node stores
@@ -193,168 +196,159 @@ public:
     // Starts a new generation on every running node, or only on `one`, and announces it; see RingIdentity. Continues
     // after an error and returns the first one.
     Result<void> begin_generation(NodeId one = no_node) {
-        if constexpr (P::on_disk) {
-            RingIdentity& identity = opener_.ring_identity();
-            std::vector<NodeId> begun;
-            Result<void> first = nodes_.each([&](NodeId node, Node& member) -> Result<void> {
-                if (one != no_node && one != node) return {};
-                KVILT_TRY(identity.write_generation(node, member.engine()));
-                begun.push_back(node);
-                return {};
-            });
-            const auto make_durable = [&](std::size_t number) {
-                Result<void> done = failure(Errc::unavailable, "begin generation", "the node is down");
-                nodes_.slot(begun[number]).with([&](Node& member) { done = member.metadata().make_durable(); });
-                return done;
-            };
-            std::vector<Result<void>> durable =
-                in_parallel(cluster_.environment().executor, begun.size(), make_durable);
-            for (std::size_t number = 0; number < begun.size(); ++number)
-                if (durable[number])
-                    identity.publish_generation(begun[number]);
-                else if (first)
-                    first = std::move(durable[number]);
-            KVILT_TRY(first);
+        if (!ring_.traits().is_on_disk) return {};
+        std::vector<NodeId> begun;
+        Result<void> first = ring_.each([&](NodeId node, Replica& replica) -> Result<void> {
+            if (one != no_node && one != node) return {};
+            KVILT_TRY(opener_.ring_identity().write_generation(node, replica.storage()));
+            begun.push_back(node);
+            return {};
+        });
+        const auto make_durable = [&](std::size_t at) {
+            return ring_.slot(begun[at]).replica()->storage().make_durable();
+        };
+        const auto durable = in_parallel(ring_.environment().executor, begun.size(), make_durable);
+        for (std::size_t at = 0; at < begun.size(); ++at) {
+            if (durable[at]) opener_.ring_identity().publish_generation(begun[at]);
+            if (first) first = durable[at];
         }
-        return share_generations();
+        return first ? share_generations() : first;
     }
     // Stores the current generations on every running node.
     Result<void> share_generations() {
-        if constexpr (P::on_disk)
-            return nodes_.each(
-                [&](NodeId node, Node& member) { return opener_.ring_identity().save(node, member.engine()); });
-        return {};
+        if (!ring_.traits().is_on_disk) return {};
+        return ring_.each(
+            [&](NodeId node, Replica& replica) { return opener_.ring_identity().save(node, replica.storage()); });
+    }
+    // Call once every write is on all of its replicas, before the first one with this program's quorum.
+    Result<void> record_write_quorum() {
+        opener_.ring_identity().set_written(ring_.traits().write.needed);
+        ring_.set_written_copies(ring_.traits().write.needed);
+        return begin_generation();
     }
 
     // A node that is skipped or fails to store the marker gets it at its next start.
     void share_ttl_marker() {
-        (void)nodes_.each([this](NodeId, Node& member) -> Result<void> {
-            if constexpr (isolates_disks<Ring>)
-                if (nodes_.supervisor() != nullptr && isolated_disk_of(member.engine()).measure().stalled_us > 100'000)
-                    return {};
-            return cluster_.ttl_state().share_marker(member);
-        });
+        for (const ReplicaSlot* const slot : ring_.all_slots())
+            if (const auto disk = slot->disk(); disk == nullptr || disk->measure().stalled_us <= 100'000)
+                if (const auto replica = slot->enter()) (void)share_ttl_marker(*replica);
     }
 
-private:
-    Result<void> isolate_disks() {
-        if constexpr (isolates_disks<Ring>) {
-            if (opener_.isolated_disks() == nullptr) return {};
-            const auto options = ring::slow_disk_options_of<Ring>(cluster_.options());
-            KVILT_TRY(nodes_.isolate(opener_.isolated_disks(), *cluster_.environment().executor, options));
+    // Stores the current member table on all running nodes other than `except`. A node that has missed a change rejects
+    // all requests until then, because they carry the new version.
+    Result<void> share_members(const RequestGate::Closed&, NodeId except = no_node) {
+        Result<void> first;
+        for (const NodeId node : ring_.members(except)) {
+            ring_.slot(node).report()->on_placement_change();
+            if (Replica* const replica = ring_.slot(node).replica())
+                if (auto done = replica->catch_up_with_members(); first) first = std::move(done);
         }
+        return first;
+    }
+    // Closes the gate only if a node is behind.
+    Result<void> share_members_if_needed(NodeId except = no_node) {
+        for (const NodeId node : ring_.members(except))
+            if (ring_.is_running(node) && !ring_.slot(node).replica()->knows_members())
+                return share_members(RequestGate::Closed(ring_.gate()), except);
         return {};
     }
 
-    std::list<Supervisor::ScopedTimeout> before_stopping_all() const {
-        std::list<Supervisor::ScopedTimeout> all;
-        if (nodes_.supervisor() == nullptr) return all;
-        const typename Gate::Pass pass(nodes_.gate());
-        for (std::uint32_t node = 0; node < nodes_.slot_count(); ++node) {
-            all.splice(all.end(), before_stopping(NodeId{node}, NodeFiles::needed));
-            // Maintenance may be starting or repairing a node that is down.
-            if (const auto& slot = nodes_.slot(NodeId{node}); nodes_.known(NodeId{node}) && !slot.is_running())
-                all.emplace_back(nodes_.supervisor(), slot.record().directory, Supervisor::short_timeout_us);
-        }
-        return all;
+private:
+    std::unexpected<Error> note_failed_open(NodeId node, const Error& why) {
+        const NodeFiles files = opener_.files_after(node, why);
+        ring_.slot(node).report()->on_files_examined(files, why);
+        return std::unexpected(why);
     }
 
-    Result<void> start_nodes() {
-        std::uint64_t time = 0;
-        std::uint64_t fence_epoch = nodes_.placement().members_version();
-        std::vector<std::unique_ptr<Engine>> engines = opener_.take_engines();
-        for (std::uint32_t node = 0; node < engines.size(); ++node) {
-            if constexpr (P::on_disk) nodes_.slot(NodeId{node}).set_directory(opener_.directory_of(NodeId{node}));
-            if (engines[node] == nullptr) {
-                nodes_.slot(NodeId{node}).set_down_reason(*opener_.down_reason(NodeId{node}));
-                continue;
-            }
-            NodeMetadata<P> metadata(*engines[node]);
-            KVILT_TRY_ASSIGN(last_time, metadata.read("time"));
-            KVILT_TRY_ASSIGN(fenced, metadata.read("era"));
+    Result<void> start_front(const std::vector<std::unique_ptr<NodeEngine>>& engines) {
+        std::uint64_t time = 0, fence_epoch = ring_.placement().members_version();
+        for (const auto& engine : engines) {
+            if (engine == nullptr) continue;
+            KVILT_TRY_ASSIGN(last_time, NodeMetadata(*engine).read("time"));
+            KVILT_TRY_ASSIGN(fenced, NodeMetadata(*engine).read("era"));
             time = std::max(time, last_time);
             fence_epoch = std::max(fence_epoch, fenced);
         }
-        cluster_.start_front(time, fence_epoch);
-        if (marks_first_ttl<C> ? opener_.has_ttl_marker() : HasDeadlines<C>) cluster_.ttl_state().set_in_use();
-        return start_all(std::move(engines));
+        protocol_.start_front(time, fence_epoch);
+        const bool has_marker = opener_.root() != nullptr && opener_.root()->has_ttl_marker();
+        if (ring_.traits().marks_first_ttl ? has_marker : ring_.traits().has_deadlines) ring_.ttl_state().set_in_use();
+        return {};
     }
 
-    // Starts the nodes whose engines are open, with a single sync per node for all startup metadata.
-    Result<void> start_all(std::vector<std::unique_ptr<Engine>> engines) {
-        std::vector<std::unique_ptr<Node>> members(engines.size());
-        std::vector<Result<void>> started(engines.size());
-        for (std::uint32_t node = 0; node < engines.size(); ++node) {
-            if (engines[node] == nullptr) continue;
-            auto member = prepare_member(NodeId{node}, std::move(engines[node]));
-            if (member)
-                members[node] = std::move(*member);
-            else
-                started[node] = std::unexpected(std::move(member).error());
+    Result<std::unique_ptr<Replica>> open_existing(NodeId node) {
+        KVILT_TRY_ASSIGN(engine, opener_.reopen_engine(node));
+        KVILT_TRY(opener_.ring_identity().advance_generation(node, *engine));
+        // An interrupted change may have reached only this node. A table from another ring makes it refuse to start.
+        KVILT_TRY_ASSIGN(table, read_member_table(NodeMetadata(*engine)));
+        if (table && table->version > ring_.placement().members_version() && ring_.placement().accepts(*table)) {
+            const RequestGate::Closed closed(ring_.gate());
+            ring_.grow(table->members.size());
+            ring_.placement().adopt(*table);
+            protocol_.fence_epoch(table->version);
+            (void)share_members(closed);
         }
-        const auto make_durable = [&](std::size_t node) -> Result<void> {
-            if (members[node] == nullptr) return std::move(started[node]);
-            return members[node]->metadata().make_durable();
-        };
-        started = in_parallel(cluster_.environment().executor, members.size(), make_durable);
-        bool any = false;
-        Result<void> first;
-        for (std::uint32_t node = 0; node < members.size(); ++node) {
-            if (!started[node]) {
-                if (!opener_.can_go_on_without(started[node].error())) return started[node];
-                nodes_.slot(NodeId{node}).set_down_reason(started[node].error());
-                if (first) first = std::move(started[node]);
-            } else if (members[node] != nullptr) {
-                if constexpr (P::on_disk) opener_.ring_identity().publish_generation(NodeId{node});
-                nodes_.slot(NodeId{node}).attach(std::move(members[node]));
-                nodes_.slot(NodeId{node}).change_record([](NodeRecord& record) {
-                    record.inherited_epoch = record.dirty_epoch;
-                });
-                any = true;
-            }
-        }
-        return any ? Result<void>{} : first;
+        return open_replica(node, std::move(engine));
     }
-
+    Result<std::unique_ptr<Replica>> open_replica(NodeId node, std::unique_ptr<NodeEngine> engine) {
+        KVILT_TRY_ASSIGN(replica, prepare(node, std::move(engine)));
+        KVILT_TRY(replica->metadata().make_durable());
+        return replica;
+    }
     // Also moves the node to the current fence epoch, in case it missed a fence while it was down.
-    Result<std::unique_ptr<Node>> open_member(NodeId node, std::unique_ptr<Engine> engine) {
-        KVILT_TRY_ASSIGN(member, prepare_member(node, std::move(engine)));
-        KVILT_TRY(member->metadata().make_durable());
-        return member;
-    }
-    Result<std::unique_ptr<Node>> prepare_member(NodeId node, std::unique_ptr<Engine> engine) {
-        KVILT_TRY_ASSIGN(member, Node::prepare(node, std::move(engine), cluster_.context()));
-        if constexpr (marks_first_ttl<C>) KVILT_TRY(cluster_.ttl_state().share_marker(*member));
-        if (member->metadata().fence_epoch() < cluster_.front_coordinator().fence_epoch())
-            KVILT_TRY(member->enter_fence_epoch(cluster_.front_coordinator().fence_epoch()));
-        return member;
+    Result<std::unique_ptr<Replica>> prepare(NodeId node, std::unique_ptr<NodeEngine> engine) {
+        KVILT_TRY_ASSIGN(replica, protocol_.make_replica(node, std::move(engine)));
+        if (ring_.traits().marks_first_ttl) KVILT_TRY(share_ttl_marker(*replica));
+        if (replica->metadata().fence_epoch() < protocol_.fence_epoch())
+            KVILT_TRY(replica->enter_fence_epoch(protocol_.fence_epoch()));
+        return replica;
     }
 
-    // Runs during open() if existing data was written to fewer replicas than the current read quorum relies on.
-    Result<void> reconcile_for_read_quorum() {
-        const Result<void> repaired = cluster_.scheduler().repairer().reconcile_members();
-        if (repaired) return {};
-        return failure(Errc::unavailable, "open store",
-                       "existing data is on fewer replicas than the new read quorum requires, and repairing it needs "
-                       "all nodes to be running (" +
-                           repaired.error().message() +
-                           "): open the store with its previous policies and repair or rebuild the nodes first");
+    // Copies the marker from the node to the TtlState, or the reverse, if only one of them has it.
+    Result<void> share_ttl_marker(Replica& replica) {
+        TtlState& ttls = ring_.ttl_state();
+        KVILT_TRY_ASSIGN(marked, replica.metadata().read("expiry"));
+        if (!ttls.in_use() && (marked != 0 || replica.storage().opened_as_expiring_lww())) ttls.set_in_use();
+        if (marked == 2 || !ttls.in_use()) return {};
+        KVILT_TRY(replica.storage().mark_as_expiring_lww());
+        return replica.metadata().set_ttl_marker(2);
     }
 
-    // Delivers the hints left by the previous run, and prunes long vector clocks. Failures are left to the next repair.
-    void deliver_hints_after_opening() {
-        bool must_prune = false;
-        for (std::uint32_t node = 0; node < nodes_.placement().nodes(); ++node)
-            nodes_.slot(NodeId{node}).with([&](Node& member) { must_prune |= member.hints().has_long_stamps(); });
-        cluster_.scheduler().deliver_hints_to(no_node);
-        std::uint64_t bytes = 0;
-        if (must_prune && nodes_.placement().copies() == Ring::Replication::replication_factor)
-            (void)cluster_.scheduler().repairer().purge(bytes);
+    // ---- What the nodes had missed before the ring opened
+    //
+    // A node that shuts down in an orderly way lists the nodes that may lack writes. It is then a witness for every
+    // write that it has acknowledged. If the other, silent nodes are too few for a quorum, every promised write has a
+    // witness.
+
+    std::size_t silent_nodes() const {
+        std::size_t silent = 0;
+        for (const NodeId node : ring_.members()) silent += !witnesses_.contains(node);
+        return silent;
+    }
+    void hear(NodeId node, bool is_witness, Bytes unsettled) {
+        for (const std::uint32_t number : payload::decode_numbers<std::uint32_t>(unsettled))
+            if (ring_.known(NodeId{number})) ring_.slot(NodeId{number}).report()->on_missed_before_open();
+        is_witness ? void(witnesses_.insert(node)) : ring_.slot(node).report()->on_missed_before_open();
+        if (silent_nodes() < ring_.promised_copies())
+            for (const NodeId each : ring_.members()) ring_.slot(each).report()->on_vouched_for(Writes::promised);
+    }
+    void hear_running_nodes() {
+        bool is_settled = !ring_.placement().is_moving();
+        for (const NodeId node : ring_.members())
+            if (Replica* const replica = ring_.slot(node).replica()) {
+                const NodeMetadata& metadata = replica->metadata();
+                const auto unsettled = metadata.read_text("unsettled");
+                hear(node, unsettled && (metadata.lost_nothing() || metadata.is_first_run()), unsettled.value_or(""));
+                is_settled = is_settled && unsettled.value_or("").empty() && replica->counters().hints == 0;
+            }
+        if (is_settled && silent_nodes() == 0)
+            for (const NodeId node : ring_.members()) ring_.slot(node).report()->on_vouched_for(Writes::acknowledged);
     }
 
-    Cluster<Ring>& cluster_;
-    RingNodes<Ring>& nodes_;
-    NodeOpener<Ring>& opener_;
+    RingCore& ring_;
+    RingProtocol& protocol_;
+    NodeOpener& opener_;
+    std::set<NodeId> witnesses_{};
+    bool is_serving_ = false;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

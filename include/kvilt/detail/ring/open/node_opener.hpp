@@ -1,212 +1,446 @@
 // Opens the engines of all nodes, below the store's directory or in user-supplied directories.
 #pragma once
 
-#include <kvilt/detail/engine/engine.hpp>
-#include <kvilt/detail/engine/store_directory.hpp>
-#include <kvilt/detail/ring/control/ring_nodes.hpp>
-#include <kvilt/detail/ring/member/cluster_options.hpp>
-#include <kvilt/detail/ring/member/member.hpp>
-#include <kvilt/detail/ring/open/members_file.hpp>
+#include <kvilt/detail/ring/control/in_parallel.hpp>
+#include <kvilt/detail/ring/control/ring_protocol.hpp>
+#include <kvilt/detail/ring/node/node_members.hpp>
+#include <kvilt/detail/ring/open/engine_factory.hpp>
 #include <kvilt/detail/ring/open/node_directories.hpp>
-#include <kvilt/detail/ring/open/node_engines.hpp>
+#include <kvilt/detail/ring/open/replica_source.hpp>
 #include <kvilt/detail/ring/open/ring_identity.hpp>
 
-#include <algorithm>
-#include <memory>
-#include <optional>
-#include <string>
-#include <utility>
-#include <vector>
-
 namespace kvilt::inline KVILT_ABI::detail::ring {
-
-// Like engine::compare_formats(), but accepts a ring that was created with other nodes or another replication
-// factor. If the user lists no nodes, `partition` and the formats in `options` are set to the ring's initial nodes,
-// because the default node list depends on the replication factor.
-template <class Ring>
-Result<void> compare_ring_formats(const RingDirectory& root, engine::OptionsOf<typename Ring::P>& options,
-                                  typename Ring::Partition::Options& partition) {
-    if constexpr (replication_factor_can_change<Ring>) {
-        constexpr const char* layout = "partition layout";
-        for (auto& [slot, format] : options.formats)
-            for (const auto& [stored_slot, stored] : root.manifest()->formats)
-                if (slot == layout && stored_slot == layout && stored != format)
-                    if (auto nodes = Ring::Partition::Map::nodes_of(stored)) {
-                        if (nodes->size() != partition.nodes.size() && !partition.nodes.empty())
-                            return failure(
-                                Errc::incompatible, "open store",
-                                root.path() + " was created with " + std::to_string(nodes->size()) +
-                                    " nodes, but the options list " + std::to_string(partition.nodes.size()) +
-                                    ": restore the original .nodes, and add nodes with join() while the store is open");
-                        if (!partition.nodes.empty()) continue;
-                        partition.nodes = std::move(*nodes);
-                        format = stored;
-                    }
-    }
-    return engine::compare_formats(root.path(), root.manifest()->formats, options.formats);
-}
-
-template <class Ring>
-replication::SlowDiskOptions slow_disk_options_of(const ClusterOptions<Ring>& options) {
-    if constexpr (requires { options.replication.slow_disks; }) return options.replication.slow_disks;
-    return {};
-}
 
 // The store's directory holds a lock file and a manifest with the file formats and the partition layout. The manifest
 // is written only after all nodes exist, so a node that is missing later is marked down and never replaced by an empty
 // one. If the store's directory itself is lost, nodes in other directories show that the ring already exists.
-template <class Ring>
-class NodeOpener : public NodeEngines<typename Ring::P::Storage> {
+class NodeOpener {
 public:
-    using P = typename Ring::P;
-    using Base = NodeEngines<typename P::Storage>;
-    using Placement = typename Ring::Placement;
-
-    // `where` is empty for in-memory rings, and otherwise the store's directory and its Environment.
-    template <class... Where>
-    explicit NodeOpener(const ClusterOptions<Ring>& options, const Where&... where)
-        : Base(options.engine, where...), partition_(options.partition) {
-        if constexpr (!Ring::has_leader) {
-            read_copies_ = detail::standard_reads<typename Ring::Replication>(options.replication);
-            written_copies_ = detail::standard_writes<typename Ring::Replication>(options.replication);
-        }
-        if constexpr (isolates_disks<Ring>) {
-            Executor& executor = *this->environment_.executor;
-            if (!executor.dedicates_threads()) return;
-            constexpr std::size_t copies = Ring::Replication::replication_factor;
-            const replication::SlowDiskOptions slow_disks = ring::slow_disk_options_of<Ring>(options);
-            this->disks_ = root_->isolate(slow_disks);
-            this->watch_ = std::make_shared<DiskWatch>(
-                this->disks_, executor, copies == 1 ? DiskWatch::indispensable : std::min(copies - 1, copies / 2 + 1),
-                slow_disks.disk_timeout);
-        }
+    NodeOpener(const RingTraits& traits, std::unique_ptr<EngineFactory> factory, const std::string& directory,
+               const Environment& environment)
+        : traits_(traits), factory_(std::move(factory)), environment_(environment) {
+        if (!traits.is_on_disk) return;
+        directories_ = NodeDirectories(root_.emplace(directory, environment));
+        if (!traits.has_threads || !environment.executor->dedicates_threads()) return;
+        const std::size_t others = std::min(traits.copies - 1, traits.copies / 2 + 1);
+        disks_ = root_->isolate(traits.slow_disks);
+        watch_.emplace(disks_, *environment.executor, others == 0 ? DiskWatch::indispensable : others,
+                       traits.slow_disks.disk_timeout);
     }
 
-    // Call first. May set `partition` to the ring's initial nodes: see compare_ring_formats().
-    Result<void> open_directory(typename Ring::Partition::Options& partition) {
-        if constexpr (P::on_disk) {
-            options_.formats.emplace_back(engine::expiry_format, "1"); // accepted here, but recorded only on first use
-            KVILT_TRY(root_->open(options_, options_.formats, partition.nodes));
-            if (root_->manifest()) KVILT_TRY(compare_ring_formats<Ring>(*root_, options_, partition));
-            options_.formats.pop_back();
-            partition.nodes = directories_.with_stored_paths(partition.nodes);
-            ring_exists_ = root_->manifest() || root_->failure();
-        }
+    // ---- Opening the ring, in this order
+
+    // May set `listed`, the nodes in the options, to the ring's initial nodes: see compare_formats().
+    Result<void> open_directory(NodeList& listed) {
+        if (!root_) return {};
+        engine::Formats& formats = factory_->formats();
+        formats.emplace_back(engine::expiry_format, "1"); // accepted here, but recorded only on first use
+        KVILT_TRY(root_->open(factory_->options(), formats, listed));
+        if (root_->manifest()) KVILT_TRY(compare_formats(listed));
+        formats.pop_back();
+        listed = directories_.with_stored_paths(listed);
+        ring_exists_ = root_->manifest() || root_->failure();
         return {};
     }
 
     // Opens the nodes. If the membership has changed, the placement adopts the latest member table found, which also
     // names the directories. The placement's replication factor may differ from this program's.
-    Result<void> begin(Placement& placement) {
-        initial_nodes_ = placement.nodes();
-        if constexpr (P::on_disk) {
-            if constexpr (members_can_change<Ring>) {
-                const std::optional<MemberTable>& table = root_->members();
-                if (table) KVILT_TRY(adopt(placement, *table));
-                if (!table && !root_->manifest())
-                    departed_members_file_ = directories_.follow_departed_nodes(placement);
-            }
-            directories_.follow(placement);
-            ring_exists_ = ring_exists_ || !departed_members_file_.empty() || this->any_node_has_data();
-            if (ring_exists_ && options_.error_if_exists) return engine::store_exists(root_->path());
-            if (ring_exists_ && !root_->manifest()) root_->set_substitute();
-            if (!ring_exists_ && this->watch_ != nullptr) this->watch_->wait_for_all();
-            if (!ring_exists_) KVILT_TRY(this->check_owners());
-        }
-        KVILT_TRY(this->open_all(placement));
-        if constexpr (P::on_disk) {
-            if constexpr (members_can_change<Ring>) KVILT_TRY(find_latest_members(placement));
-            KVILT_TRY(this->check_enough_open(placement));
-            KVILT_TRY(check_identities(placement));
-        }
-        return this->check_any_open(placement);
+    Result<void> begin(PlacementBase& placement, RingProtocol& protocol) {
+        placement_ = &placement;
+        ring_identity_.emplace(placement.nodes(), traits_.copies, traits_.nodes_of != nullptr);
+        if (!root_) return open_all();
+        if (traits_.members_can_change && root_->members()) KVILT_TRY(adopt(*root_->members()));
+        if (traits_.members_can_change && !root_->members() && !root_->manifest())
+            departed_members_file_ = directories_.follow_departed_nodes(placement);
+        directories_.follow(placement);
+        ring_exists_ = ring_exists_ || !departed_members_file_.empty() || any_node_has_data();
+        if (ring_exists_ && factory_->options().error_if_exists) return engine::store_exists(root_->path());
+        if (ring_exists_ && !root_->manifest()) root_->set_substitute();
+        if (!ring_exists_ && watch_) watch_->wait_for_all();
+        // A new ring creates none of its nodes if one of their directories belongs to another store.
+        for (NodeId node{0}; !ring_exists_ && node.number < placement.nodes(); ++node.number)
+            KVILT_TRY(directories_.check_owner(node));
+        KVILT_TRY(open_all());
+        if (traits_.members_can_change) KVILT_TRY(find_latest_members());
+        KVILT_TRY(check_enough_open());
+        KVILT_TRY(check_identities(protocol));
+        return check_any_open();
     }
 
-    // Returns whether reads could miss writes that an earlier program made with a smaller write quorum, even though
-    // this composition guarantees that reads see every write.
-    bool reads_may_miss() const {
-        if constexpr (P::on_disk && !Ring::has_leader && Ring::Replication::provides.has(Capability::reads_see_writes))
-            return read_copies_ + ring_identity_->written() <= Ring::Replication::replication_factor;
-        return false;
+    // Returns whether the ring can open with a node marked down after this error. A new ring needs all of its nodes.
+    bool can_go_on_without(const Error& why) const noexcept {
+        const Errc code = why.code;
+        return ring_exists_ && (code == Errc::corruption || code == Errc::io || code == Errc::full ||
+                                code == Errc::not_found || code == Errc::read_only);
     }
-    void set_all_written() noexcept { ring_identity_->set_written(written_copies_); }
+
+    std::vector<std::unique_ptr<NodeEngine>> take_engines() noexcept { return std::move(engines_); }
+    const std::optional<Error>& down_reason(NodeId node) const noexcept { return down_reason_[node.number]; }
+
+    // The number of nodes that corruption has kept from opening. Valid until take_engines().
+    std::size_t damaged_nodes() const noexcept {
+        std::size_t count = 0;
+        for (std::size_t node = 0; node < engines_.size(); ++node)
+            count += engines_[node] == nullptr && down_reason_[node] && *down_reason_[node] == Errc::corruption;
+        return count;
+    }
+
+    // Call once the nodes have started. Writes whatever the store's directory lacks.
+    Result<void> update_root() {
+        if (!root_) return {};
+        engine::Formats formats = factory_->formats();
+        // destroy() needs the number of nodes, which not every partition layout states.
+        formats.emplace_back(engine::node_format, "nodes/" + std::to_string(directories_.all().size()));
+        KVILT_TRY(root_->create_manifest(std::move(formats), ring_identity_->ring_id(), all_nodes_opened_));
+        if (placement_->members_version() > (root_->members() ? root_->members()->version : 0))
+            (void)root_->save_members(
+                placement_->members()); // on failure, the next open finds the table in the nodes again
+        if (root_->is_restored()) directories_.disown_original_nodes();
+        ring_exists_ = true;
+        return {};
+    }
+
+    // From now on, the supervisor alone watches the disks.
+    void end_watch() noexcept { watch_.reset(); }
+
+    // ---- The open ring
+
+    RingDirectory* root() noexcept { return root_ ? &*root_ : nullptr; } // null in memory
+    const std::shared_ptr<NodeDisks>& isolated_disks() const noexcept { return disks_; }
+    RingIdentity& ring_identity() noexcept { return *ring_identity_; }
+    std::string directory_of(NodeId node) const { return root_ ? directories_.of(node) : std::string(); }
+
+    // While the returned guard exists, full or damaged nodes still write their metadata, using reserved space if
+    // necessary. Use it only for open, close and membership changes: a client that keeps retrying its writes would
+    // exhaust the reserve.
+    [[nodiscard]] engine::ReserveAccess use_reserve() const noexcept { return engine::ReserveAccess(reserve_users_); }
+
+    // Fails while a stuck call may still change the node's files.
+    Result<void> check_not_hung(NodeId node) const {
+        return disks_ ? disks_->check_not_hung(root_->disk().environment.files->absolute(directory_of(node)))
+                      : Result<void>();
+    }
+
+    // If `fresh` is set, creates the engine, which must not exist yet.
+    Result<std::unique_ptr<NodeEngine>> open_engine(NodeId node, bool fresh) const {
+        if (!root_) return factory_->open({}, environment_, fresh, nullptr);
+        KVILT_TRY(check_not_hung(node));
+        if (fresh && ring_exists_) KVILT_TRY(directories_.create(node));
+        KVILT_TRY(directories_.check_owner(node));
+        KVILT_TRY_ASSIGN(files, root_->files_at(directory_of(node)));
+        Environment environment = environment_;
+        environment.files = files.get(); // the engine opens a file system of its own
+        auto engine = factory_->open(directory_of(node), environment, fresh, reserve_users_);
+        if (!engine && engine.error() == Errc::full && // after a crash on a full disk
+            detail::remove_own(*files, detail::join_path(directory_of(node), "ballast")))
+            engine = factory_->open(directory_of(node), environment, fresh, reserve_users_);
+        if (!engine && !fresh && engine.error() == Errc::not_found) return std::unexpected(no_data_error(node));
+        if (engine) KVILT_TRY(fresh ? directories_.claim(node) : NodeMetadata(**engine).check_readable());
+        return engine;
+    }
+
+    // Opens and validates the engine of a node that is down. See files_after() for the errors.
+    Result<std::unique_ptr<NodeEngine>> reopen_engine(NodeId node) {
+        if (!root_) return failure(Errc::not_found, "start node", "its data was only in memory: use rebuild()");
+        KVILT_TRY_ASSIGN(engine, open_engine(node, false));
+        KVILT_TRY_ASSIGN(is_complete, NodeMetadata(*engine).is_complete());
+        if (!is_complete) return std::unexpected(incomplete_error(node));
+        KVILT_TRY(ring_identity_->load(node, *engine, directory_of(node)));
+        KVILT_TRY(ring_identity_->check_current(node));
+        KVILT_TRY(directories_.claim(node));
+        return engine;
+    }
+
+    // Classifies the error with which a node has failed to open.
+    NodeFiles files_after(NodeId node, const Error& why) const {
+        if (why == Errc::corruption) return NodeFiles::damaged;
+        if (why == Errc::incompatible) return NodeFiles::foreign;
+        if (why == Errc::conflict) return NodeFiles::diverged;
+        if (why == Errc::locked || why == Errc::full) return NodeFiles::intact;
+        if (why != Errc::not_found) return NodeFiles::inaccessible;
+        const bool has_data = root_ && !is_half_rebuilt(node, why) && directories_.has_manifest(directory_of(node));
+        return has_data ? NodeFiles::outdated : NodeFiles::missing;
+    }
+    static bool is_half_rebuilt(NodeId node, const Error& why) { return why.subject == incomplete_error(node).subject; }
+
+    // A file system for the node's directory, whose calls time out if the ring isolates its disks.
+    Result<std::unique_ptr<FileSystem>> files_of(NodeId node) const { return files_in(directory_of(node)); }
+    // Reads the node through `storage`, if that is given and works, and otherwise from its files.
+    ReplicaSource source_of(NodeId node, NodeEngine* storage, bool accepts_stale = false) const {
+        const std::string directory = storage != nullptr && root_ ? storage->disk()->directory : directory_of(node);
+        return {node,
+                {[=, this] { return files_in(directory); }, directory, factory_->decompressor(), traits_.has_tables,
+                 accepts_stale, storage}};
+    }
+    Result<std::unique_ptr<NodeEngine>> create_engine_below(NodeId node, const char* subdirectory) const {
+        KVILT_TRY_ASSIGN(disk, files_of(node));
+        const std::string path = detail::join_path(directory_of(node), subdirectory);
+        if (disk->status(directory_of(node)) && !disk->status(path))
+            KVILT_TRY(engine::StorePermissions(*disk, directory_of(node)).create_directory(*disk, path));
+        Environment environment = root_->disk().environment;
+        environment.files = disk.get();
+        return factory_->open(path, environment, true, nullptr);
+    }
+    // Checks that the node's disk accepts writes. Errc::not_found: the node's files are not there.
+    Result<void> probe_disk(NodeId node) const {
+        if (!root_) return {};
+        KVILT_TRY_ASSIGN(disk, files_of(node));
+        return probe_directory(*disk, directory_of(node));
+    }
+    // Whether the disk of a running node has been swapped, or its files have been deleted.
+    bool has_lost_files(NodeId node) const {
+        const Result<void> probed = probe_disk(node);
+        return !probed && probed.error() == Errc::not_found;
+    }
+
+    // ---- Nodes that join, leave or get another directory
+
+    // Call for each user-supplied directory. See NodeDirectories::stored_path().
+    void keep_path(NodeSpec& spec) const {
+        if (root_ && !spec.directory.empty()) spec.directory = directories_.stored_path(spec.directory);
+    }
+    // Returns whether `spec` names the node's current directory.
+    bool is_in(NodeId node, const NodeSpec& spec) const {
+        return root_ && directories_.path_of(node, spec) == directory_of(node);
+    }
+    // Returns whether the default directory for this node number overlaps another member's directory.
+    bool is_taken(NodeId node) {
+        directories_.set(node, {});
+        return root_ && directories_.neighbour(node, *placement_) != no_node;
+    }
 
     // Prepares the directory of a node that is joining or getting a new disk. Removes leftover files of a departed node
     // of this ring, but no others.
-    Result<void> prepare_directory(NodeId node, const NodeSpec& spec, const Placement& placement) {
-        if constexpr (P::on_disk) {
-            KVILT_TRY(check_directory(node, spec, placement));
-            directories_.set(node, spec);
-            return this->remove_files(node);
-        }
-        return {};
+    Result<void> prepare_directory(NodeId node, const NodeSpec& spec) {
+        KVILT_TRY(check_directory(node, spec));
+        directories_.set(node, spec);
+        return remove_files(node);
     }
     // Checks whether prepare_directory() would be allowed. Changes nothing.
-    Result<void> check_directory(NodeId node, const NodeSpec& spec, const Placement& placement) {
-        if constexpr (P::on_disk) {
-            ring_identity_->grow(node.number + 1);
-            directories_.set(node, spec);
-            const Result<void> free = this->check_free(node, spec, placement);
-            find_directory(node, placement);
-            return free;
-        }
-        return {};
+    Result<void> check_directory(NodeId node, const NodeSpec& spec) {
+        if (!root_) return {};
+        ring_identity_->grow(node.number + 1);
+        directories_.set(node, spec);
+        const Result<void> free = check_free(node, spec);
+        find_directory(node);
+        return free;
     }
     // Resets the node's directory to the one in the member table, after a failed change.
-    void find_directory(NodeId node, const Placement& placement) {
-        if constexpr (P::on_disk)
-            if (placement.is_member(node)) directories_.set(node, placement.members().members[node.number].spec);
+    void find_directory(NodeId node) {
+        if (placement_->is_member(node)) directories_.set(node, placement_->members().members[node.number].spec);
+    }
+
+    // Removes all files of a node, which must be down. One that `has_left` keeps a file that lists the members.
+    Result<void> remove_files(NodeId node, bool has_left = false) const {
+        if (!root_) return {};
+        return has_left ? directories_.remove_files(node, placement_->members()) : directories_.remove_files(node);
     }
 
 private:
-    using Base::departed_members_file_;
-    using Base::directories_;
-    using Base::engines_;
-    using Base::options_;
-    using Base::ring_exists_;
-    using Base::ring_identity_;
-    using Base::root_;
+    Result<std::unique_ptr<FileSystem>> files_in(const std::string& directory) const {
+        if (!root_) return failure(Errc::not_found, "read node", "it has no files");
+        KVILT_TRY_ASSIGN(files, root_->files_at(directory));
+        return files->open_directory(directory);
+    }
 
-    Result<void> adopt(Placement& placement, const MemberTable& table) const {
-        if (!replication_factor_can_change<Ring> && table.copies != placement.copies())
-            return RingIdentity::refuse_copies(root_->path(), table.copies, placement.copies());
-        if (!placement.accepts(table))
+    // Like engine::compare_formats(), but accepts a ring that was created with another replication factor. If the user
+    // lists no nodes, takes the ring's initial ones, because the default list depends on that factor.
+    Result<void> compare_formats(NodeList& listed) {
+        for (auto& [slot, format] : factory_->formats())
+            for (const auto& [stored_slot, stored] : root_->manifest()->formats) {
+                if (!traits_.nodes_of || slot != "partition layout" || stored_slot != slot || stored == format)
+                    continue;
+                auto nodes = traits_.nodes_of(stored);
+                if (nodes && listed.empty()) listed = *nodes, format = stored;
+                if (nodes && nodes->size() != listed.size())
+                    return failure(
+                        Errc::incompatible, "open store",
+                        root_->path() + " was created with " + std::to_string(nodes->size()) +
+                            " nodes, but the options list " + std::to_string(listed.size()) +
+                            ": restore the original .nodes, and add nodes with join() while the store is open");
+            }
+        return engine::compare_formats(root_->path(), root_->manifest()->formats, factory_->formats());
+    }
+
+    Result<void> check_free(NodeId node, const NodeSpec& spec) const {
+        if (const NodeId other = directories_.neighbour(node, *placement_); other != no_node)
+            return failure(Errc::exists, "prepare node",
+                           directory_of(node) + " and the directory of node " + std::to_string(other.number) +
+                               " overlap: choose another directory");
+        KVILT_TRY(directories_.check_parent(node));
+        KVILT_TRY_ASSIGN(free, directories_.is_free(node));
+        if (free) return directories_.check_owner(node);
+        bool left_over = spec.directory.empty() && !placement_->is_member(node); // no one else uses this name
+        if (!left_over)
+            if (const auto engine = open_engine(node, false))
+                left_over =
+                    ring_identity_
+                        ->is_left_over(**engine, [&](NodeId of) { return of == node || !placement_->is_member(of); })
+                        .value_or(false);
+        if (left_over) return {};
+        return failure(Errc::exists, "prepare node",
+                       directory_of(node) + " is not empty: choose another directory for the node, or empty this one");
+    }
+
+    // Returns whether any directory holds a node that has run before. The nodes of a new ring first run only after all
+    // engines have been created.
+    bool any_node_has_data() const {
+        for (std::uint32_t node = 0; node < directories_.all().size(); ++node)
+            if (directories_.has_manifest(directory_of(NodeId{node}))) // opening an empty one would leave a lock file
+                if (const auto engine = open_engine(NodeId{node}, false))
+                    if (NodeMetadata(**engine).read("incarnation").value_or(0) != 0) return true;
+        return false;
+    }
+
+    // If no engine is open, returns the error of the first member.
+    Result<void> check_any_open() const {
+        for (const auto& engine : engines_)
+            if (engine != nullptr) return {};
+        if (damaged_nodes() > 1) return {}; // they may be able to repair each other
+        std::uint32_t first = 0;
+        while (!placement_->is_member(NodeId{first})) ++first;
+        Error why = *down_reason_[first];
+        if (!departed_members_file_.empty())
+            why.subject +=
+                "; " + departed_members_file_ + " lists the nodes of this ring: remove it to create a new ring";
+        return std::unexpected(std::move(why));
+    }
+
+    // Without the store's directory, a minority of the nodes may be disks that were replaced long ago. And only the
+    // locks of a majority show that a locked node is held by a stuck call, and not by a ring that is running.
+    Result<void> check_enough_open() {
+        std::size_t members = 0, open = 0;
+        const Error* locked = nullptr;
+        for (std::uint32_t node = 0; node < engines_.size(); ++node) {
+            if (!placement_->is_member(NodeId{node})) continue;
+            ++members;
+            open += engines_[node] != nullptr;
+            if (engines_[node] == nullptr && *down_reason_[node] == Errc::locked) locked = &*down_reason_[node];
+        }
+        all_nodes_opened_ = open == members;
+        if (locked != nullptr && 2 * open <= members) return std::unexpected(*locked);
+        KVILT_TRY(check_any_open());
+        if (root_->manifest() || 2 * (open + damaged_nodes()) >= members) return {};
+        if (!root_->failure() && (!root_->is_dispensable() || root_->take_confirmation())) return {};
+        Error why =
+            root_->failure().value_or(Error{Errc::not_found, 0, "open store", root_->path() + " holds no store"});
+        why.subject += ", and only " + std::to_string(open) + " of the ring's " + std::to_string(members) +
+                       " nodes can be opened, so their data may be stale: mount the other disks or, if they are lost, "
+                       "create " +
+                       root_->path() + " as a directory that holds only an empty file named " +
+                       RingDirectory::confirmation_name;
+        return std::unexpected(std::move(why));
+    }
+
+    // Keeps the node down, or returns `why` if the ring cannot open without it.
+    Result<void> go_on_without(NodeId node, Error why) {
+        const bool may_be_stuck = why == Errc::locked && ring_exists_ && disks_ != nullptr;
+        if (!may_be_stuck && !can_go_on_without(why)) return std::unexpected(std::move(why));
+        down_reason_[node.number] = std::move(why);
+        engines_[node.number].reset();
+        if (watch_) watch_->discount(directory_of(node));
+        return {};
+    }
+
+    Result<void> open_all() {
+        std::size_t members = 0;
+        for (std::uint32_t node = 0; node < placement_->nodes(); ++node) members += placement_->is_member(NodeId{node});
+        factory_->share_among(members);
+        std::vector<NodeId> all(placement_->nodes());
+        for (std::uint32_t node = 0; node < all.size(); ++node) all[node].number = node;
+        return open_nodes(all);
+    }
+
+    // Opens the nodes, or reopens them in new directories.
+    Result<void> open_nodes(const std::vector<NodeId>& nodes) {
+        engines_.resize(std::max<std::size_t>(engines_.size(), placement_->nodes()));
+        down_reason_.resize(engines_.size());
+        for (const NodeId node : nodes) engines_[node.number].reset(); // two nodes may swap directories
+        const auto open_one = [&](std::size_t number) {
+            const Result<void> opened = open_node(nodes[number]);
+            return opened ? opened : go_on_without(nodes[number], opened.error());
+        };
+        for (Result<void>& begun : in_parallel(environment_.executor, nodes.size(), open_one))
+            KVILT_TRY(std::move(begun));
+        return {};
+    }
+
+    Result<void> load_identities() {
+        ring_identity_->grow(engines_.size());
+        for (std::uint32_t node = 0; node < engines_.size(); ++node)
+            if (engines_[node] != nullptr)
+                if (auto loaded = ring_identity_->load(NodeId{node}, *engines_[node], directory_of(NodeId{node}));
+                    !loaded)
+                    KVILT_TRY(go_on_without(NodeId{node}, std::move(loaded).error()));
+        if (damaged_nodes() < 2) return {}; // open() does not wait for a single node to be read or repaired
+        for (std::uint32_t node = 0; node < engines_.size(); ++node)
+            if (engines_[node] == nullptr && *down_reason_[node] == Errc::corruption)
+                if (auto loaded = load_damaged_identity(NodeId{node}); !loaded && loaded.error() == Errc::incompatible)
+                    return loaded;
+        return {};
+    }
+
+    // Closes engines whose generation is older than the other nodes have recorded, and starts a new generation on the
+    // rest.
+    Result<void> begin_generations() {
+        for (std::uint32_t node = 0; node < engines_.size(); ++node) {
+            if (engines_[node] == nullptr) continue;
+            if (auto current = ring_identity_->check_current(NodeId{node}); !current) {
+                down_reason_[node] = std::move(current).error();
+                engines_[node].reset();
+            }
+        }
+        for (const auto& engine : engines_) // otherwise, the id may yet be found in the files of a damaged node
+            if (engine != nullptr) ring_identity_->assign_ring_id(*environment_.random);
+        for (std::uint32_t node = 0; node < engines_.size(); ++node) {
+            if (engines_[node] == nullptr) continue;
+            Result<void> written = directories_.claim(NodeId{node});
+            if (written) written = ring_identity_->write_generation(NodeId{node}, *engines_[node]);
+            if (!written) KVILT_TRY(go_on_without(NodeId{node}, std::move(written).error()));
+        }
+        return {};
+    }
+
+    Result<void> adopt(const MemberTable& table) const {
+        if (!traits_.nodes_of && table.copies != placement_->copies())
+            return RingIdentity::refuse_copies(root_->path(), table.copies, placement_->copies());
+        if (!placement_->accepts(table))
             return failure(Errc::incompatible, "open store",
                            "the stored membership history does not match this ring's configuration: open the store "
                            "with the options it was created with");
-        placement.adopt(table);
+        placement_->adopt(table);
         return {};
     }
 
     // Returns the table that the node has stored or, if it turns out to have left the ring, has left behind.
-    Result<std::optional<MemberTable>> table_at(NodeId node, const Placement& placement) {
+    Result<std::optional<MemberTable>> table_at(NodeId node) {
         if (engines_[node.number] != nullptr) {
-            auto table = read_member_table(NodeMetadata<P>(*engines_[node.number]));
+            auto table = read_member_table(NodeMetadata(*engines_[node.number]));
             if (table.ok()) return table;
-            KVILT_TRY(this->go_on_without(node, std::move(table).error()));
-        } else if (placement.is_member(node) && *this->down_reason(node) == Errc::not_found) {
-            auto table = directories_.table_left_in(this->directory_of(node));
-            if (table && placement.accepts(*table)) return table;
+            KVILT_TRY(go_on_without(node, std::move(table).error()));
+        } else if (placement_->is_member(node) && *down_reason(node) == Errc::not_found) {
+            auto table = directories_.table_left_in(directory_of(node));
+            if (table && placement_->accepts(*table)) return table;
         }
         return std::nullopt;
     }
 
     // The members file may be missing, or older than the tables that the nodes have recorded.
-    Result<void> find_latest_members(Placement& placement) {
+    Result<void> find_latest_members() {
         for (std::size_t checked = 0; checked < engines_.size();) {
             const std::size_t node = checked++;
-            KVILT_TRY_ASSIGN(table, table_at(NodeId{static_cast<std::uint32_t>(node)}, placement));
-            if (!table || table->version <= placement.members_version()) continue;
+            KVILT_TRY_ASSIGN(table, table_at(NodeId{static_cast<std::uint32_t>(node)}));
+            if (!table || table->version <= placement_->members_version()) continue;
             if (!root_->members() && !root_->is_dispensable()) directories_.prefer_nodes_below(*table);
-            KVILT_TRY(adopt(placement, *table));
+            KVILT_TRY(adopt(*table));
             const std::vector<std::string> before = directories_.all();
-            directories_.follow(placement);
+            directories_.follow(*placement_);
             std::vector<NodeId> changed;
-            for (std::uint32_t number = 0; number < placement.nodes(); ++number)
-                if (number >= before.size() || before[number] != this->directory_of(NodeId{number}) ||
-                    (engines_[number] != nullptr && !placement.is_member(NodeId{number})))
+            for (std::uint32_t number = 0; number < placement_->nodes(); ++number)
+                if (number >= before.size() || before[number] != directory_of(NodeId{number}) ||
+                    (engines_[number] != nullptr && !placement_->is_member(NodeId{number})))
                     changed.push_back(NodeId{number});
-            KVILT_TRY(this->open_nodes(changed, placement));
+            KVILT_TRY(open_nodes(changed));
             checked = 0; // another node may have a newer table
         }
         return {};
@@ -214,30 +448,71 @@ private:
 
     // Cross-checks the ring identity records of the nodes. A node whose generation is older than the others have
     // recorded stays down. The rest start a new generation, which becomes durable when they start.
-    Result<void> check_identities(Placement& placement) {
-        ring_identity_.emplace(initial_nodes_, Ring::Replication::replication_factor,
-                               replication_factor_can_change<Ring>);
-        KVILT_TRY(this->load_identities());
-        if constexpr (replication_factor_can_change<Ring>) {
-            if (placement.members_version() == 0 && placement.copies() != ring_identity_->copies()) {
-                const std::size_t copies = ring_identity_->copies(); // as when the ring was created
-                partition_.nodes = placement.map().nodes();
-                placement = Placement(typename Ring::Partition::Map(partition_, copies), copies);
-            }
-            ring_identity_->set_copies(placement.copies());
-        }
-        if (!replication_factor_can_change<Ring> ||
-            placement.copies() == Ring::Replication::replication_factor) // otherwise it cannot write yet
-            ring_identity_->set_written(std::min(ring_identity_->written(), written_copies_));
-        return this->begin_generations();
+    Result<void> check_identities(RingProtocol& protocol) {
+        KVILT_TRY(load_identities());
+        if (traits_.nodes_of && placement_->members_version() == 0 && placement_->copies() != ring_identity_->copies())
+            protocol.place_initial_shards(ring_identity_->copies()); // as when the ring was created
+        if (traits_.nodes_of) ring_identity_->set_copies(placement_->copies());
+        // A leader knows which replicas have a write, so they all count.
+        const std::size_t written = traits_.has_leader ? traits_.copies : traits_.write.needed;
+        if (!traits_.nodes_of || placement_->copies() == traits_.copies) // otherwise it cannot write yet
+            ring_identity_->set_written(std::min(ring_identity_->written(), written));
+        return begin_generations();
     }
 
-    typename Ring::Partition::Options partition_;
-    // The standard quorums. With leaders, they count as all replicas, because a leader knows which of them have a
-    // write.
-    std::size_t read_copies_ = Ring::Replication::replication_factor;
-    std::size_t written_copies_ = Ring::Replication::replication_factor;
-    std::size_t initial_nodes_ = 0;
+    // Damaged nodes may be the only ones to know that another node is outdated.
+    Result<void> load_damaged_identity(NodeId node) {
+        ReplicaSource source = source_of(node, nullptr);
+        KVILT_TRY(source.load_metadata());
+        return ring_identity_->load_salvaged(node, source.identity(), directory_of(node));
+    }
+
+    // Until the membership changes, only the options say where the nodes are.
+    Error no_data_error(NodeId node) const {
+        const bool may_be_elsewhere = !root_->members() && !root_->is_restored() && is_in(node, {});
+        return {Errc::not_found, 0, "open node",
+                directory_of(node) + " contains no data for node " + std::to_string(node.number) + ": " +
+                    (may_be_elsewhere
+                         ? "if the ring was created with directories in partition.nodes, list them again; otherwise "
+                         : "") +
+                    "mount its disk there, or rebuild() the node"};
+    }
+
+    static Error incomplete_error(NodeId node) {
+        return {Errc::not_found, 0, "open node",
+                name_of(node) + " is missing data because its rebuild did not finish: rebuild it again"};
+    }
+
+    Result<void> open_node(NodeId node) {
+        if (!placement_->is_member(node)) {
+            down_reason_[node.number] = Error{Errc::not_found, 0, "open node", "the node has left the ring"};
+            return {};
+        }
+        KVILT_TRY_ASSIGN(engine, open_engine(node, !ring_exists_));
+        NodeMetadata metadata(*engine);
+        if (!ring_exists_) KVILT_TRY(metadata.set_complete()); // a new ring has no data to miss
+        KVILT_TRY_ASSIGN(is_complete, metadata.is_complete());
+        factory_->flush_short_runs(*engine);
+        if (!is_complete) return std::unexpected(incomplete_error(node));
+        engines_[node.number] = std::move(engine);
+        return {};
+    }
+
+    RingTraits traits_;
+    std::unique_ptr<EngineFactory> factory_;
+    Environment environment_;
+    PlacementBase* placement_ = nullptr;  // set by begin()
+    std::optional<RingDirectory> root_{}; // only for rings on disk
+    NodeDirectories directories_{};
+    std::shared_ptr<NodeDisks> disks_{}; // null unless the ring isolates its disks
+    std::optional<DiskWatch> watch_{};   // set while such a ring opens
+    bool all_nodes_opened_ = false;
+    std::shared_ptr<engine::ReserveUsers> reserve_users_ = std::make_shared<engine::ReserveUsers>(0U);
+    std::string departed_members_file_{};         // see NodeDirectories::follow_departed_nodes
+    bool ring_exists_ = false;                    // the ring is not new
+    std::optional<RingIdentity> ring_identity_{}; // set by begin()
+    std::vector<std::unique_ptr<NodeEngine>> engines_{};
+    std::vector<std::optional<Error>> down_reason_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

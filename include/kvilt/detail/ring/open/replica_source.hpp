@@ -1,7 +1,7 @@
 // Reads the trustworthy records of a node that may be damaged, and finds the key ranges that it has lost.
 #pragma once
 
-#include <kvilt/core/node_id.hpp>
+#include <kvilt/detail/ring/node/node_engine.hpp>
 #include <kvilt/detail/salvage/shard_reader.hpp>
 
 #include <functional>
@@ -19,23 +19,19 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // hole is withheld unless it is newer than everything lost, because it may have been overwritten or erased.
 class ReplicaSource {
 public:
-    using Use = std::function<Result<void>(const Record&)>;
-
     struct Access {
-        std::unique_ptr<FileSystem> files{};
+        std::function<Result<std::unique_ptr<FileSystem>>()> open_files{};
         std::string directory{};
         compression::Codecs decompressor{};
         bool has_tables = false;
-        bool accepts_stale = false; // withholds nothing because of a loss whose keys are unknown
-        // These two are empty if the node is down. flush() returns whether all earlier writes are now in SSTables.
-        std::function<Result<void>(const Range&, const Use&)> scan{};
-        std::function<bool()> flush{};
+        bool accepts_stale = false;    // withholds nothing because of a loss whose keys are unknown
+        NodeEngine* storage = nullptr; // null if the node cannot be opened
     };
 
     ReplicaSource(NodeId of, Access access) : node(of), access_(std::move(access)) {}
 
     // Calls use() for the records in `ranges`, possibly more than once, and updates the holes.
-    KVILT_DECL Result<void> read(const std::vector<Range>& ranges, const Use& use);
+    KVILT_DECL Result<void> read(const std::vector<Range>& ranges, UseRecord use);
     // Reads the node's metadata, unless it has already been read from the files.
     KVILT_DECL Result<void> load_metadata();
 
@@ -48,6 +44,7 @@ public:
     const std::string& identity() const noexcept { return identity_; }
     // From now on, treats all records as lost.
     KVILT_DECL void distrust();
+    bool is_distrusted() const noexcept { return is_distrusted_; }
 
     KVILT_DECL std::vector<Range> holes_in(const Range& range) const;
     KVILT_DECL bool is_intact_at(Bytes stored_key) const;
@@ -55,7 +52,6 @@ public:
     bool has_lost_commits() const noexcept { return has_lost_commits_; }
 
     NodeId node;
-    bool is_settled = false; // the node is not known or suspected to have missed a write
 
 private:
     struct Hole {
@@ -63,7 +59,7 @@ private:
         Sequence newest; // an upper bound on the sequence numbers of the lost records
     };
 
-    KVILT_DECL Result<void> read_files(const std::vector<Range>& ranges, const Use& use);
+    KVILT_DECL Result<void> read_files(const std::vector<Range>& ranges, UseRecord use);
     KVILT_DECL void add_hole(const SalvageLoss& loss, const salvage::Inventory& inventory);
 
     Access access_;
@@ -74,11 +70,6 @@ private:
     bool has_lost_commits_ = false;
     bool has_read_files_ = false;
 };
-
-// Returns whether, for every key in `range`, is_enough() accepts the subset of `sources` that is intact at that key.
-using Sources = std::vector<const ReplicaSource*>;
-KVILT_DECL bool is_covered(const Range& range, const Sources& sources,
-                           const std::function<bool(const Sources&)>& is_enough);
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring
 

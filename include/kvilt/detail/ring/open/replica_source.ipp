@@ -7,16 +7,18 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
-KVILT_DECL Result<void> ReplicaSource::read(const std::vector<Range>& ranges, const Use& use) {
+KVILT_DECL Result<void> ReplicaSource::read(const std::vector<Range>& ranges, UseRecord use) {
     if (is_distrusted_) return {};
     Result<void> used;
-    for (std::size_t at = 0; access_.scan && at < ranges.size(); ++at) {
-        Result<void> scanned = access_.scan(ranges[at], [&](const Record& record) { return used = use(record); });
+    bool can_scan = access_.storage != nullptr && !has_read_files_;
+    for (std::size_t at = 0; can_scan && at < ranges.size(); ++at) {
+        Result<void> scanned =
+            access_.storage->scan(ranges[at], [&](const Record& record) { return used = use(record); });
         if (scanned) continue;
         if (!used || !is_damage(scanned.error())) return scanned;
-        access_.scan = nullptr;
+        can_scan = false;
     }
-    return access_.scan || ranges.empty() ? Result<void>() : read_files(ranges, use);
+    return can_scan || ranges.empty() ? Result<void>() : read_files(ranges, use);
 }
 
 KVILT_DECL Result<void> ReplicaSource::load_metadata() {
@@ -29,15 +31,15 @@ KVILT_DECL Result<void> ReplicaSource::load_metadata() {
 
 KVILT_DECL void ReplicaSource::distrust() {
     is_distrusted_ = true;
-    is_settled = false;
     holes_.assign(1, {all(), sequence_max});
     metadata_.clear();
 }
 
 // A running node may delete a file in the meantime, which only adds a hole.
-KVILT_DECL Result<void> ReplicaSource::read_files(const std::vector<Range>& ranges, const Use& use) {
-    const bool is_flushed = access_.flush && access_.flush();
-    KVILT_TRY_ASSIGN(inventory, salvage::Inventory::take({.files = access_.files.get()}, access_.directory));
+KVILT_DECL Result<void> ReplicaSource::read_files(const std::vector<Range>& ranges, UseRecord use) {
+    const bool is_flushed = access_.has_tables && access_.storage != nullptr && access_.storage->flush();
+    KVILT_TRY_ASSIGN(disk, access_.open_files());
+    KVILT_TRY_ASSIGN(inventory, salvage::Inventory::take({.files = disk.get()}, access_.directory));
     if (is_flushed && inventory.lists_all_files) { // ignore the files that are being written
         inventory.logs.clear();
         inventory.manifest.log = {};
@@ -49,7 +51,7 @@ KVILT_DECL Result<void> ReplicaSource::read_files(const std::vector<Range>& rang
     holes_.clear();
     metadata_.clear();
     has_read_files_ = true;
-    salvage::ShardReader reader(*access_.files, inventory, access_.decompressor, !access_.has_tables);
+    salvage::ShardReader reader(*disk, inventory, access_.decompressor, !access_.has_tables);
     const StoredKey identity_key = StoredKey::own("ring");
     std::size_t losses = 0;
     const auto add_holes = [&, &files = inventory] {
@@ -107,21 +109,6 @@ KVILT_DECL std::vector<Range> ReplicaSource::holes_in(const Range& range) const 
 
 KVILT_DECL bool ReplicaSource::is_intact_at(Bytes stored_key) const {
     return std::none_of(holes_.begin(), holes_.end(), [&](const Hole& hole) { return hole.keys.contains(stored_key); });
-}
-
-// The subset shrinks only where a hole begins, so it is enough to check those keys.
-KVILT_DECL bool is_covered(const Range& range, const Sources& sources,
-                           const std::function<bool(const Sources&)>& is_enough) {
-    const auto is_covered_at = [&](Bytes key) {
-        Sources intact;
-        for (const ReplicaSource* const source : sources)
-            if (source->is_intact_at(key)) intact.push_back(source);
-        return !intact.empty() && is_enough(intact);
-    };
-    for (const ReplicaSource* const source : sources)
-        for (const Range& hole : source->holes_in(range))
-            if (!is_covered_at(hole.from)) return false;
-    return is_covered_at(range.from);
 }
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

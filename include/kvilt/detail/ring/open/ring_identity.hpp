@@ -85,10 +85,9 @@ public:
 
     // Returns whether the engine belongs to a node of this ring for which has_left() is true, so that its files can be
     // removed.
-    template <class P>
-    Result<bool> is_left_over(engine::Engine<P>& engine, detail::FunctionRef<bool(NodeId)> has_left) const {
+    Result<bool> is_left_over(NodeEngine& engine, detail::FunctionRef<bool(NodeId)> has_left) const {
         bool left_over = false;
-        KVILT_TRY(NodeMetadata<P>(engine).view(name, [&](Bytes encoded) {
+        KVILT_TRY(NodeMetadata(engine).view(name, [&](Bytes encoded) {
             const auto stored = RingRecord::decode(encoded, initial_nodes_);
             left_over = stored && stored->ring == current_.ring && has_left(NodeId{stored->node});
         }));
@@ -96,12 +95,11 @@ public:
     }
 
     // Reads a node's record. Returns Errc::incompatible if the directory belongs to another node or another ring.
-    template <class P>
-    Result<void> load(NodeId node, engine::Engine<P>& engine, const std::string& directory) {
+    Result<void> load(NodeId node, NodeEngine& engine, const std::string& directory) {
         own_generations_[node.number] = 0;
         std::optional<RingRecord> stored;
         KVILT_TRY_ASSIGN(
-            there, NodeMetadata<P>(engine).view(name, [&](Bytes encoded) { stored = RingRecord::decode(encoded, 1); }));
+            there, NodeMetadata(engine).view(name, [&](Bytes encoded) { stored = RingRecord::decode(encoded, 1); }));
         if (!there) return {};
         return adopt(node, stored, directory);
     }
@@ -146,17 +144,15 @@ public:
     }
 
     // Durably starts a new generation. The caller must then save() it on all running nodes.
-    template <class P>
-    Result<void> advance_generation(NodeId node, engine::Engine<P>& engine, std::uint64_t by = 1) {
+    Result<void> advance_generation(NodeId node, NodeEngine& engine, std::uint64_t by = 1) {
         KVILT_TRY(write_generation(node, engine, by));
-        KVILT_TRY(NodeMetadata<P>(engine).make_durable());
+        KVILT_TRY(NodeMetadata(engine).make_durable());
         publish_generation(node);
         return {};
     }
     // write_generation() and publish_generation() are the two halves of advance_generation(). The caller must sync the
     // engine in between.
-    template <class P>
-    Result<void> write_generation(NodeId node, engine::Engine<P>& engine, std::uint64_t by = 1) {
+    Result<void> write_generation(NodeId node, NodeEngine& engine, std::uint64_t by = 1) {
         RingRecord record = current_;
         record.node = node.number;
         record.generations[node.number] =
@@ -168,14 +164,12 @@ public:
     void publish_generation(NodeId node) noexcept { current_.generations[node.number] = own_generations_[node.number]; }
     // For a rebuilt node. Skips far enough ahead that no backup of the previous directory can pass as current, even if
     // the other nodes have missed some generations.
-    template <class P>
-    Result<void> replace_node(NodeId node, engine::Engine<P>& engine) {
+    Result<void> replace_node(NodeId node, NodeEngine& engine) {
         return advance_generation(node, engine, std::uint64_t{1} << 20);
     }
 
     // Records the known generations on the node, with the durability of an ordinary write.
-    template <class P>
-    Result<void> save(NodeId node, engine::Engine<P>& engine) const {
+    Result<void> save(NodeId node, NodeEngine& engine) const {
         RingRecord record = current_;
         record.node = node.number;
         return engine.put_metadata(StoredKey::own(name), record.encode());

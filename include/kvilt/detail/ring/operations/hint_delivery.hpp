@@ -18,7 +18,7 @@ public:
     HintDelivery(Coordinator& coordinator, Hints<P>& hints, NodeId to)
         : SequentialOperation<Coordinator>(coordinator, "deliver hints"), hints_(hints), to_(to) {}
 
-    std::uint64_t hints_delivered() const noexcept { return hints_delivered_; }
+    RepairTotals totals() const noexcept override { return {this->bytes(), 0, hints_delivered_}; }
 
 private:
     static constexpr std::size_t bytes_per_message = 256 * 1024;

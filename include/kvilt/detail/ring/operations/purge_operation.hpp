@@ -31,9 +31,7 @@ public:
           shard_(begin), end_(std::min(end, static_cast<ShardId>(coordinator.placement().shards()))),
           entered_(entered) {}
 
-    std::uint64_t purged_keys() const noexcept {
-        return purged_keys_;
-    } // keys whose tombstone was removed or whose stamp was pruned
+    RepairTotals totals() const noexcept override { return {this->bytes(), 0, purged_keys_}; }
 
 private:
     enum class Phase : std::uint8_t { list, confirm, fence, drop };

@@ -46,9 +46,7 @@ public:
           comparer_(comparer), compares_only_(false), legs_(std::move(legs)), moves_version_(moves_version) {}
     std::uint64_t moves_version() const noexcept { return moves_version_; }
 
-    std::uint64_t received() const noexcept { return received_; } // cells that changed this replica
-    std::uint64_t sent() const noexcept { return sent_; } // cells that the peer lacked or had in another version
-    std::uint64_t differing() const noexcept { return differing_; } // keys that differed
+    RepairTotals totals() const noexcept override { return {this->bytes(), received_ + sent_, differing_}; }
 
 private:
     static constexpr std::size_t leaves_per_message = 64;

@@ -37,13 +37,10 @@ public:
         fail(Errc::unavailable, name_, "node " + std::to_string(asked_.number) + " is not responding");
     }
 
-    // Runs until about `bytes` more bytes have been exchanged, as counted by bytes(). Returns whether the operation is
-    // done; if not, call it again. Requires a network that delivers synchronously within send().
-    bool run_part(std::uint64_t bytes) {
+    void run_part(std::uint64_t bytes) final {
         pause_at_ = bytes_ + std::max<std::uint64_t>(bytes, 1);
         advance();
         if (awaits_reply_) expire();
-        return this->done();
     }
 
     std::uint64_t bytes() const noexcept { return bytes_; }       // message bytes, sent and received

@@ -13,8 +13,6 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
-using GroupId = std::uint32_t;
-
 // Initially, shards with the same replica set form one group. At the first membership change, each group splits into
 // smaller groups, which from then on move between nodes as a whole. Both sets of groups are derived from the partition
 // policy alone, and a shard created by a later split forms its own group, so all nodes assign the same group ids. Like
@@ -46,7 +44,7 @@ public:
         return groups_.size() + (SplittingMap<Map> ? std::max(shards::shards_max, this->shards()) - this->shards() : 0);
     }
 
-    GroupId group_of(ShardId shard) const noexcept { return group_of_[shard]; }
+    GroupId group_of(ShardId shard) const noexcept final { return group_of_[shard]; }
     std::span<const ShardId> shards_of(GroupId group) const noexcept { return groups_[group].shards; } // ascending
     // This shard identifies the group in messages.
     ShardId first_shard(GroupId group) const noexcept { return groups_[group].shards.front(); }
@@ -124,12 +122,20 @@ public:
         return sizes;
     }
 
-    bool accepts(const MemberTable& table) const {
+    std::uint64_t remaining_moves() const final {
+        const MemberTable groups = by_group(this->members());
+        const MovePlan plan(groups, unit_sizes());
+        std::uint64_t remaining = 0;
+        for (const ShardMove& move : plan.moves()) remaining += shards_in_unit(move.shard);
+        return remaining;
+    }
+
+    bool accepts(const MemberTable& table) const final {
         if (!Base::accepts(table) || table.copies != this->copies()) return false;
         const MemberTable whole = by_shard(by_group(table));
         return whole.replicas == table.replicas && whole.moves == table.moves;
     }
-    void adopt(const MemberTable& table) {
+    void adopt(const MemberTable& table) final {
         if (table.version <= this->members_version()) return;
         const auto known = static_cast<ShardId>(this->shards());
         Base::adopt(table);

@@ -141,19 +141,9 @@ KVILT_DECL bool is_complete(const MemberChange& change, const MemberTable& table
 // `is_weighted` says that the shards differ in size, in which case the table records which nodes are resizing.
 KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table, bool is_weighted = false);
 
-// Returns the number of replicas that must still move before every node has its share.
-template <class Placement>
-std::uint64_t remaining_moves(const Placement& placement) {
-    const MemberTable table = placement.members();
-    if constexpr (requires { placement.by_group(table); }) {
-        const MemberTable groups = placement.by_group(table);
-        std::uint64_t remaining = 0;
-        const MovePlan plan(groups, placement.unit_sizes());
-        for (const ShardMove& move : plan.moves()) remaining += placement.shards_in_unit(move.shard);
-        return remaining;
-    } else {
-        return MovePlan(table, placement.shard_sizes()).moves().size();
-    }
+// With leaders, this change rolls back the moves of the groups that involve `node`, without asking that node.
+inline MemberChange undo_moves_change(const MemberTable& table, NodeId node) {
+    return {MemberChange::Kind::replace, node, table.members[node.number].spec};
 }
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -2,7 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/core/row_key.hpp>
-#include <kvilt/detail/ring/placement/member_table.hpp>
+#include <kvilt/detail/ring/placement/member_plan.hpp>
 #include <kvilt/partition/concept.hpp>
 
 #include <concepts>
@@ -25,6 +25,8 @@ concept SplittingMap = requires(Map& map, std::string key, std::size_t place) {
 // A partition map whose shards can be divided fairly among other nodes than the initial ones.
 template <class Map>
 concept MovableMap = requires(const Map& map) { map.shard_sizes(); };
+
+using GroupId = std::uint32_t;
 
 // The policy-independent part of a placement. Code that needs only this part is compiled once for all partition
 // policies.
@@ -86,13 +88,34 @@ public:
         return shards;
     }
 
+    // The number of shards at creation, and the splits since then, oldest first.
+    std::size_t initial_shards() const noexcept { return shards_ - table_.splits.size(); }
+    const std::vector<shards::ShardSplit>& splits() const noexcept { return table_.splits; }
+    const shards::StoredShards& stored_shards() const noexcept { return stored_shards_; }
+
+    // See ShardPlacement and GroupedShardPlacement. Requests call these on the derived classes.
+    virtual ShardId shard_of(Bytes key) const = 0;
+    virtual GroupId group_of(ShardId shard) const noexcept { return shard; }
+    virtual MemberTable members() const = 0;
+    virtual std::vector<double> shard_sizes() const = 0;
+    virtual bool accepts(const MemberTable& table) const = 0;
+    virtual void adopt(const MemberTable& table) = 0;
+    // Returns the number of replicas that must still move before every node has its share.
+    virtual std::uint64_t remaining_moves() const { return MovePlan(members(), shard_sizes()).moves().size(); }
+
+    virtual ~PlacementBase() = default;
+
 protected:
-    PlacementBase(std::size_t initial_nodes, std::size_t shards) : initial_nodes_(initial_nodes), shards_(shards) {}
+    PlacementBase(std::size_t initial_nodes, std::size_t shards)
+        : initial_nodes_(initial_nodes), shards_(shards), stored_shards_(shards) {}
+    PlacementBase(const PlacementBase&) = default;
+    PlacementBase& operator=(const PlacementBase&) = default;
 
     MemberTable table_{}; // version 0 and no members if the partition policy computed the replicas
     PlacementVersion placement_version_ = 1;
     std::size_t initial_nodes_; // number of nodes that the partition policy lists
     std::size_t shards_;
+    shards::StoredShards stored_shards_;
 };
 
 // Thread-safe except for adopt(), during which no other thread may use the placement.
@@ -105,7 +128,7 @@ public:
     static constexpr bool replication_factor_can_change = requires(std::string_view layout) { Map::nodes_of(layout); };
 
     ShardPlacement(Map map, std::size_t copies)
-        : PlacementBase(map.nodes().size(), map.shards()), map_(std::move(map)), stored_shards_(map_.shards()) {
+        : PlacementBase(map.nodes().size(), map.shards()), map_(std::move(map)) {
         table_.copies = std::min(copies, map_.nodes().size()); // the ring may have fewer nodes than `copies`
         std::vector<NodeId> order;
         for (ShardId shard = 0; shard < map_.shards(); ++shard) {
@@ -117,7 +140,7 @@ public:
 
     const Map& map() const noexcept { return map_; }
     std::size_t shards() const noexcept { return map_.shards(); } // a constant for most partition policies
-    ShardId shard_of(Bytes key) const { return detail::shard_of_key(map_, key); }
+    ShardId shard_of(Bytes key) const final { return detail::shard_of_key(map_, key); }
 
     // Returns the prefix number of the shard's stored keys.
     ShardId stored_number(ShardId shard) const noexcept { return stored_shards_.number(shard); }
@@ -184,14 +207,14 @@ public:
     // ---- membership changes
 
     // Returns the current member table. Its version is 0 if the membership has never changed.
-    MemberTable members() const {
+    MemberTable members() const final {
         MemberTable table = table_;
         if (table.version == 0)
             for (const NodeSpec& node : map_.nodes()) table.members.push_back({node, MemberState::present});
         return table;
     }
     // Returns the fraction of all keys in each shard, or nothing if the shards count as equal.
-    std::vector<double> shard_sizes() const {
+    std::vector<double> shard_sizes() const final {
         if constexpr (MovableMap<Map>) return map_.shard_sizes();
         return {};
     }
@@ -203,13 +226,13 @@ public:
         return std::find(order.begin(), end, node) != end;
     }
     // Returns whether the table is compatible with this ring.
-    bool accepts(const MemberTable& table) const noexcept {
+    bool accepts(const MemberTable& table) const override {
         return (replication_factor_can_change || table.copies == table_.copies) &&
                table.members.size() >= map_.nodes().size() &&
                table.shards() - table.splits.size() == initial_shards() && (SplittingMap<Map> || table.splits.empty());
     }
     // Installs the table if it is newer than the current one.
-    void adopt(const MemberTable& table) {
+    void adopt(const MemberTable& table) override {
         if (table.version <= table_.version) return;
         for (std::size_t at = table_.splits.size(); at < table.splits.size(); ++at) {
             if constexpr (SplittingMap<Map>) map_.split(table.splits[at].key);
@@ -224,9 +247,6 @@ public:
         return table.version | PlacementVersion{1} << 63;
     }
 
-    // The number of shards at creation, and the splits since then, oldest first.
-    std::size_t initial_shards() const noexcept { return shards() - table_.splits.size(); }
-    const std::vector<shards::ShardSplit>& splits() const noexcept { return table_.splits; }
     // Returns the splits to add to `table` so that each of `keys` is the first key of a shard.
     std::vector<shards::ShardSplit> splits_at(const MemberTable& table, const std::vector<std::string>& keys) const
         requires SplittingMap<Map>
@@ -246,14 +266,13 @@ public:
 protected:
     // Uses explicit replicas, `copies` per shard, instead of the head of each preference list.
     ShardPlacement(Map map, std::size_t copies, std::vector<NodeId> replicas)
-        : PlacementBase(map.nodes().size(), map.shards()), map_(std::move(map)), stored_shards_(map_.shards()) {
+        : PlacementBase(map.nodes().size(), map.shards()), map_(std::move(map)) {
         table_.copies = copies;
         table_.replicas = std::move(replicas);
     }
 
 private:
     Map map_;
-    shards::StoredShards stored_shards_;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

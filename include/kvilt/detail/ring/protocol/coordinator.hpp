@@ -92,7 +92,7 @@ public:
 
     // False as long as no cell in the ring has ever had a deadline.
     bool uses_ttls() const noexcept { return ttl_state_ != nullptr && ttl_state_->in_use(); }
-    void set_ttl_state(const TtlState<Threads>* ttl_state) noexcept { ttl_state_ = ttl_state; }
+    void set_ttl_state(const TtlState* ttl_state) noexcept { ttl_state_ = ttl_state; }
 
     // Null unless the ring has leaders and all its nodes share memory, which they do not in simulations.
     LeaderLeases<Threads>* leases() const noexcept { return leases_; }
@@ -194,7 +194,7 @@ private:
     ElectionLocks<Threads>* election_locks_ = nullptr;
     LagObserver* lag_observer_ = nullptr;
     LeaderLeases<Threads>* leases_ = nullptr;
-    const TtlState<Threads>* ttl_state_ = nullptr;
+    const TtlState* ttl_state_ = nullptr;
     typename Threads::template Atomic<std::uint64_t> wall_seen_us_{0};
     typename Threads::template Atomic<std::uint64_t> fence_epoch_{0};
     typename Threads::template Atomic<std::uint64_t> operations_; // below 2^48: see Operation::phases

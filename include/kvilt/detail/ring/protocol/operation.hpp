@@ -9,6 +9,13 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
+// What a repair operation has done so far.
+struct RepairTotals {
+    std::uint64_t bytes = 0; // requests and replies
+    std::uint64_t cells = 0; // copied in either direction
+    std::uint64_t items = 0; // hints delivered, keys that differed, keys purged or followers caught up
+};
+
 // Call start() once, and reply() for each reply. Replies may be reordered, duplicated, late or lost. Call retry() when
 // replies are overdue, and expire() to give up; after expire() the operation is always done. Not thread-safe. On a
 // network that delivers synchronously within send(), call start(), retry() and expire() in turn: see run().
@@ -41,6 +48,10 @@ public:
         if (!done_) expire();
         return result_;
     }
+
+    // Like run(), but may pause once about `bytes` more bytes have been exchanged. Call it again until done().
+    virtual void run_part(std::uint64_t /*bytes*/) { (void)run(); }
+    virtual RepairTotals totals() const noexcept { return {}; }
 
 protected:
     std::uint64_t tag(unsigned phase) const noexcept { return number_ * phases + phase; }

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
-#include <kvilt/core/threads.hpp>
 
 #include <atomic>
 #include <mutex>
@@ -19,39 +18,17 @@ inline constexpr bool marks_first_ttl = HasDeadlines<C> && requires { requires C
 // 1. The TTL marker is durable in the ring's manifest before in_use() becomes true, unless its disk has failed.
 // 2. in_use() becomes true before the first cell with a deadline is sent, and never becomes false again.
 // 3. Once in_use(), a node logs the marker in its metadata before it stores a client's write. The marker is therefore
-// as
-//    durable as the first deadline, and the ring restores its manifest from it.
+//    as durable as the first deadline, and the ring restores its manifest from it.
 // 4. A deadline is noted after its write has finished. A sweep that resets the earliest deadline therefore either finds
 //    the value or sees the note.
 //
-// Thread-safe under threads::Many.
-template <ThreadsTag Threads>
+// Thread-safe.
 class TtlState {
 public:
     bool in_use() const noexcept { return in_use_.load(std::memory_order_acquire); }
     void set_in_use() noexcept { in_use_.store(true, std::memory_order_release); }
 
-    // Call this before the first write with a deadline. `opener` is a NodeOpener.
-    template <class Opener>
-    void enable(Opener& opener) {
-        const std::lock_guard lock(manifest_mutex_);
-        if (in_use()) return;
-        (void)opener.add_ttl_marker(); // no single disk may fail the write: see invariant 3
-        set_in_use();
-    }
-
-    // Copies the marker from a node to this object, or the reverse, if only one of them has it. Unless in_use(), the
-    // node must not have started yet.
-    template <class Node>
-    Result<void> share_marker(Node& node) {
-        KVILT_TRY_ASSIGN(marked, node.metadata().read("expiry"));
-        if (!in_use() && (marked != 0 || node.engine().opened_as_expiring_lww())) set_in_use();
-        if (marked == 2 || !in_use()) return {};
-        KVILT_TRY(node.engine().mark_as_expiring_lww());
-        return node.metadata().set_ttl_marker(2);
-    }
-
-    // Held while enable() rewrites the ring's manifest. Lock it after the operator's mutex.
+    // Held while the first TTL rewrites the ring's manifest. Lock it after the operator's mutex.
     auto& manifest_mutex() noexcept { return manifest_mutex_; }
 
     // A lower bound on the deadlines that were noted since the last reset.
@@ -64,9 +41,9 @@ public:
     }
 
 private:
-    typename Threads::template Atomic<bool> in_use_{false};
+    std::atomic<bool> in_use_{false};
     std::atomic<Deadline> earliest_{0}; // the deadlines of a ring that was just opened are unknown
-    [[KVILT_NO_UNIQUE_ADDRESS]] typename Threads::Mutex manifest_mutex_{};
+    std::mutex manifest_mutex_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

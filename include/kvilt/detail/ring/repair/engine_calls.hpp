@@ -8,22 +8,18 @@
 #pragma once
 
 #include <kvilt/detail/ring/control/in_parallel.hpp>
-#include <kvilt/detail/ring/control/ring_nodes.hpp>
+#include <kvilt/detail/ring/control/ring_core.hpp>
 
 #include <vector>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Serves one call.
-template <class Ring>
 class EngineCalls {
 public:
-    using Act = detail::FunctionRef<Result<void>(engine::EngineOf<typename Ring::P>&)>;
+    using Act = detail::FunctionRef<Result<void>(NodeEngine&)>;
 
-    // `plan` describes a write at the standard level. No write has been acknowledged by fewer than `acks_min` nodes.
-    EngineCalls(const RingNodes<Ring>& nodes, Executor* executor, const WritePlan& plan, std::size_t acks_min)
-        : nodes_(nodes), executor_(nodes.supervisor() != nullptr ? executor : nullptr), plan_(plan),
-          acks_min_(acks_min) {
+    explicit EngineCalls(const RingCore& nodes) : nodes_(nodes) {
         const Pass pass(nodes_.gate());
         for (std::uint32_t number = 0; number < nodes_.slot_count(); ++number)
             parts_.push_back({.slot = nodes_.known(NodeId{number}) ? &nodes_.slot(NodeId{number}) : nullptr});
@@ -39,17 +35,18 @@ public:
         return too_many_down(operation);
     }
 
-    // Like run(), for an act() that syncs. Once it has succeeded, later calls need not account for the nodes that were
+    // Like run(), for a sync. Once it has succeeded, later calls need not account for the nodes that were
     // already down, unless a request that they had acknowledged was still on its way to the other replicas.
-    Result<void> sync(Act act) {
+    Result<void> sync() {
         bool is_any_down = false;
         for (Part& part : parts_) {
             if (part.slot != nullptr) part.crashed_run = part.slot->crashed_run();
             is_any_down = is_any_down || part.crashed_run != 0;
         }
-        const bool may_lose_late_writes = Ring::has_leader && plan_.needed == 1; // as any failover does
-        const bool covers_crashes = is_any_down && (may_lose_late_writes || nodes_.gate().wait_for_earlier_requests());
-        KVILT_TRY(run("sync", act));
+        const bool may_lose_late_writes = nodes_.traits().has_leader && plan_.needed == 1; // as any failover does
+        const bool covers_crashes = is_any_down && (may_lose_late_writes || !nodes_.traits().has_threads ||
+                                                    nodes_.gate().wait_for_earlier_requests());
+        KVILT_TRY(run("sync", [](NodeEngine& engine) { return engine.sync(); }));
         for (const Part& part : parts_)
             if (covers_crashes && part.crashed_run != 0) part.slot->note_synced_elsewhere(part.crashed_run);
         return {};
@@ -63,10 +60,10 @@ public:
     }
 
 private:
-    using Pass = typename RingNodes<Ring>::Gate::Pass;
+    using Pass = RequestGate::Pass;
 
     struct Part {
-        NodeSlot<Ring>* slot; // null unless the node is a member
+        ReplicaSlot* slot; // null unless the node is a member
         bool is_done = false;
         bool is_current = false; // it had missed no write, except in `groups_behind`
         std::vector<GroupId> groups_behind{};
@@ -83,20 +80,17 @@ private:
     // Returns false if the node is down.
     bool find_missed_writes(Part& part) const {
         const Pass pass(nodes_.gate());
-        return part.slot->with([&](const Member<Ring>& node) {
-            const NodeRecord record = part.slot->record();
-            part.is_current = record.dirty_epoch <= std::max(record.settled_epoch, record.inherited_epoch) &&
-                              node.failed_writes() == record.settled_failed_writes &&
-                              (Ring::has_leader || !record.may_lack_unsynced_writes);
-            if constexpr (Ring::has_leader) part.groups_behind = node.groups_behind();
-        });
+        const auto replica = part.slot->enter();
+        if (!replica) return false;
+        part.is_current = part.slot->state().has_all(Writes::unsynced);
+        part.groups_behind = replica->groups_behind();
+        return true;
     }
     bool has_all_writes(NodeId replica, ShardId shard) const {
         const Part& part = parts_[replica.number];
-        if constexpr (Ring::has_leader)
-            if (std::binary_search(part.groups_behind.begin(), part.groups_behind.end(),
-                                   nodes_.placement().group_of(shard)))
-                return false;
+        if (std::binary_search(part.groups_behind.begin(), part.groups_behind.end(),
+                               nodes_.placement().group_of(shard)))
+            return false;
         return part.is_current && !nodes_.placement().may_lack(shard, replica);
     }
 
@@ -105,15 +99,9 @@ private:
             Part& part = parts_[number];
             Result<void> result;
             if (part.slot == nullptr || part.is_done) return result;
-            if constexpr (isolates_disks<Ring>)
-                if (IsolatedNode* const isolated = part.slot->isolated()) {
-                    if (!isolated->drain(includes_suspects)) return result;
-                }
+            if (part.slot->isolated() != nullptr && !part.slot->isolated()->drain(includes_suspects)) return result;
             if (!find_missed_writes(part)) return result;
-            part.slot->with([&](Member<Ring>& node) {
-                result = act(node.engine());
-                part.is_done = result.has_value();
-            });
+            if (const auto replica = part.slot->enter()) part.is_done = (result = act(replica->storage())).has_value();
             return result;
         };
         for (Result<void>& result : ring::in_parallel(executor_, parts_.size(), call_node))
@@ -156,10 +144,10 @@ private:
                            "): start or replace these nodes");
     }
 
-    const RingNodes<Ring>& nodes_;
-    Executor* executor_;
-    WritePlan plan_;
-    std::size_t acks_min_;
+    const RingCore& nodes_;
+    Executor* executor_ = nodes_.supervisor() != nullptr ? nodes_.environment().executor : nullptr;
+    WritePlan plan_ = nodes_.traits().write;
+    std::size_t acks_min_ = nodes_.upkeep().has_weak_writes.load() ? 1 : plan_.needed; // of any unsynced write
     std::vector<Part> parts_{};
     Result<void> first_error_{};
 };

@@ -62,7 +62,7 @@ public:
         SlowDiskCounts& slow_disk_counts;
         std::function<bool(NodeId)> is_suspect; // see RingNode::is_suspect()
         std::function<void(NodeId)> power_lost; // called after the node has crashed
-        const ring::TtlState<typename Ring::Threads>* ttl_state;
+        const ring::TtlState* ttl_state;
     };
 
     RingNode(NodeId self, const Context& context)

@@ -2,7 +2,7 @@
 // docs/design/testing.md
 #pragma once
 
-#include <kvilt/detail/ring/operations/fence_operation.hpp>
+#include <kvilt/detail/ring/restore/refill.hpp>
 #include <kvilt/testing/detail/ring/ring_state.hpp>
 
 #include <algorithm>
@@ -13,8 +13,8 @@
 /// @cond
 namespace kvilt::inline KVILT_ABI::testing::sim::detail {
 
-// Runs rebuilds and purges, one at a time. Each operation runs on one of the nodes, and that node may crash before the
-// operation finishes.
+// Runs rebuilds and purges, one at a time. ring::plan_restore() and ring::Refill decide on the steps of a rebuild, as
+// in a store. Each operation runs on one of the nodes, and that node may crash before the operation finishes.
 template <class Ring>
 class RingOperator {
 public:
@@ -37,18 +37,15 @@ public:
 
     // ---- rebuilds
 
-    // Rebuilds a node that started with an empty disk. Rebuilds run one at a time, and only while all nodes with intact
-    // disks are up.
+    // Rebuilds a node that started with an empty disk.
     void rebuild(Node& node, std::uint64_t delay_us = 0) {
         links().after(node.self(), delay_us, [this, &node] {
-            for (Node& other : state_.nodes)
-                if (busy_ || (&other != &node && !other.is_serving() && !state_.is_out(other)))
-                    return rebuild(node, retry_delay_us);
-            busy_ = true;
+            const Result<ring::RestorePlan> plan = ring::plan_restore(facts_for(node));
+            if (!plan || !take_turn()) return rebuild(node, retry_delay_us);
             begin_with_latest(node);
             if constexpr (Ring::has_leader && Ring::has_member_table)
-                if (node.placement().is_moving() && node.placement().is_member(node.self())) return undo_moves_of(node);
-            fence(node);
+                if (plan->undoes_moves) return undo_moves_of(node, *plan);
+            continue_rebuild(node, std::make_shared<ring::Refill>(node.member(), *plan, Ring::has_leader));
         });
     }
 
@@ -74,20 +71,20 @@ public:
 
     // Delivers the hints that `from` holds for `to`. If `certain` is true, a failed delivery counts as a violation.
     void deliver_hints(Node& from, Node& to, bool certain) {
-        using DeliverHints = typename Ring::DeliverHints;
-        from.launch(std::unique_ptr<DeliverHints>(new DeliverHints(from.member().deliver_hints_to(to.self()))),
-                    timeouts(), [this, certain](DeliverHints* operation) {
-                        if (operation == nullptr) return;
-                        state_.counts.hints_delivered += operation->hints_delivered();
-                        if (certain) state_.require_success(operation->result(), "delivering hints without faults");
-                    });
+        launch(from, from.member().deliver_hints_to(to.self()), [this, certain](const ring::Operation& operation) {
+            state_.counts.hints_delivered += operation.totals().items;
+            if (certain) state_.require_success(operation.result(), "delivering hints without faults");
+        });
     }
 
     void repair(Node& from, Node& to, bool certain) {
-        if constexpr (Ring::has_leader)
-            repair_followers(from, certain);
-        else
-            repair_pair(from, to, certain);
+        auto repair = Ring::has_leader
+                          ? ring::repair_followers<Ring>(from.member().coordinator(), no_node, false, nullptr)
+                          : from.member().compare_with(to.self(), ring::Exchange::both_ways);
+        launch(from, std::move(repair), [this, certain](const ring::Operation& operation) {
+            state_.counts.repaired += operation.totals().cells;
+            if (certain) state_.require_success(operation.result(), "repairing without faults");
+        });
     }
 
     void purge(Node& node) {
@@ -97,38 +94,51 @@ public:
             busy_ = false;
             if (operation == nullptr) return;
             state_.counts.purges += operation->result().has_value();
-            state_.counts.purged_keys += operation->purged_keys();
+            state_.counts.purged_keys += operation->totals().items;
         });
     }
 
 private:
     static constexpr std::uint64_t expire_us = 50'000;
 
-    // Mirrors the behavior of ring::Rebuild.
-    void undo_moves_of(Node& node) {
-        using ChangeMembers = typename Ring::ChangeMembers;
-        const NodeSpec spec = node.placement().members().members[node.self().number].spec;
-        const ring::MemberChange change{ring::MemberChange::Kind::replace, node.self(), spec};
-        node.launch(std::make_unique<ChangeMembers>(node.member().coordinator(), change, 0, state_.lost_besides(node)),
-                    timeouts(), [this, &node](ChangeMembers* operation) {
-                        if (!succeeded(node, operation)) return;
-                        begin_with_latest(node);
-                        fence(node);
-                    });
+    // Does not call done() if the node crashes.
+    static void launch(Node& node, ring::AnyOperation operation, std::function<void(const ring::Operation&)> done) {
+        node.launch(std::move(operation), timeouts(), [done](ring::Operation* ended) {
+            if (ended != nullptr) done(*ended);
+        });
     }
 
-    void fence(Node& node) {
-        using Fence = ring::FenceOperation<typename Ring::CoordinatorBase>;
-        node.launch(std::make_unique<Fence>(node.member().coordinator(), state_.lost_besides(node)), timeouts(),
-                    [this, &node](Fence* fence) {
-                        if (!succeeded(node, fence)) return;
-                        state_.require_success(node.enter_fence_epoch(fence->new_fence_epoch()),
-                                               "entering a fence epoch");
-                        if constexpr (Ring::has_leader)
-                            rebuild_from_leaders(node);
-                        else
-                            rebuild_from(node, 0);
-                    });
+    // The faults never take every copy of a promised write, so the operator accepts the loss of all others.
+    ring::RestoreFacts facts_for(const Node& node) const {
+        ring::RestoreFacts facts{.placement = state_.latest_placement(),
+                                 .has_leader = Ring::has_leader,
+                                 .target = node.self(),
+                                 .loss = DataLoss::accept};
+        for (const Node& each : state_.nodes)
+            facts.nodes.push_back({.is_member = state_.is_lost(each) || !state_.is_retired(each),
+                                   .is_running = each.is_serving() && !state_.is_out(each),
+                                   .files = state_.is_lost(each) ? ring::NodeFiles::missing : ring::NodeFiles::intact});
+        facts.nodes.resize(std::max(facts.nodes.size(), facts.placement.nodes()));
+        return facts;
+    }
+
+    void undo_moves_of(Node& node, const ring::RestorePlan& plan) {
+        const ring::MemberChange change = ring::undo_moves_change(node.placement().members(), node.self());
+        ring::AnyOperation undo(new typename Ring::ChangeMembers(node.member().coordinator(), change, 0, plan.lost));
+        node.launch(std::move(undo), timeouts(), [this, &node, plan](ring::Operation* operation) {
+            if (!succeeded(node, operation)) return;
+            begin_with_latest(node);
+            continue_rebuild(node, std::make_shared<ring::Refill>(node.member(), plan, Ring::has_leader));
+        });
+    }
+
+    void continue_rebuild(Node& node, const std::shared_ptr<ring::Refill>& refill) {
+        Result<ring::AnyOperation> next = refill->next();
+        if (!next) return state_.require_success(std::unexpected(next.error()), "rebuilding a node");
+        if (*next == nullptr) return finish_rebuild(node);
+        node.launch(std::move(*next), timeouts(), [this, &node, refill](ring::Operation* operation) {
+            if (succeeded(node, operation)) continue_rebuild(node, refill);
+        });
     }
 
     // Brings the node's placement and fence epoch up to date, because the membership may have changed since the node
@@ -145,26 +155,6 @@ private:
         state_.require_success(node.enter_fence_epoch(fence_epoch), "entering a fence epoch");
     }
 
-    void rebuild_from_leaders(Node& node) {
-        using RepairFollowers = typename Ring::RepairFollowers;
-        node.launch(
-            std::unique_ptr<RepairFollowers>(new RepairFollowers(node.member().gather(state_.lost_besides(node)))),
-            timeouts(), [this, &node](RepairFollowers* repair_followers) {
-                if (succeeded(node, repair_followers)) finish_rebuild(node);
-            });
-    }
-
-    void rebuild_from(Node& node, std::uint32_t other) {
-        while (other < state_.nodes.size() && (NodeId{other} == node.self() || state_.is_out(state_.nodes[other])))
-            ++other;
-        if (other >= state_.nodes.size()) return finish_rebuild(node);
-        using Repair = typename Ring::Repair;
-        node.launch(std::unique_ptr<Repair>(new Repair(node.member().repair_with(NodeId{other}))), timeouts(),
-                    [this, &node, other](Repair* repair) {
-                        if (succeeded(node, repair)) rebuild_from(node, other + 1);
-                    });
-    }
-
     void finish_rebuild(Node& node) {
         busy_ = false;
         state_.set_lost(node, false);
@@ -179,43 +169,18 @@ private:
         return false;
     }
 
-    void repair_pair(Node& from, Node& to, bool certain) {
-        using Repair = typename Ring::Repair;
-        from.launch(std::unique_ptr<Repair>(new Repair(from.member().repair_with(to.self()))), timeouts(),
-                    [this, certain](Repair* operation) {
-                        if (operation == nullptr) return;
-                        state_.counts.repaired += operation->received() + operation->sent();
-                        if (certain) state_.require_success(operation->result(), "repairing two nodes without faults");
-                    });
-    }
-
-    void repair_followers(Node& node, bool certain) {
-        using RepairFollowers = typename Ring::RepairFollowers;
-        node.launch(std::make_unique<RepairFollowers>(node.member().coordinator()), timeouts(),
-                    [this, certain](RepairFollowers* operation) {
-                        if (operation == nullptr) return;
-                        state_.counts.repaired += operation->cells_sent();
-                        if (certain) state_.require_success(operation->result(), "repairing followers without faults");
-                    });
-    }
-
-    // Mirrors the repair scheduler of a store, which catches up the followers that client requests have left behind.
-    void catch_up_later([[maybe_unused]] NodeId follower) {
-        if constexpr (Ring::has_leader) {
-            if (!lagging_.insert(follower).second) return;
-            state_.queue.after(1 + state_.random.below(retry_delay_us), [this, follower] {
-                Node& node = state_.nodes[state_.random.below(state_.nodes.size())];
-                if (!node.is_serving()) return void(lagging_.erase(follower));
-                using RepairFollowers = typename Ring::RepairFollowers;
-                std::unique_ptr<RepairFollowers> repair(
-                    new RepairFollowers(node.member().coordinator(), follower, {}, {}, 0));
-                repair->only_catch_up_node();
-                node.launch(std::move(repair), timeouts(), [this, follower](RepairFollowers* operation) {
-                    lagging_.erase(follower);
-                    if (operation != nullptr) state_.counts.background_catch_ups += operation->result().has_value();
-                });
+    // Catches up a follower that client requests have left behind, at a random time and from a random node.
+    void catch_up_later(NodeId follower) {
+        if (!lagging_.insert(follower).second) return;
+        state_.queue.after(1 + state_.random.below(retry_delay_us), [this, follower] {
+            Node& node = state_.nodes[state_.random.below(state_.nodes.size())];
+            if (!node.is_serving()) return void(lagging_.erase(follower));
+            auto repair = ring::repair_followers<Ring>(node.member().coordinator(), follower, true, nullptr);
+            node.launch(std::move(repair), timeouts(), [this, follower](ring::Operation* operation) {
+                lagging_.erase(follower);
+                if (operation != nullptr) state_.counts.background_catch_ups += operation->result().has_value();
             });
-        }
+        });
     }
 
     Network& links() noexcept { return state_.network.links(); }

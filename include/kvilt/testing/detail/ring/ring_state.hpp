@@ -140,7 +140,7 @@ struct RingState {
     NetworkModel model;
     RingNetwork network;
     std::optional<StampClock> stamp_clock{}; // set if all nodes share a clock
-    ring::TtlState<typename Ring::Threads> ttl_state{};
+    ring::TtlState ttl_state{};
     std::vector<bool> lost{};    // nodes whose disk is lost and not rebuilt yet
     std::vector<bool> retired{}; // nodes that have left or died and are never restarted
     ForwardingLagObserver lag_observer{};

@@ -1,4 +1,4 @@
-// Chooses the log position at which a damaged replica of a group with a leader is restored.
+// Reads a replica's progress in a group with a leader from a node that may be damaged.
 // docs/decisions/0086-repair-a-damaged-node-beside-its-files.md
 #pragma once
 
@@ -40,28 +40,5 @@ struct GroupProgress {
         return encoded += incomplete ? '\1' : '\0';
     }
 };
-
-// The node keeps its position if it can get all writes up to it. Otherwise it takes the latest position of its peers.
-// That includes every committed write if all peers report theirs, or if the latest has missed nothing. Returns nullopt
-// if no position is safe, unless the caller accepts a stale one.
-inline std::optional<GroupProgress> choose_progress(GroupId group, const ReplicaSource& own, bool has_holes,
-                                                    const Sources& peers, std::size_t replicas, bool accepts_stale) {
-    const auto kept = GroupProgress::of(own, group);
-    std::optional<GroupProgress> latest;
-    std::size_t reported = 0;
-    bool can_keep = !has_holes, is_any_settled = false;
-    for (const ReplicaSource* const peer : peers) {
-        const auto progress = GroupProgress::of(*peer, group);
-        if (!progress) continue;
-        ++reported;
-        is_any_settled = is_any_settled || peer->is_settled;
-        can_keep = can_keep || (kept && kept->is_reached_by(*peer, group));
-        if (!latest || latest->position < progress->position) latest = progress;
-    }
-    // A lost WAL frame may have held a later position, which the node has acknowledged.
-    const bool may_be_behind = kept && own.has_lost_commits() && latest && kept->position < latest->position;
-    if (kept && can_keep && !may_be_behind) return kept;
-    return reported + 1 == replicas || is_any_settled || accepts_stale ? latest : std::nullopt;
-}
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

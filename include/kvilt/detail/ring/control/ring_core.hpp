@@ -1,0 +1,244 @@
+// What the requests and the control plane of a ring share: the slots, the network, the gate and the locks.
+#pragma once
+
+#include <kvilt/detail/env/in_process_network.hpp>
+#include <kvilt/detail/ring/control/repair_outage.hpp>
+#include <kvilt/detail/ring/control/replica_slot.hpp>
+#include <kvilt/detail/ring/control/request_gate.hpp>
+#include <kvilt/detail/ring/control/ring_monitor.hpp>
+#include <kvilt/detail/ring/control/ring_protocol.hpp>
+#include <kvilt/detail/ring/isolation/supervisor.hpp>
+#include <kvilt/detail/ring/protocol/coordinator.hpp>
+
+namespace kvilt::inline KVILT_ABI::detail::ring {
+
+// Does nothing in a ring with threads::One.
+class RingMutex {
+public:
+    explicit RingMutex(bool is_shared) noexcept : is_shared_(is_shared) {}
+    void lock() { is_shared_ ? mutex_.lock() : void(); }
+    void unlock() { is_shared_ ? mutex_.unlock() : void(); }
+    bool try_lock() { return !is_shared_ || mutex_.try_lock(); }
+
+private:
+    bool is_shared_;
+    std::mutex mutex_{};
+};
+
+// Signals between requests and maintenance.
+struct RingUpkeep {
+    std::atomic<bool> has_tombstones{false};          // a key was erased since the last purge
+    std::atomic<std::uint64_t> skipped_tombstones{0}; // by the scans of snapshots, since the last purge
+    std::atomic<bool> has_weak_writes{false};         // unsynced, and below the standard level
+    std::atomic<bool> closing{false};                 // cancels long-running work
+    RepairOutage repair_outage{};
+};
+
+// Thread-safe. A thread that uses the placement or looks up a slot must hold a gate pass or one of the two mutexes.
+class RingCore : public FailureDetector, LagObserver, GateObserver {
+public:
+    using MakeSlot = ReplicaSlot* (*)(const Clock&);
+
+    RingCore(const RingTraits& traits, const Environment& environment, PlacementBase& placement, MakeSlot make_slot)
+        : traits_(traits), environment_(environment), placement_(placement), make_slot_(make_slot),
+          front_{static_cast<std::uint32_t>(placement.nodes())}, network_(placement.nodes() + 1) {
+        grow(placement.nodes());
+    }
+
+    const RingTraits& traits() const noexcept { return traits_; }
+    const Environment& environment() const noexcept { return environment_; }
+    Clock& clock() const noexcept { return *environment_.clock; }
+    std::uint64_t now_us() const { return to_us(clock().monotonic_time()); }
+    std::uint64_t wall_us() const { return to_us(clock().wall_time()); }
+    // The store's own coordinator takes the number after the initial nodes. It is never given to a node, because it
+    // appears in stamps.
+    NodeId front() const noexcept { return front_; }
+    PlacementBase& placement() const noexcept { return placement_; }
+    detail::InProcessNetwork& network() noexcept { return network_; }
+    RequestGate& gate() const noexcept { return gate_; }
+    RingMonitor& monitor() const noexcept { return monitor_; }
+    RingUpkeep& upkeep() const noexcept { return upkeep_; }
+    TtlState& ttl_state() const noexcept { return ttl_state_; }
+    // Held by maintenance and membership changes for one unit of work. Locked before operator_mutex().
+    RingMutex& members_mutex() noexcept { return members_mutex_; }
+    RingMutex& operator_mutex() noexcept { return operator_mutex_; } // held while nodes start, stop or are repaired
+
+    // The number of nodes that had each write when the ring promised to keep it. With Ack::async, a failover may lose
+    // any write that no follower has.
+    std::size_t promised_copies() const noexcept {
+        const std::size_t needed = std::max<std::size_t>(traits_.write.needed, traits_.has_leader ? 2 : 1);
+        return std::min({placement_.copies(), needed, written_copies_});
+    }
+    // While the ring opens: an earlier program may have had a smaller write quorum.
+    void set_written_copies(std::size_t copies) noexcept { written_copies_ = copies; }
+
+    // ---- The nodes
+
+    // Whether the node belongs to the ring, running or not.
+    bool known(NodeId node) const noexcept { return node.number < slots_.size() && placement_.is_member(node); }
+    std::vector<NodeId> members(NodeId except = no_node) const {
+        std::vector<NodeId> nodes;
+        for (NodeId node{0}; node.number < slots_.size(); ++node.number)
+            if (known(node) && node != except) nodes.push_back(node);
+        return nodes;
+    }
+    ReplicaSlot& slot(NodeId node) const noexcept { return *slots_[node.number]; }
+    std::size_t slot_count() const noexcept { return slots_.size(); }
+    bool is_running(NodeId node) const noexcept { return slot(node).is_running(); }
+    bool can_communicate(NodeId a, NodeId b) const {
+        return is_running(a) && is_running(b) && network_.connected(a, b);
+    }
+    bool is_cut_off(NodeId node) const {
+        for (NodeId other{0}; network_.any_cut() && other.number < slots_.size(); ++other.number)
+            if (other != node && known(other) && !network_.connected(node, other)) return true;
+        return false;
+    }
+    bool is_lagging(NodeId node) const {
+        return traits_.has_leader && supervisor() != nullptr && slot(node).isolated()->is_lagging();
+    }
+    // Whether the node is known to have every write that the ring has promised to keep, apart from those in flight.
+    bool is_current(NodeId node) const {
+        return slot(node).state().has_all(Writes::promised) && !is_lagging(node) &&
+               !(traits_.has_leader && slot(node).liveness() == Liveness::suspect); // leaders skip a suspect
+    }
+
+    // These three take their own gate pass. find_slot() returns null for a node that does not belong to the ring.
+    ReplicaSlot* find_slot(NodeId node) const {
+        const RequestGate::Pass pass(gate_);
+        return known(node) ? &slot(node) : nullptr;
+    }
+    Result<void> check_known(NodeId node) const {
+        if (find_slot(node) != nullptr) return {};
+        return failure(Errc::invalid_argument, "name node", "there is no " + name_of(node) + ": nodes() lists them");
+    }
+    std::vector<ReplicaSlot*> all_slots() const {
+        const RequestGate::Pass pass(gate_);
+        std::vector<ReplicaSlot*> slots; // they never move
+        for (const auto& slot : slots_) slots.push_back(slot.get());
+        return slots;
+    }
+
+    // Calls act() for each running node, and returns the first error. The gate must be open.
+    Result<void> each(detail::FunctionRef<Result<void>(NodeId, Replica&)> act) const {
+        Result<void> first;
+        const std::vector<ReplicaSlot*> slots = all_slots();
+        for (NodeId node{0}; node.number < slots.size(); ++node.number)
+            if (const auto replica = slots[node.number]->enter()) {
+                Result<void> result = act(node, *replica);
+                if (!result && result.error() == Errc::corruption)
+                    slots[node.number]->report()->on_error(result.error());
+                if (first) first = std::move(result);
+            }
+        return first;
+    }
+
+    // The sum over the running nodes that would not make the caller wait.
+    Stats stats() const {
+        std::optional<Stats> sum;
+        const auto short_timeout = scoped_timeout();
+        for (const ReplicaSlot* const slot : all_slots())
+            if (const auto replica = slot->enter(); replica && !slot->is_congested())
+                sum ? void(sum->add(replica->storage().stats())) : void(sum = replica->storage().stats());
+        return sum.value_or(Stats());
+    }
+
+    // Creates slots for all numbers below `count`. Call before the first request, or while the gate is closed.
+    void grow(std::size_t count) {
+        std::unique_lock<std::mutex> paused;
+        if (supervisor() != nullptr) paused = supervisor()->pause();
+        if (count > network_.size()) network_.grow(count);
+        while (slots_.size() < count) {
+            slots_.push_back(std::unique_ptr<ReplicaSlot>(make_slot_(clock())));
+            const NodeId node{static_cast<std::uint32_t>(slots_.size() - 1)};
+            network_.attach(node, *slots_.back());
+            if (supervisor() != nullptr) isolate_slot(node);
+        }
+    }
+
+    Liveness liveness(NodeId node) const override {
+        return node.number < slots_.size() ? slots_[node.number]->liveness() : Liveness::alive;
+    }
+    void note_storage_failure(NodeId node) const override {
+        if (node.number < slots_.size()) (void)slots_[node.number]->is_failing();
+    }
+
+    // ---- Isolation of slow disks
+
+    // Gives every node a queue, and starts the supervisor. Call this before any node starts.
+    Result<void> isolate(std::shared_ptr<NodeDisks> disks) {
+        disks_ = std::move(disks);
+        supervisor_ = std::make_unique<Supervisor>(*disks_, network_, traits_.slow_disks);
+        network_.set_concurrent();
+        gate_.set_observer(*this);
+        const auto paused = supervisor_->pause();
+        for (NodeId node{0}; node.number < slots_.size(); ++node.number) isolate_slot(node);
+        return supervisor_->start(*environment_.executor);
+    }
+
+    // These are null unless the ring isolates its disks.
+    Supervisor* supervisor() const noexcept { return supervisor_.get(); }
+    NodeDisks* disks() const noexcept { return disks_.get(); }
+    LagObserver* lag_observer() noexcept { return supervisor() != nullptr ? this : nullptr; }
+
+    Supervisor::ScopedTimeout scoped_timeout() const { return Supervisor::ScopedTimeout(supervisor()); }
+
+    // Work that makes clients wait while it calls every node must pass this check first.
+    Result<void> check_none_congested(NodeId except = no_node) const {
+        for (const NodeId node : members(except))
+            if (slot(node).is_congested())
+                return failure(
+                    Errc::unavailable, "wait for all nodes",
+                    name_of(node) +
+                        " has a slow or hung disk: wait until it recovers, or replace() or remove() it first");
+        return {};
+    }
+
+    // Waits until the nodes that are not suspect have executed the requests that have been queued so far.
+    void drain() const {
+        if (supervisor() != nullptr)
+            for (ReplicaSlot* const slot : all_slots()) slot->isolated()->drain();
+    }
+
+protected:
+    ~RingCore() = default;
+
+private:
+    void isolate_slot(NodeId node) {
+        ReplicaSlot& of = slot(node);
+        supervisor_->add(of.isolate(traits_.slow_disks.queue_bytes_max), [&of] { return of.is_failing(); });
+    }
+
+    void note_lagging(NodeId follower) override { slot(follower).isolated()->note_lagging(); }
+
+    // The first drain shortens the second, for which clients wait.
+    void before_closing() override {
+        while_gate_is_closed_.emplace(supervisor());
+        for (const auto& slot : slots_) slot->isolated()->drain();
+    }
+    void after_closing() noexcept override {
+        for (const auto& slot : slots_) {
+            slot->isolated()->drain();
+            slot->isolated()->discard();
+        }
+    }
+    void after_opening() noexcept override { while_gate_is_closed_.reset(); }
+
+    RingTraits traits_;
+    Environment environment_;
+    PlacementBase& placement_;
+    MakeSlot make_slot_;
+    NodeId front_;
+    std::size_t written_copies_ = traits_.copies;
+    detail::InProcessNetwork network_;
+    std::vector<std::unique_ptr<ReplicaSlot>> slots_{};
+    mutable RequestGate gate_{traits_.has_threads && (!traits_.has_leader || traits_.members_can_change)};
+    RingMutex members_mutex_{traits_.has_threads}, operator_mutex_{traits_.has_threads};
+    mutable RingMonitor monitor_{};
+    mutable RingUpkeep upkeep_{};
+    mutable TtlState ttl_state_{};
+    std::shared_ptr<NodeDisks> disks_{};
+    std::unique_ptr<Supervisor> supervisor_{}; // uses the slots, the network and the disks
+    std::optional<Supervisor::ScopedTimeout> while_gate_is_closed_{};
+};
+
+} // namespace kvilt::inline KVILT_ABI::detail::ring

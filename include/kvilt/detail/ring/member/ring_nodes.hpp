@@ -1,0 +1,64 @@
+// The nodes of a ring in one process, with the types that its requests need.
+#pragma once
+
+#include <kvilt/detail/ring/control/ring_core.hpp>
+#include <kvilt/detail/ring/member/replica_prefetch.hpp>
+
+namespace kvilt::inline KVILT_ABI::detail::ring {
+
+// Whether shards can be split while the ring is in use.
+template <class Ring>
+inline constexpr bool shards_can_split = Ring::Coordinator::shards_can_split;
+template <class Ring>
+inline constexpr bool members_can_change = Ring::Coordinator::members_can_change;
+
+template <class Ring>
+class RingNodes final : public RingCore {
+    static constexpr bool uses_gate = Ring::Threads::many && (!Ring::has_leader || members_can_change<Ring>);
+
+public:
+    using Placement = typename Ring::Placement;
+    using Gate = std::conditional_t<uses_gate, RequestGate, OpenGate<typename Ring::Threads>>;
+
+    RingNodes(const RingTraits& traits, const Environment& environment, Placement& placement)
+        : RingCore(traits, environment, placement,
+                   [](const Clock& clock) -> ReplicaSlot* { return new NodeSlot<Ring>(clock); }),
+          timers_(to_us(traits.slow_disks.request_timeout)) {}
+
+    const Placement& placement() const noexcept { return static_cast<Placement&>(RingCore::placement()); }
+    NodeSlot<Ring>& slot(NodeId node) const noexcept { return static_cast<NodeSlot<Ring>&>(RingCore::slot(node)); }
+    Gate& gate() const noexcept {
+        if constexpr (uses_gate)
+            return RingCore::gate();
+        else
+            return open_gate_;
+    }
+
+    // Runs the operation behind a client's call. The caller must hold a gate pass.
+    template <class Op>
+    [[KVILT_ALWAYS_INLINE]] const Result<void>& run(Op& operation, [[maybe_unused]] ClientRequest::Kind kind) const {
+        if constexpr (isolates_disks<Ring>)
+            if (supervisor() != nullptr) {
+                ClientRequest request(operation, kind, timers_);
+                operation.start();
+                if (!operation.done()) request.wait();
+                return operation.result();
+            }
+        return operation.run();
+    }
+
+    // Prefetches the key in the replicas that a request will probably ask.
+    template <std::size_t replicas>
+    void prefetch(ShardId shard, Bytes key, engine::LookupPurpose purpose) const {
+        if constexpr (SteppedLookupIndex<typename Ring::P::Index> && replicas > 1) {
+            const StoredKey stored = StoredKey::data(placement().stored_number(shard), key);
+            prefetch_replicas<Ring, replicas>(*this, placement().replicas(shard).first(replicas), stored, purpose);
+        }
+    }
+
+private:
+    mutable OpenGate<typename Ring::Threads> open_gate_{};
+    mutable RequestTimers timers_;
+};
+
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,0 +1,66 @@
+// Opens the engines of a ring's nodes, with the storage options of the ring.
+#pragma once
+
+#include <kvilt/detail/ring/node/node_engine.hpp>
+#include <kvilt/detail/salvage/shard_reader.hpp>
+
+namespace kvilt::inline KVILT_ABI::detail::ring {
+
+class EngineFactory {
+public:
+    virtual ~EngineFactory() = default;
+
+    virtual const OpenOptions& options() const noexcept = 0;
+    virtual engine::Formats& formats() noexcept = 0;
+    virtual compression::Codecs decompressor() const = 0;
+    // Divides the memory budget. Call it once.
+    virtual void share_among(std::size_t nodes) = 0;
+    // An engine in memory ignores the arguments.
+    virtual Result<std::unique_ptr<NodeEngine>> open(const std::string& directory, const Environment& environment,
+                                                     bool creates,
+                                                     std::shared_ptr<engine::ReserveUsers> reserve) const = 0;
+    // Every close() logs the node's digests, even after a read-only run. The WAL of a series of short runs is therefore
+    // mostly garbage, so it is flushed earlier than the engine would flush it. In a single long run, the segment size
+    // would have doubled instead.
+    virtual void flush_short_runs(NodeEngine& opened) const = 0;
+};
+
+template <class P>
+class EngineFactoryOf final : public EngineFactory {
+public:
+    explicit EngineFactoryOf(const engine::EngineOptions<P>& options) : options_(options) {}
+
+    const OpenOptions& options() const noexcept override { return options_; }
+    engine::Formats& formats() noexcept override { return options_.formats; }
+    compression::Codecs decompressor() const override {
+        if constexpr (P::lsm) return detail::codecs_of<typename P::Table::Compression>(options_.table.codecs);
+        return {};
+    }
+    void share_among(std::size_t nodes) override { options_ = engine::options_per_shard(options_, nodes); }
+
+    Result<std::unique_ptr<NodeEngine>>
+    open([[maybe_unused]] const std::string& directory, [[maybe_unused]] const Environment& environment, bool creates,
+         [[maybe_unused]] std::shared_ptr<engine::ReserveUsers> reserve) const override {
+        engine::EngineOptions<P> options = options_;
+        options.create = creates;
+        options.error_if_exists = false; // applies to the ring as a whole
+        if constexpr (P::tables && P::durable)
+            if (options.log.spare_bytes_max != 0) options.reserve_users = std::move(reserve);
+        Result<std::unique_ptr<engine::Engine<P>>> opened = nullptr;
+        if constexpr (P::on_disk) opened = engine::Engine<P>::open(std::move(options), directory, environment);
+        if constexpr (!P::on_disk) opened = engine::Engine<P>::open(std::move(options));
+        if (!opened) return std::unexpected(std::move(opened).error());
+        return std::unique_ptr<NodeEngine>(new NodeEngineOf<P>(std::move(*opened)));
+    }
+    void flush_short_runs([[maybe_unused]] NodeEngine& opened) const override {
+        if constexpr (P::tables && P::durable)
+            if (NodeEngineOf<P>::unwrap(opened).has_short_segments(options_.log.segment_bytes_min) &&
+                !opened.device_full())
+                (void)opened.flush(); // after an error, later writes retry it
+    }
+
+private:
+    engine::EngineOptions<P> options_;
+};
+
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,0 +1,350 @@
+// The one path by which a node gets new files: it plans, stops the node, fences, fills, starts it and catches it up.
+// docs/design/ring_control_plane.md
+//
+// 1. No file is deleted before plan_restore() has approved it, with facts that were gathered after the node stopped.
+// 2. Until then, an error puts a node that was running back.
+// 3. A damaged node is copied beside its files, which stay untouched until the copy is durable. Any other node, and a
+//    damaged one without room for a copy, hands its readable records to the other replicas and is refilled.
+// 4. The node serves no requests and casts no votes until it is complete.
+#pragma once
+
+#include <kvilt/detail/ring/repair/anti_entropy_round.hpp>
+#include <kvilt/detail/ring/repair/member_table_updater.hpp>
+#include <kvilt/detail/ring/restore/refill.hpp>
+#include <kvilt/detail/ring/restore/repaired_copy.hpp>
+
+namespace kvilt::inline KVILT_ABI::detail::ring {
+
+// Returns what the ring already knows, without waiting for any disk.
+inline RestoreFacts known_facts(const RingCore& ring, NodeId target) {
+    RestoreFacts facts{ring.placement(),
+                       ring.traits().has_leader,
+                       ring.traits().write.uses_fallback_nodes,
+                       ring.promised_copies(),
+                       std::vector<NodeFacts>(ring.slot_count()),
+                       target};
+    for (const NodeId node : ring.members()) {
+        const ReplicaState state = ring.slot(node).state();
+        facts.nodes[node.number] = {.is_member = true,
+                                    .is_running = state.phase() == NodePhase::running,
+                                    .is_stalled = state.phase() == NodePhase::stalled,
+                                    .files = state.files(),
+                                    .is_current = ring.is_current(node),
+                                    .is_current_since_open = state.has_all(Writes::since_open),
+                                    .is_torn = !state.has_all(Writes::whole_commits)};
+    }
+    return facts;
+}
+
+// Serves one call. Requires operator_mutex().
+class NodeRestorer {
+public:
+    // Assigns the node a new, empty directory. Receives the other nodes that are lost.
+    using Relocate = std::function<Result<void>(const std::vector<NodeId>&)>;
+
+    NodeRestorer(RingCore& ring, RingProtocol& protocol, NodeOpener& opener, NodeLifecycle& lifecycle,
+                 MemberTableUpdater& tables, DataLoss loss)
+        : ring_(ring), protocol_(protocol), opener_(opener), lifecycle_(lifecycle), tables_(tables), loss_(loss) {}
+
+    const RebuildReport& report() const noexcept { return report_; }
+
+    // Repairs a node that is known to be damaged, unless the ring cannot spare it. Errc::corruption: see
+    // plan_restore().
+    Result<void> repair(NodeId node) {
+        KVILT_TRY_ASSIGN(lost, prepare(node));
+        if (!lost.empty() && (ring_.is_running(node) || ring_.is_running(lost.front())))
+            return failure(Errc::unavailable, "repair node",
+                           name_of(lost.front()) + (ring_.is_running(lost.front())
+                                                        ? " cannot write: fix or replace its disk first"
+                                                        : " is also lost: rebuild() it first"));
+        return restore(node, /*is_damaged=*/true);
+    }
+
+    // See ClusterAdmin::rebuild() and, with `relocate`, replace(). Damaged nodes come first, because the others need
+    // intact sources, and running ones last, because they may hold data that a lost node needs.
+    Result<RebuildReport> rebuild(std::vector<NodeId> nodes, Relocate relocate = {}) {
+        const NodeId moved = relocate ? nodes.front() : no_node;
+        KVILT_TRY(ring_.check_none_congested(moved));
+        for (const NodeId node : ring_.members(moved)) {
+            if (ring_.slot(node).state().is_stopped() && std::find(nodes.begin(), nodes.end(), node) == nodes.end())
+                continue;
+            if (const auto intact = lifecycle_.examine(node); intact || intact.error() != Errc::corruption) continue;
+            const Result<void> repaired = restore(node, /*is_damaged=*/true);
+            if (repaired && std::erase(nodes, node) == 0) report_.rebuilt.pop_back();
+        }
+        relocate_ = std::move(relocate);
+        const auto rank = [&](NodeId node) { return std::pair(ring_.is_running(node), node); };
+        std::sort(nodes.begin(), nodes.end(), [&](NodeId a, NodeId b) { return rank(a) < rank(b); });
+        for (const NodeId node : nodes) KVILT_TRY(restore(node, /*is_damaged=*/false));
+        for (const NodeId node : ring_.members())
+            if (!ring_.is_running(node)) report_.lost.push_back(node);
+        return report_;
+    }
+
+    // Checks that the ring can do without the node for good. Returns the other nodes that are lost, and stops them.
+    Result<std::vector<NodeId>> plan_removal(NodeId node) {
+        KVILT_TRY(prepare(node));
+        KVILT_TRY_ASSIGN(plan, plan_refill(node, /*keeps_files=*/true, /*is_handed_over=*/false));
+        if (plan.shards_empty != 0)
+            return failure(Errc::unavailable, "remove node",
+                           "some of its shards have no replica to copy: rebuild() or replace() it instead");
+        for (const NodeId other : plan.lost) KVILT_TRY(lifecycle_.kill(other));
+        return plan.lost;
+    }
+
+private:
+    // Updates what is known about the other nodes, and returns those that are lost.
+    Result<std::vector<NodeId>> prepare(NodeId node) {
+        KVILT_TRY(ring_.check_none_congested(node));
+        KVILT_TRY(lifecycle_.check_stoppable(node));
+        ring_.drain();
+        std::vector<NodeId> lost;
+        for (const NodeId peer : ring_.members(node)) {
+            if (!ring_.is_running(peer) && ring_.slot(peer).state().phase() != NodePhase::stalled)
+                (void)lifecycle_.examine(peer);
+            if (!ring_.is_running(peer) || !can_write(peer)) lost.push_back(peer);
+        }
+        RestoreFacts facts = known_facts(ring_, node);
+        facts.loss = DataLoss::accept; // only asks whether another node must be started first
+        KVILT_TRY(plan_restore(facts));
+        return lost;
+    }
+    bool can_write(NodeId node) const {
+        const Result<void> probed = ring_.slot(node).is_failing() ? opener_.probe_disk(node) : Result<void>();
+        return probed || probed.error() == Errc::full;
+    }
+
+    RestoreFacts current_facts(NodeId target) const {
+        ring_.drain();
+        RestoreFacts facts = known_facts(ring_, target);
+        facts.loss = loss_;
+        for (const NodeId node : ring_.members(target))
+            if (const Replica* const replica = ring_.slot(node).replica()) {
+                facts.nodes[node.number].can_write = can_write(node);
+                facts.nodes[node.number].is_current &= replica->groups_behind().empty();
+            }
+        return facts;
+    }
+    Result<RestorePlan> plan_refill(NodeId node, bool keeps_files, bool is_handed_over) const {
+        RestoreFacts facts = current_facts(node);
+        facts.keeps_files = keeps_files;
+        facts.is_handed_over = is_handed_over;
+        Result<RestorePlan> plan = plan_restore(facts);
+        if (!plan) plan.error().code = Errc::unavailable; // the node's files need not be damaged
+        return plan;
+    }
+
+    // Before the ring serves, an election would leave the nodes behind that are still to be repaired.
+    void catch_up() {
+        if (!lifecycle_.is_serving() || !ring_.check_none_congested()) return;
+        RepairWork work{.throttle = &throttle_};
+        (void)repairer_.deliver_hints(no_node, no_node, work);
+        (void)AntiEntropyRound(ring_, /*is_full=*/false).run(repairer_, work); // on failure, maintenance tries again
+    }
+
+    Result<void> restore(NodeId node, bool is_damaged) {
+        const auto reserve = opener_.use_reserve();
+        if (!relocate_) KVILT_TRY(ring_.check_none_congested());
+        if (!relocate_) KVILT_TRY(opener_.check_not_hung(node));
+        if (ring_.is_cut_off(node))
+            return failure(Errc::unavailable, "restore node", "it cannot reach all nodes: heal() its links first");
+        KVILT_TRY_ASSIGN(lost, prepare(node));
+        // A follower that lags is of no use as a source, and with Ack::async only a leader has its latest writes.
+        if (RepairWork work; ring_.traits().has_leader && ring_.is_running(node) && !ring_.slot(node).is_congested())
+            (void)repairer_.repair_followers(node, work);
+        if (!is_damaged && !plan_refill(node, relocate_ != nullptr, false)) catch_up(); // it may prove that all is safe
+        Result<RestorePlan> plan = is_damaged ? patch(node, lost, false) : refill(node);
+        if (is_damaged && !plan && plan.error() == Errc::corruption && loss_ == DataLoss::accept)
+            plan = patch(node, lost, true);
+        // A refill needs neither free space nor current files. But a directory without files may be a bare mount point.
+        if (is_damaged && !plan && (plan.error() == Errc::full || plan.error() == Errc::not_found) &&
+            !opener_.has_lost_files(node))
+            plan = NodeRestorer(ring_, protocol_, opener_, lifecycle_, tables_, DataLoss::refuse).refill(node);
+        KVILT_TRY(plan);
+        KVILT_ASSERT(ring_.is_running(node));
+        KVILT_ASSERT(loss_ == DataLoss::accept || plan->shards_short + plan->shards_empty == 0);
+        report_.rebuilt.push_back(node);
+        report_.shards += plan->shards;
+        report_.shards_short += plan->shards_short;
+        report_.shards_empty += plan->shards_empty;
+        ring_.monitor().count(Repaired::nodes, 1);
+        catch_up();
+        return {};
+    }
+
+    // Stops the node for act(), which releases the Replica at the point of no return. Before that, it is put back.
+    Result<RestorePlan> while_stopped(NodeId node,
+                                      detail::FunctionRef<Result<RestorePlan>(std::unique_ptr<Replica>&)> act) {
+        ReplicaSlot& slot = ring_.slot(node);
+        const ReplicaState before = slot.state();
+        const bool was_current = ring_.is_current(node);
+        std::unique_ptr<Replica> old = slot.detach();
+        if (old != nullptr)
+            slot.report()->on_files_examined(before.files(),
+                                             Error{Errc::unavailable, 0, "restore node", "it is being restored"});
+        std::size_t running = 0;
+        for (const NodeId other : ring_.members()) running += ring_.is_running(other);
+        Result<RestorePlan> plan = act(old);
+        if (old != nullptr) slot.attach(std::move(old), ReplicaState::Start::resumed);
+        if (was_current && slot.is_running() && (!lifecycle_.is_serving() || running < ring_.promised_copies()))
+            if (const ReplicaState now = slot.state(); now.has_all(Writes::whole_commits))
+                slot.report()->on_caught_up(Writes::promised, now); // no write can have been acknowledged without it
+        return plan;
+    }
+
+    // ---- Beside the old files
+
+    Result<RestorePlan> patch(NodeId node, const std::vector<NodeId>& lost, bool trusts_unidentified) {
+        if (ring_.traits().has_leader && ring_.placement().is_moving())
+            return failure(Errc::not_found, "repair node", "its groups are moving");
+        for (const NodeId other : lost)
+            if (ring_.is_running(other))
+                return failure(Errc::unavailable, "repair node",
+                               name_of(other) + " cannot write: fix or replace its disk first");
+        KVILT_TRY_ASSIGN(files, opener_.files_of(node));
+        StagedFiles staged(*files, opener_.directory_of(node));
+        KVILT_TRY_ASSIGN(was_interrupted, staged.resume());
+        if (was_interrupted) return start_patched(node, {});
+        KVILT_TRY(staged.discard());
+        RepairedCopy copy(ring_, protocol_, opener_, node);
+        KVILT_TRY(copy.find_sources(lifecycle_, loss_, trusts_unidentified));
+        const RepairOutage::Scope outage(ring_.upkeep().repair_outage,
+                                         ring_.supervisor() ? to_us(ring_.traits().slow_disks.request_timeout) : 0);
+        return while_stopped(node, [&](std::unique_ptr<Replica>& old) -> Result<RestorePlan> {
+            Result<RestorePlan> plan = copy.write(current_facts(node), lost);
+            if (!plan) return (void)staged.discard(), plan;
+            report_.cells += copy.cells();
+            old.reset();
+            KVILT_TRY(staged.install());
+            return start_patched(node, std::move(*plan));
+        });
+    }
+    Result<RestorePlan> start_patched(NodeId node, RestorePlan plan) {
+        ring_.slot(node).report()->on_release();
+        if (const auto started = lifecycle_.start(node, ReplicaState::Start::restored); !ring_.is_running(node))
+            KVILT_TRY(started);
+        if (RepairWork work; lifecycle_.is_serving() && ring_.traits().has_leader) // requests are waiting for the node
+            (void)repairer_.repair_followers(node, work, /*only_node=*/true);
+        return plan;
+    }
+
+    // ---- In an empty directory
+
+    Result<RestorePlan> refill(NodeId node) {
+        const bool keeps_files = relocate_ != nullptr;
+        std::unique_ptr<NodeEngine> reopened;
+        if (const auto intact = ring_.is_running(node) ? Result<void>() : lifecycle_.examine(node); !intact) {
+            // Files that belong to another node, or that another store has open, are not lost.
+            if (intact.error() == Errc::locked || (intact.error() == Errc::incompatible && !keeps_files))
+                KVILT_TRY(intact);
+        } else if (!ring_.is_running(node)) {
+            reopened = opener_.reopen_engine(node).value_or(nullptr);
+        }
+        const bool can_hand_over = !ring_.traits().has_leader && (reopened != nullptr || ring_.is_running(node));
+        KVILT_TRY_ASSIGN(hoped, plan_refill(node, keeps_files, can_hand_over));
+        if (ring_.traits().has_leader && ring_.is_running(node) && can_write(node) && !hoped.lost.empty() &&
+            loss_ == DataLoss::refuse)
+            return failure(Errc::unavailable, "rebuild node",
+                           name_of(node) + " is running and may hold data that no other node has: rebuild " +
+                               name_of(hoped.lost.front()) + " first");
+        // If one more failure would lose data, finishing quickly matters more than request latency.
+        const bool sleeps = ring_.traits().has_threads && !ring_.traits().has_leader && !hoped.is_urgent;
+        throttle_.begin(sleeps ? &ring_.clock() : nullptr, ring_.upkeep().closing);
+        KVILT_TRY(lifecycle_.share_members_if_needed(node));
+        repairer_.deliver_all_hints(&throttle_); // a hint may be the only other copy of a write that the node had
+        return while_stopped(node, [&, &peers = hoped.sources](std::unique_ptr<Replica>& old) -> Result<RestorePlan> {
+            NodeEngine* const storage = old != nullptr ? &old->storage() : reopened.get();
+            Result<bool> handed_over = can_hand_over ? hand_over(node, *storage, peers, nullptr) : Result<bool>(false);
+            const bool goes_to_successor = keeps_files && !handed_over.ok() && handed_over.error() == Errc::full;
+            if (!goes_to_successor) KVILT_TRY(handed_over);
+            KVILT_TRY_ASSIGN(plan, plan_refill(node, keeps_files, handed_over.value_or(true)));
+            for (const NodeId other : plan.lost) KVILT_TRY(lifecycle_.kill(other));
+            if (plan.undoes_moves)
+                KVILT_TRY(tables_.change_members(undo_moves_change(ring_.placement().members(), node), 0, plan.lost));
+            const std::string directory = opener_.directory_of(node);
+            Result<void> done = keeps_files ? relocate_(plan.lost) : Result<void>();
+            if (opener_.directory_of(node) == directory) KVILT_TRY(done);
+            std::unique_ptr<Replica> retired = std::move(old);
+            if (!goes_to_successor) retired.reset(), reopened.reset();
+            if (done && !keeps_files) done = opener_.remove_files(node);
+            if (done) done = fill(node, plan, goes_to_successor ? storage : nullptr);
+            if (!done)
+                ring_.slot(node).report()->on_files_examined(
+                    NodeFiles::missing,
+                    Error{Errc::not_found, 0, "rebuild node", "the rebuild did not finish: " + done.error().message()});
+            KVILT_TRY(done ? lifecycle_.share_generations() : done);
+            return plan;
+        });
+    }
+
+    Result<void> fill(NodeId node, const RestorePlan& plan, NodeEngine* predecessor) {
+        KVILT_TRY_ASSIGN(replica, lifecycle_.create_empty(node));
+        Refill steps(*replica, plan, ring_.traits().has_leader);
+        {
+            const RequestGate::Closed closed(ring_.gate()); // the fence would fail requests in flight
+            KVILT_TRY_ASSIGN(fence, steps.next());
+            protocol_.fence_epoch(steps.new_fence_epoch()); // even a failed fence may reach some nodes
+            KVILT_TRY(fence->run());
+        }
+        if (predecessor != nullptr) KVILT_TRY(hand_over(node, *predecessor, {node}, replica.get()));
+        RepairWork work{.throttle = &throttle_};
+        for (auto operation = steps.next(); !operation || *operation != nullptr; operation = steps.next())
+            KVILT_TRY(operation ? repairer_.advance(**operation, work) : std::unexpected(operation.error()));
+        report_.cells += work.cells;
+        report_.bytes += work.bytes;
+        return lifecycle_.start_new(node, std::move(replica), ReplicaState::Start::restored);
+    }
+
+    // Durably merges the readable cells and hints of a node into their replicas among `peers`, or into its successor.
+    // Returns whether that has saved all of them. Errors are those of the receivers.
+    Result<bool> hand_over(NodeId node, NodeEngine& storage, const std::vector<NodeId>& peers, Replica* successor) {
+        const PlacementBase& placement = ring_.placement();
+        const auto short_timeout = ring_.scoped_timeout();
+        const auto replica_of = [&](NodeId peer) {
+            return successor != nullptr ? successor : ring_.slot(peer).replica();
+        };
+        bool is_whole = true;
+        const auto send = [&](const Record& record) -> Result<void> {
+            const bool is_hint = record.key.starts_with(StoredKey::all_hints());
+            const Bytes key = is_hint ? StoredKey::key_of_hint(record.key) : StoredKey::key_of_data(record.key);
+            const ShardId shard = placement.shard_of(key);
+            const NodeId hint_for = is_hint && successor != nullptr ? StoredKey::node_of_hint(record.key) : no_node;
+            bool is_sent = false;
+            for (const NodeId peer : peers) {
+                if (successor == nullptr && !placement.is_replica(shard, peer)) continue;
+                KVILT_TRY_ASSIGN(is_new, replica_of(peer)->merge(shard, key,
+                                                                 is_hint ? unpack_hint(record.cell).cell : record.cell,
+                                                                 hint_for));
+                report_.cells_saved += is_new;
+                is_sent = true;
+            }
+            is_whole = is_whole && is_sent;
+            return throttle_.pace();
+        };
+        std::vector<Range> ranges{prefix(StoredKey::all_hints())};
+        for (ShardId shard = 0; shard < placement.shards(); ++shard)
+            if (placement.holds(shard, node)) ranges.push_back(stored_range(placement.stored_shards(), shard));
+        ReplicaSource source = opener_.source_of(node, &storage);
+        Result<void> sent;
+        const Result<void> read = source.read(ranges, [&](const Record& record) { return sent = send(record); });
+        if (!sent && sent.error() == Errc::full)
+            sent.error().subject +=
+                "; another replica has no room for the rescued data: free some disk space, or replace() the node";
+        KVILT_TRY(sent);
+        for (const NodeId peer : peers) KVILT_TRY(replica_of(peer)->storage().make_durable());
+        return is_whole && read && source.holes_in(all()).empty();
+    }
+
+    RingCore& ring_;
+    RingProtocol& protocol_;
+    NodeOpener& opener_;
+    NodeLifecycle& lifecycle_;
+    MemberTableUpdater& tables_;
+    ReplicaRepairer repairer_{ring_, protocol_, lifecycle_};
+    DataLoss loss_;
+    Relocate relocate_{};
+    Throttle throttle_{};
+    RebuildReport report_{};
+};
+
+} // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -1,0 +1,175 @@
+// Writes a copy of a damaged node that has its intact records, and the lost key ranges from the other replicas.
+// docs/decisions/0086-repair-a-damaged-node-beside-its-files.md
+//
+// 1. The copy has no record that lost data may have superseded; see ReplicaSource.
+// 2. Its sources may be damaged elsewhere, even so badly that they cannot start.
+// 3. A node that has lost its identity record may be an old copy that still has purged keys, or belong to another ring.
+//    All of its records count as lost, unless the caller trusts such nodes as a last resort.
+#pragma once
+
+#include <kvilt/detail/ring/open/node_lifecycle.hpp>
+#include <kvilt/detail/ring/repair/throttle.hpp>
+#include <kvilt/detail/ring/restore/restore_plan.hpp>
+#include <kvilt/detail/ring/restore/staged_files.hpp>
+
+namespace kvilt::inline KVILT_ABI::detail::ring {
+
+// For one attempt. Requires operator_mutex().
+class RepairedCopy {
+public:
+    RepairedCopy(RingCore& ring, RingProtocol& protocol, NodeOpener& opener, NodeId node)
+        : ring_(ring), protocol_(protocol), opener_(opener), node_(node) {}
+
+    // Call before the node stops. Errc::not_found: its files are outdated.
+    Result<void> find_sources(NodeLifecycle& lifecycle, DataLoss loss, bool trusts_unidentified) {
+        KVILT_TRY(add_source(node_, loss));
+        for (const NodeId peer : ring_.members(node_))
+            if (const auto why = ring_.slot(peer).state().down_reason();
+                ring_.is_running(peer) || (why && is_damage(*why)))
+                (void)add_source(peer, loss); // the others may suffice
+        for (ReplicaSource& source : sources_)
+            if (opener_.ring_identity().check_current(source.node))
+                lifecycle.hear_damaged_node(source);
+            else if (!trusts_unidentified)
+                source.distrust();
+        return {};
+    }
+
+    // Writes a durable copy into StagedFiles::subdirectory, and returns the plan that it has followed. The node is
+    // down.
+    Result<RestorePlan> write(RestoreFacts facts, const std::vector<NodeId>& lost) {
+        KVILT_ASSERT(!ring_.is_running(node_) && facts.target == node_);
+        for (const ReplicaSource& source : sources_) {
+            facts.nodes[source.node.number].source = &source;
+            if (source.is_distrusted()) facts.loss = DataLoss::refuse; // it may have the keys that would be given up
+        }
+        throttle_.begin(nullptr, ring_.upkeep().closing); // the node is down, so speed matters most
+        KVILT_TRY(own().read({all()}, [this](const Record&) { return throttle_.pace(); })); // finds the holes
+        KVILT_TRY(fence(lost));
+        KVILT_TRY_ASSIGN(plan, plan_restore(facts));
+        KVILT_TRY_ASSIGN(storage, opener_.create_engine_below(node_, StagedFiles::subdirectory));
+        NodeMetadata metadata(*storage);
+        const auto copy = protocol_.make_copy(*storage, metadata);
+        for (ReplicaSource& source : sources_) KVILT_TRY(copy_from(source, plan, *copy));
+        KVILT_TRY_ASSIGN(checked, plan_restore(facts, &plan));
+        plan.shards_short =
+            std::max(plan.shards_short + plan.shards_empty, checked.shards_short + checked.shards_empty);
+        plan.shards_empty = 0; // they have lost only some keys
+        KVILT_TRY(write_metadata(plan, metadata));
+        opener_.ring_identity().assign_ring_id(*ring_.environment().random);
+        KVILT_TRY(opener_.ring_identity().write_generation(node_, *storage));
+        KVILT_TRY(metadata.set_complete());
+        KVILT_TRY(storage->close());
+        return plan;
+    }
+    std::uint64_t cells() const noexcept { return cells_; } // taken from other replicas
+
+private:
+    ReplicaSource& own() { return sources_.front(); }
+
+    Result<void> add_source(NodeId node, DataLoss loss) {
+        Replica* const replica = ring_.slot(node).replica();
+        if (replica == nullptr) {
+            KVILT_TRY_ASSIGN(files, opener_.files_of(node));
+            KVILT_TRY(StagedFiles(*files, opener_.directory_of(node)).resume());
+        }
+        ReplicaSource source =
+            opener_.source_of(node, replica ? &replica->storage() : nullptr, loss == DataLoss::accept);
+        KVILT_TRY(source.load_metadata());
+        if (replica == nullptr) KVILT_TRY(check_current(source));
+        sources_.push_back(std::move(source));
+        return {};
+    }
+
+    // The checks of NodeOpener::reopen_engine(), as far as the records that they need have survived.
+    Result<void> check_current(const ReplicaSource& source) {
+        if (source.number("whole") == 0U) return failure(Errc::not_found, "repair node", "its rebuild did not finish");
+        RingIdentity& identity = opener_.ring_identity();
+        KVILT_TRY(identity.load_salvaged(source.node, source.identity(), opener_.directory_of(source.node)));
+        if (!source.metadata("ring").value_or("").empty()) KVILT_TRY(identity.check_current(source.node));
+        if (const auto table = source.metadata("members"); table && *table != members_record())
+            return failure(Errc::not_found, "repair node", "it has missed a membership change");
+        return {};
+    }
+    std::string members_record() const {
+        return placement_.members_version() == 0 ? std::string() : placement_.members().encode();
+    }
+
+    // The node may have lost writes or votes on which requests in flight rely; see FenceOperation.
+    Result<void> fence(std::vector<NodeId> lost) {
+        const RequestGate::Closed closed(ring_.gate());
+        for (ReplicaSource& source : sources_) {
+            KVILT_TRY(source.load_metadata());
+            protocol_.fence_epoch(source.number("era").value_or(0));
+        }
+        lost.push_back(node_);
+        return protocol_.fence(lost);
+    }
+
+    Result<void> copy_from(ReplicaSource& source, RestorePlan& plan, ReplicaCopy& copy) {
+        const bool is_own = source.node == node_;
+        std::vector<Range> ranges;
+        for (const auto& [shard, parts] : plan.ranges[source.node])
+            ranges.insert(ranges.end(), parts.begin(), parts.end());
+        if (is_own) ranges.push_back(prefix(StoredKey::all_hints()));
+        bool is_ahead = false;
+        KVILT_TRY(source.read(ranges, [&](const Record& record) -> Result<void> {
+            KVILT_TRY_ASSIGN(is_new, copy.add(record, is_own));
+            cells_ += is_new && !is_own;
+            if (ring_.traits().has_leader) {
+                GroupProgress& group =
+                    plan.groups[placement_.group_of(placement_.shard_of(StoredKey::key_of_data(record.key)))];
+                if (protocol_.describe(record.cell).position > group.position) is_ahead = group.incomplete = true;
+            }
+            return throttle_.pace();
+        }));
+        // The copy has only parts of the later commits, so a power loss must not take the rest.
+        if (is_ahead && ring_.is_running(source.node))
+            KVILT_TRY(ring_.slot(source.node).replica()->storage().make_durable());
+        KVILT_TRY(copy.flush());
+        return source.load_metadata(); // a new leader may have rolled the source back
+    }
+
+    // The copy gets a new incarnation, because it may lack stamps that the node has issued.
+    Result<void> write_metadata(RestorePlan& plan, NodeMetadata& metadata) {
+        auto records = own().all_metadata();
+        for (const char* name : {"incarnation", "borrowed", "closed", "ended", "digests", "time", "whole"})
+            records.erase(name);
+        std::erase_if(records, [](const auto& record) { return record.first.starts_with(fallback_prefix); }); // no undo
+        if (ring_.ttl_state().in_use()) records.erase("expiry"); // so that the new manifest is marked too
+        records["members"] = members_record();
+        for (const auto& [group, progress] : plan.groups) {
+            records[position_record(group)] = progress.encode_position();
+            records[terms_record(group)] = progress.history.encode();
+        }
+        for (const auto& [name, value] : records)
+            if (!value.empty()) KVILT_TRY(metadata.write_own(name, value));
+        for (const ReplicaSource& source : sources_)
+            KVILT_TRY(metadata.reserve_time(source.number("time").value_or(0), 0));
+        std::set<GroupId> groups;
+        for (ShardId shard = 0; ring_.traits().has_leader && shard < placement_.shards(); ++shard)
+            if (const GroupId group = placement_.group_of(shard); groups.insert(group).second)
+                KVILT_TRY(restore_vote(group, plan.groups[group].position.term, metadata));
+        return {};
+    }
+
+    // The node abstains in every term in which it may have cast a vote that is now lost.
+    Result<void> restore_vote(GroupId group, std::uint64_t term, NodeMetadata& metadata) {
+        const auto term_of = [&](const ReplicaSource& source) {
+            return unpack(source.number(vote_record(group)).value_or(0)).term;
+        };
+        for (const ReplicaSource& source : sources_) term = std::max(term, term_of(source));
+        return term == term_of(own()) ? Result<void>() : metadata.write(vote_record(group), pack({term, no_node}));
+    }
+
+    RingCore& ring_;
+    RingProtocol& protocol_;
+    NodeOpener& opener_;
+    const PlacementBase& placement_ = ring_.placement();
+    NodeId node_;
+    Throttle throttle_{};
+    std::list<ReplicaSource> sources_{}; // the node itself comes first
+    std::uint64_t cells_ = 0;
+};
+
+} // namespace kvilt::inline KVILT_ABI::detail::ring
