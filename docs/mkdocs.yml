@@ -141,6 +141,7 @@ nav:
       - Read path: design/read_path.md
       - Quorum write: design/quorum_write.md
       - Commits on a ring: design/ring_commits.md
+      - The control plane of a ring: design/ring_control_plane.md
       - Backends: design/backend.md
       - Testing: design/testing.md
       - Stress test: design/stress.md

@@ -103,6 +103,11 @@ inline bool may_name_policies(Text header) {
     return header.starts_with("ring/") || one_of(area_of(header), {"remote", "salvage", "secondary"});
 }
 
+// The folders of detail/ring/, from the lowest up: see docs/design/ring_control_plane.md.
+inline constexpr Text ring_layers[] = {"placement",  "gossip",      "protocol", "isolation", "node",   "quorum",
+                                       "leader",     "operations",  "control",  "open",      "repair", "restore",
+                                       "membership", "maintenance", "member",   "commit",    "client"};
+
 inline bool may_include(Text header, Text other) {
     const Text from = area_of(header);
     const Text to = area_of(other);
@@ -110,6 +115,9 @@ inline bool may_include(Text header, Text other) {
     if (other.starts_with(lowest) || other == "version.hpp") return true;
     if (header.ends_with(".ipp") && other == header_of(header)) return true;
     if (header.starts_with(lowest)) return false;
+    if (constexpr Text ring = "detail/ring/"; header.starts_with(ring) && other.starts_with(ring))
+        return row_of(ring_layers, area_of(other.substr(ring.size()))) <=
+               row_of(ring_layers, area_of(header.substr(ring.size())));
     if (is_above_layers(header) || from == to) return true;
     if (is_above_layers(other)) return !is_private(header) && other == std::string(from).append(".hpp");
     if (is_slot(to) && !other.ends_with("/concept.hpp") && !may_name_policies(header)) return false;

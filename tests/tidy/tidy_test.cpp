@@ -127,6 +127,9 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(including("detail/engine/engine.hpp", "detail/ring/cluster.hpp") == 1);
         CHECK(including("detail/engine/engine.ipp", "detail/ring/cluster.hpp") == 1);
         CHECK(including("detail/ring/cluster.hpp", "detail/engine/engine.hpp") == 0);
+        CHECK(including("detail/ring/restore/refill.hpp", "detail/ring/control/replica.hpp") == 0);
+        CHECK(including("detail/ring/control/replica.hpp", "detail/ring/restore/refill.hpp") == 1);
+        CHECK(including("detail/ring/restore/refill.hpp", "detail/ring/cluster.hpp") == 1);
         CHECK(including("collections/map.hpp", "front/snapshot.hpp") == 0);
         CHECK(including("front/snapshot.hpp", "collections/map.hpp") == 1);
     }
