@@ -118,6 +118,7 @@ public:
     /// @retval Errc::not_found The node's data is missing or out of date, or the ring is in memory. Call rebuild().
     /// @retval Errc::corruption The node's data is damaged. Call rebuild().
     /// @retval Errc::incompatible The directory belongs to another node, ring or composition.
+    /// @retval Errc::conflict The node's history has diverged from that of the running nodes. See health().
     /// @retval Errc::locked Another store has the node's directory open.
     /// @retval Errc::unavailable The node started, but its hints could not be delivered.
     /// @retval Errc::io A system call failed on one of the nodes.

@@ -260,8 +260,8 @@ TEST_CASE("a store checks the map of a custom partition policy") {
 TEST_CASE("more nodes than a ring was created with are not mistaken for corruption if the layout omits them") {
     using namespace kvilt::detail::ring;
     const RingRecord of_four{.ring = 1, .copies = 3, .generations = {1, 1, 1, 1}};
-    CHECK(RingIdentity(4, 3, false).load_salvaged(NodeId{0}, of_four.encode(), "node-0"));
-    CHECK(RingIdentity(5, 3, false).load_salvaged(NodeId{0}, of_four.encode(), "node-0").error() == Errc::incompatible);
+    CHECK(RingIdentity(4, 3, false, false).load(NodeId{0}, of_four, "node-0"));
+    CHECK(RingIdentity(5, 3, false, false).load(NodeId{0}, of_four, "node-0").error() == Errc::incompatible);
 }
 
 TEST_CASE("describe() accepts options that derive from other options") {

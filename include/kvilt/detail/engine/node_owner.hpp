@@ -46,6 +46,13 @@ public:
     // Returns Errc::incompatible if the node belongs to another directory. Does not modify any files.
     KVILT_DECL Result<void> check() const;
 
+    // Returns Errc::incompatible if claim() would fail because the record is damaged beyond recognition.
+    KVILT_DECL Result<void> check_claimable() const;
+
+    // What the record says about the directory that is now at the store's path.
+    enum class Vote : std::uint8_t { none, is_owner, has_displaced_owner };
+    KVILT_DECL Vote vote() const;
+
     // Durably records this store as the owner. Call it after check(), with the node's directory locked.
     KVILT_DECL Result<void> claim() const;
 

@@ -31,6 +31,21 @@ KVILT_DECL Result<void> NodeOwner::check() const {
                        "Only if this is the newest copy and the original is gone, remove " + path());
 }
 
+KVILT_DECL Result<void> NodeOwner::check_claimable() const {
+    Result<void> free = is_external().value_or(false) ? detail::check_replaceable(files_, path()) : Result<void>();
+    if (free || free.error() != Errc::exists) return free;
+    return failure(Errc::incompatible, "open node", std::move(free.error().subject));
+}
+
+KVILT_DECL NodeOwner::Vote NodeOwner::vote() const {
+    if (is_within(node_, store_)) return Vote::none;
+    const std::optional<Ownership> recorded = read().value_or(std::nullopt);
+    if (!recorded || recorded->store_inode == 0) return Vote::none;
+    if (recorded->store_inode == store_id().value_or(FileId()).inode) return Vote::is_owner;
+    const bool is_copy = recorded->node_inode != files_.identify(node_).value_or(FileId()).inode;
+    return recorded->store == store_ && !is_copy ? Vote::has_displaced_owner : Vote::none;
+}
+
 KVILT_DECL Result<void> NodeOwner::claim() const {
     KVILT_TRY_ASSIGN(external, is_external());
     if (!external) return {};

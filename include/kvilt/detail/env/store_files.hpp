@@ -51,6 +51,9 @@ KVILT_DECL std::optional<FileKind> kind_of_file(Bytes name) noexcept;
 KVILT_DECL bool is_made_by_system(Bytes name) noexcept;
 KVILT_DECL bool counts_as_empty(const std::vector<std::string>& names) noexcept;
 
+// Returns whether the directory is not empty, and no name in it suggests that a store has ever been there.
+KVILT_DECL bool holds_only_other_files(FileSystem& files, const std::string& directory);
+
 // Returns whether `text` is a line that holds one decimal number, or the start of such a line.
 KVILT_DECL bool is_number_line(Bytes text) noexcept;
 

@@ -162,6 +162,13 @@ KVILT_DECL bool counts_as_empty(const std::vector<std::string>& names) noexcept 
     return true;
 }
 
+KVILT_DECL bool holds_only_other_files(FileSystem& files, const std::string& directory) {
+    const auto names = files.list(directory).value_or(std::vector<std::string>());
+    for (const std::string& name : names)
+        if (kind_of_file(name) || name.starts_with("KVILT-")) return false;
+    return !counts_as_empty(names);
+}
+
 KVILT_DECL bool is_number_line(Bytes text) noexcept {
     if (text.ends_with('\n')) text.remove_suffix(1);
     return text.size() <= 20 && (is_numbered(text, "", 0) || signatures::is_zero(text));

@@ -146,16 +146,22 @@ TEST_CASE("swapped or copied directories and directories of another ring are rej
         CHECK(store.error() == Errc::incompatible);
         return store.error().message();
     };
+    const auto outvoted = [&] {
+        auto store = Strict::open("ring", options, world.environment()).value();
+        const Error why = store.cluster().nodes()[2].down_reason.value();
+        CHECK(why == Errc::incompatible);
+        return why.message();
+    };
     CHECK(refused(on_disks<Strict>({"", "disk-2", "disk-1", "disk-3"})).find("node 2") != std::string::npos);
     const Files second = copy(world, "disk-2");
     restore(world, "disk-2", copy(world, "disk-1"));
-    CHECK(refused(options).find("node 1") != std::string::npos);
+    CHECK(outvoted().find("node 1") != std::string::npos);
     restore(world, "disk-2", second);
     CHECK(Strict::open("ring", options, world.environment()).has_value());
 
     Strict::open("other", on_disks<Strict>({"", "a", "b", "c"}), world.environment()).value().close().value();
     restore(world, "disk-2", copy(world, "b"));
-    CHECK(refused(options).find("different rings") != std::string::npos);
+    CHECK(outvoted().find("different rings") != std::string::npos);
     lose_disk(world, "disk-2"); // as the error message recommends
     auto store = Strict::open("ring", options, world.environment()).value();
     store.cluster().stop(NodeId{3}).value();
@@ -223,7 +229,8 @@ TEST_CASE("a ring written by version 0.1.0 opens and its nodes are recorded") {
         detail::engine::OptionsOf<EnginePolicies> chosen;
         chosen.formats = detail::engine::Manifest::read(world.environment(), directory).value().state().formats;
         auto engine = detail::engine::EngineOf<EnginePolicies>::open(chosen, directory, world.environment()).value();
-        engine->write(detail::ring::StoredKey::own("ring"), std::nullopt, Always(), {}).value();
+        for (const char* name : {"ring", "peers"})
+            engine->write(detail::ring::StoredKey::own(name), std::nullopt, Always(), {}).value();
         engine->close().value();
     }
     const Files old = copy(world, "disk-1");

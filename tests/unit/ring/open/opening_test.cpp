@@ -62,7 +62,7 @@ TEST_CASE("an unmounted disk receives no data and its node resumes once it is mo
         }
         store.close().value();
     }
-    CHECK(world.files().list("b").value() == std::vector<std::string>{"LOCK"});
+    CHECK(world.files().list("b").value().empty());
     for (const auto& [name, text] : disk) world.replace("b/" + name, text).value();
     auto store = Slotted::open("ring", on_disks(), world.environment()).value();
     for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.is_up);

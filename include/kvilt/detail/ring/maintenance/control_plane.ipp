@@ -284,7 +284,7 @@ KVILT_DECL Result<void> ControlPlane::stop(NodeId node) {
     ring_->drain();
     const auto reserve = opener_->use_reserve();
     if (ring_->is_running(node))
-        (void)parts_->lifecycle.begin_generation(node); // on failure, closing reports the error
+        (void)parts_->lifecycle.begin_generation(/*skips_bad_disks=*/true); // on failure, closing reports the error
     Result<void> closed = parts_->lifecycle.shut_down({node}, /*closes=*/true);
     ring_->slot(node).report()->on_hold();
     return closed;

@@ -126,6 +126,8 @@ private:
     bool run_next_task(std::uint64_t drill_us = 0) {
         if (restart_stalled_nodes() || catch_up_followers() || recovery_.recover_node(drill_us) || deliver_hints())
             return true;
+        if (const std::lock_guard lock(ring_.operator_mutex()); is_none_congested() && lifecycle_.needs_generation())
+            (void)lifecycle_.share_generations();
         return (is_none_congested() && (move_shards() || run_anti_entropy() || purge() || reclaim_expired())) ||
                retry_store_directory() || recovery_.scrub_file();
     }

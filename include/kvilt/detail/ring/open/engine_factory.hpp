@@ -17,7 +17,7 @@ public:
     virtual void share_among(std::size_t nodes) = 0;
     // An engine in memory ignores the arguments.
     virtual Result<std::unique_ptr<NodeEngine>> open(const std::string& directory, const Environment& environment,
-                                                     bool creates,
+                                                     OpenMode mode,
                                                      std::shared_ptr<engine::ReserveUsers> reserve) const = 0;
     // Every close() logs the node's digests, even after a read-only run. The WAL of a series of short runs is therefore
     // mostly garbage, so it is flushed earlier than the engine would flush it. In a single long run, the segment size
@@ -39,10 +39,11 @@ public:
     void share_among(std::size_t nodes) override { options_ = engine::options_per_shard(options_, nodes); }
 
     Result<std::unique_ptr<NodeEngine>>
-    open([[maybe_unused]] const std::string& directory, [[maybe_unused]] const Environment& environment, bool creates,
+    open([[maybe_unused]] const std::string& directory, [[maybe_unused]] const Environment& environment, OpenMode mode,
          [[maybe_unused]] std::shared_ptr<engine::ReserveUsers> reserve) const override {
         engine::EngineOptions<P> options = options_;
-        options.create = creates;
+        options.create = mode == OpenMode::create;
+        options.read_only = options.read_only || mode == OpenMode::read;
         options.error_if_exists = false; // applies to the ring as a whole
         if constexpr (P::tables && P::durable)
             if (options.log.spare_bytes_max != 0) options.reserve_users = std::move(reserve);

@@ -49,6 +49,7 @@ public:
             }
         }
         hear_running_nodes();
+        generation_nodes_ = working_nodes();
         return any ? Result<void>() : first;
     }
 
@@ -179,7 +180,7 @@ public:
 
     // Opens a node with a new, empty engine. Its directory must not contain an engine.
     Result<std::unique_ptr<Replica>> create_empty(NodeId node) {
-        KVILT_TRY_ASSIGN(engine, opener_.open_engine(node, true));
+        KVILT_TRY_ASSIGN(engine, opener_.open_engine(node, OpenMode::create));
         return open_replica(node, std::move(engine));
     }
     // Starts a node from create_empty() once it has all of its shards.
@@ -193,14 +194,16 @@ public:
 
     // ---- Metadata that every node stores
 
-    // Starts a new generation on every running node, or only on `one`, and announces it; see RingIdentity. Continues
-    // after an error and returns the first one.
-    Result<void> begin_generation(NodeId one = no_node) {
+    // Starts a new generation on every running node and announces it; see RingIdentity. Continues after an error and
+    // returns the first one.
+    Result<void> begin_generation(bool skips_bad_disks = false) {
         if (!ring_.traits().is_on_disk) return {};
+        const std::vector<NodeId>& working = generation_nodes_ = working_nodes();
         std::vector<NodeId> begun;
         Result<void> first = ring_.each([&](NodeId node, Replica& replica) -> Result<void> {
-            if (one != no_node && one != node) return {};
-            KVILT_TRY(opener_.ring_identity().write_generation(node, replica.storage()));
+            if (skips_bad_disks && !std::binary_search(working.begin(), working.end(), node)) return {};
+            KVILT_TRY(opener_.ring_identity().check_current(node));
+            KVILT_TRY(opener_.ring_identity().write_generation(node, replica.storage(), working));
             begun.push_back(node);
             return {};
         });
@@ -212,13 +215,14 @@ public:
             if (durable[at]) opener_.ring_identity().publish_generation(begun[at]);
             if (first) first = durable[at];
         }
-        return first ? share_generations() : first;
+        const Result<void> saved = save_generations();
+        return first ? saved : first;
     }
+    // Whether a node has come or gone since the last generation began.
+    bool needs_generation() const { return working_nodes() != generation_nodes_; }
     // Stores the current generations on every running node.
     Result<void> share_generations() {
-        if (!ring_.traits().is_on_disk) return {};
-        return ring_.each(
-            [&](NodeId node, Replica& replica) { return opener_.ring_identity().save(node, replica.storage()); });
+        return needs_generation() ? begin_generation(/*skips_bad_disks=*/true) : save_generations();
     }
     // Call once every write is on all of its replicas, before the first one with this program's quorum.
     Result<void> record_write_quorum() {
@@ -254,6 +258,20 @@ public:
     }
 
 private:
+    std::vector<NodeId> working_nodes() const {
+        std::vector<NodeId> nodes;
+        for (const NodeId node : ring_.members())
+            if (const ReplicaSlot& slot = ring_.slot(node);
+                slot.is_running() && !slot.is_congested() && !slot.is_failing())
+                nodes.push_back(node);
+        return nodes;
+    }
+    Result<void> save_generations() {
+        if (!ring_.traits().is_on_disk) return {};
+        return ring_.each(
+            [&](NodeId node, Replica& replica) { return opener_.ring_identity().save(node, replica.storage()); });
+    }
+
     std::unexpected<Error> note_failed_open(NodeId node, const Error& why) {
         const NodeFiles files = opener_.files_after(node, why);
         ring_.slot(node).report()->on_files_examined(files, why);
@@ -348,6 +366,7 @@ private:
     RingProtocol& protocol_;
     NodeOpener& opener_;
     std::set<NodeId> witnesses_{};
+    std::vector<NodeId> generation_nodes_{};
     bool is_serving_ = false;
 };
 

@@ -14,6 +14,9 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // The store's directory holds a lock file and a manifest with the file formats and the partition layout. The manifest
 // is written only after all nodes exist, so a node that is missing later is marked down and never replaced by an empty
 // one. If the store's directory itself is lost, nodes in other directories show that the ring already exists.
+//
+// Recovery writes to a directory, so each engine is first opened read-only, until its records show that it belongs
+// here.
 class NodeOpener {
 public:
     NodeOpener(const RingTraits& traits, std::unique_ptr<EngineFactory> factory, const std::string& directory,
@@ -47,8 +50,9 @@ public:
     // names the directories. The placement's replication factor may differ from this program's.
     Result<void> begin(PlacementBase& placement, RingProtocol& protocol) {
         placement_ = &placement;
-        ring_identity_.emplace(placement.nodes(), traits_.copies, traits_.nodes_of != nullptr);
+        ring_identity_.emplace(placement.nodes(), traits_.copies, traits_.nodes_of != nullptr, traits_.has_leader);
         if (!root_) return open_all();
+        ring_identity_->set_ring_id(root_->ring_id());
         if (traits_.members_can_change && root_->members()) KVILT_TRY(adopt(*root_->members()));
         if (traits_.members_can_change && !root_->members() && !root_->manifest())
             departed_members_file_ = directories_.follow_departed_nodes(placement);
@@ -62,17 +66,15 @@ public:
             KVILT_TRY(directories_.check_owner(node));
         KVILT_TRY(open_all());
         if (traits_.members_can_change) KVILT_TRY(find_latest_members());
+        ring_identity_->grow(engines_.size());
+        if (ring_exists_) KVILT_TRY(admit_nodes());
         KVILT_TRY(check_enough_open());
         KVILT_TRY(check_identities(protocol));
         return check_any_open();
     }
 
     // Returns whether the ring can open with a node marked down after this error. A new ring needs all of its nodes.
-    bool can_go_on_without(const Error& why) const noexcept {
-        const Errc code = why.code;
-        return ring_exists_ && (code == Errc::corruption || code == Errc::io || code == Errc::full ||
-                                code == Errc::not_found || code == Errc::read_only);
-    }
+    bool can_go_on_without(const Error& why) const noexcept { return ring_exists_ && why != Errc::invalid_argument; }
 
     std::vector<std::unique_ptr<NodeEngine>> take_engines() noexcept { return std::move(engines_); }
     const std::optional<Error>& down_reason(NodeId node) const noexcept { return down_reason_[node.number]; }
@@ -90,7 +92,8 @@ public:
         if (!root_) return {};
         engine::Formats formats = factory_->formats();
         // destroy() needs the number of nodes, which not every partition layout states.
-        formats.emplace_back(engine::node_format, "nodes/" + std::to_string(directories_.all().size()));
+        formats.emplace_back(engine::node_format, std::to_string(ring_identity_->ring_id()) + "/nodes/" +
+                                                      std::to_string(directories_.all().size()));
         KVILT_TRY(root_->create_manifest(std::move(formats), ring_identity_->ring_id(), all_nodes_opened_));
         if (placement_->members_version() > (root_->members() ? root_->members()->version : 0))
             (void)root_->save_members(
@@ -121,20 +124,23 @@ public:
                       : Result<void>();
     }
 
-    // If `fresh` is set, creates the engine, which must not exist yet.
-    Result<std::unique_ptr<NodeEngine>> open_engine(NodeId node, bool fresh) const {
-        if (!root_) return factory_->open({}, environment_, fresh, nullptr);
+    // With OpenMode::create, the engine must not exist yet.
+    Result<std::unique_ptr<NodeEngine>> open_engine(NodeId node, OpenMode mode) const {
+        if (!root_) return factory_->open({}, environment_, mode, nullptr);
+        const bool fresh = mode == OpenMode::create;
         KVILT_TRY(check_not_hung(node));
         if (fresh && ring_exists_) KVILT_TRY(directories_.create(node));
         KVILT_TRY(directories_.check_owner(node));
         KVILT_TRY_ASSIGN(files, root_->files_at(directory_of(node)));
+        if (mode == OpenMode::read) KVILT_TRY(root_->owner_of(*files, directory_of(node)).check_claimable());
         Environment environment = environment_;
         environment.files = files.get(); // the engine opens a file system of its own
-        auto engine = factory_->open(directory_of(node), environment, fresh, reserve_users_);
-        if (!engine && engine.error() == Errc::full && // after a crash on a full disk
+        const auto reserve = mode == OpenMode::read ? nullptr : reserve_users_; // the engine would create its ballast
+        auto engine = factory_->open(directory_of(node), environment, mode, reserve);
+        if (!engine && engine.error() == Errc::full && reserve && // after a crash on a full disk
             detail::remove_own(*files, detail::join_path(directory_of(node), "ballast")))
-            engine = factory_->open(directory_of(node), environment, fresh, reserve_users_);
-        if (!engine && !fresh && engine.error() == Errc::not_found) return std::unexpected(no_data_error(node));
+            engine = factory_->open(directory_of(node), environment, mode, reserve);
+        if (!engine && !fresh && engine.error() == Errc::not_found) return std::unexpected(no_data_error(node, *files));
         if (engine) KVILT_TRY(fresh ? directories_.claim(node) : NodeMetadata(**engine).check_readable());
         return engine;
     }
@@ -142,13 +148,21 @@ public:
     // Opens and validates the engine of a node that is down. See files_after() for the errors.
     Result<std::unique_ptr<NodeEngine>> reopen_engine(NodeId node) {
         if (!root_) return failure(Errc::not_found, "start node", "its data was only in memory: use rebuild()");
-        KVILT_TRY_ASSIGN(engine, open_engine(node, false));
+        KVILT_TRY(identify(node));
+        KVILT_TRY_ASSIGN(engine, open_engine(node, OpenMode::write));
         KVILT_TRY_ASSIGN(is_complete, NodeMetadata(*engine).is_complete());
         if (!is_complete) return std::unexpected(incomplete_error(node));
-        KVILT_TRY(ring_identity_->load(node, *engine, directory_of(node)));
+        KVILT_TRY(load_identity(node, RingRecord::read(*engine)));
         KVILT_TRY(ring_identity_->check_current(node));
         KVILT_TRY(directories_.claim(node));
         return engine;
+    }
+
+    Result<void> load_identity(NodeId node, const Result<RingRecord>& record) {
+        return record ? ring_identity_->load(node, *record, directory_of(node)) : std::unexpected(record.error());
+    }
+    static Result<RingRecord> record_in(const ReplicaSource& source) {
+        return RingRecord::parse(source.identity(), source.metadata("peers").value_or(""));
     }
 
     // Classifies the error with which a node has failed to open.
@@ -179,7 +193,7 @@ public:
             KVILT_TRY(engine::StorePermissions(*disk, directory_of(node)).create_directory(*disk, path));
         Environment environment = root_->disk().environment;
         environment.files = disk.get();
-        return factory_->open(path, environment, true, nullptr);
+        return factory_->open(path, environment, OpenMode::create, nullptr);
     }
     // Checks that the node's disk accepts writes. Errc::not_found: the node's files are not there.
     Result<void> probe_disk(NodeId node) const {
@@ -214,7 +228,7 @@ public:
     Result<void> prepare_directory(NodeId node, const NodeSpec& spec) {
         KVILT_TRY(check_directory(node, spec));
         directories_.set(node, spec);
-        return remove_files(node);
+        return root_ ? directories_.remove_files(node) : Result<void>();
     }
     // Checks whether prepare_directory() would be allowed. Changes nothing.
     Result<void> check_directory(NodeId node, const NodeSpec& spec) {
@@ -233,6 +247,8 @@ public:
     // Removes all files of a node, which must be down. One that `has_left` keeps a file that lists the members.
     Result<void> remove_files(NodeId node, bool has_left = false) const {
         if (!root_) return {};
+        // The disk may have been swapped while the node was running.
+        if (const auto own = identify(node); !own && own.error() == Errc::incompatible) return own;
         return has_left ? directories_.remove_files(node, placement_->members()) : directories_.remove_files(node);
     }
 
@@ -270,14 +286,9 @@ private:
         KVILT_TRY(directories_.check_parent(node));
         KVILT_TRY_ASSIGN(free, directories_.is_free(node));
         if (free) return directories_.check_owner(node);
-        bool left_over = spec.directory.empty() && !placement_->is_member(node); // no one else uses this name
-        if (!left_over)
-            if (const auto engine = open_engine(node, false))
-                left_over =
-                    ring_identity_
-                        ->is_left_over(**engine, [&](NodeId of) { return of == node || !placement_->is_member(of); })
-                        .value_or(false);
-        if (left_over) return {};
+        if (spec.directory.empty() && !placement_->is_member(node)) return {}; // no one else uses this name
+        if (const auto left = read_record(node); left && left->ring == ring_identity_->ring_id())
+            if (left->node == node.number || !placement_->is_member(NodeId{left->node})) return {};
         return failure(Errc::exists, "prepare node",
                        directory_of(node) + " is not empty: choose another directory for the node, or empty this one");
     }
@@ -286,17 +297,14 @@ private:
     // engines have been created.
     bool any_node_has_data() const {
         for (std::uint32_t node = 0; node < directories_.all().size(); ++node)
-            if (directories_.has_manifest(directory_of(NodeId{node}))) // opening an empty one would leave a lock file
-                if (const auto engine = open_engine(NodeId{node}, false))
-                    if (NodeMetadata(**engine).read("incarnation").value_or(0) != 0) return true;
+            if (const auto engine = open_engine(NodeId{node}, OpenMode::read))
+                if (NodeMetadata(**engine).read("incarnation").value_or(0) != 0) return true;
         return false;
     }
 
     // If no engine is open, returns the error of the first member.
     Result<void> check_any_open() const {
-        for (const auto& engine : engines_)
-            if (engine != nullptr) return {};
-        if (damaged_nodes() > 1) return {}; // they may be able to repair each other
+        if (!opened().empty() || damaged_nodes() > 1) return {}; // damaged nodes may be able to repair each other
         std::uint32_t first = 0;
         while (!placement_->is_member(NodeId{first})) ++first;
         Error why = *down_reason_[first];
@@ -307,7 +315,7 @@ private:
     }
 
     // Without the store's directory, a minority of the nodes may be disks that were replaced long ago. And only the
-    // locks of a majority show that a locked node is held by a stuck call, and not by a ring that is running.
+    // locks of a majority show that a locked node is not held by another instance of this ring.
     Result<void> check_enough_open() {
         std::size_t members = 0, open = 0;
         const Error* locked = nullptr;
@@ -334,8 +342,7 @@ private:
 
     // Keeps the node down, or returns `why` if the ring cannot open without it.
     Result<void> go_on_without(NodeId node, Error why) {
-        const bool may_be_stuck = why == Errc::locked && ring_exists_ && disks_ != nullptr;
-        if (!may_be_stuck && !can_go_on_without(why)) return std::unexpected(std::move(why));
+        if (!can_go_on_without(why)) return std::unexpected(std::move(why));
         down_reason_[node.number] = std::move(why);
         engines_[node.number].reset();
         if (watch_) watch_->discount(directory_of(node));
@@ -348,57 +355,123 @@ private:
         factory_->share_among(members);
         std::vector<NodeId> all(placement_->nodes());
         for (std::uint32_t node = 0; node < all.size(); ++node) all[node].number = node;
-        return open_nodes(all);
+        return open_nodes(all, ring_exists_ ? OpenMode::read : OpenMode::create);
     }
 
     // Opens the nodes, or reopens them in new directories.
-    Result<void> open_nodes(const std::vector<NodeId>& nodes) {
+    Result<void> open_nodes(const std::vector<NodeId>& nodes, OpenMode mode) {
         engines_.resize(std::max<std::size_t>(engines_.size(), placement_->nodes()));
         down_reason_.resize(engines_.size());
+        records_.resize(engines_.size());
         for (const NodeId node : nodes) engines_[node.number].reset(); // two nodes may swap directories
         const auto open_one = [&](std::size_t number) {
-            const Result<void> opened = open_node(nodes[number]);
-            return opened ? opened : go_on_without(nodes[number], opened.error());
+            return keep_if({nodes[number]}, [&](NodeId node) { return open_node(node, mode); });
         };
         for (Result<void>& begun : in_parallel(environment_.executor, nodes.size(), open_one))
             KVILT_TRY(std::move(begun));
+        // Unless the store's directory names the ring, the nodes vote. The member table of a loser must not be read.
+        for (const NodeId node : by_support([](const RingRecord& a, const RingRecord& b) { return a.ring == b.ring; }))
+            if (ring_identity_->ring_id() == 0) ring_identity_->set_ring_id(records_[node.number].ring);
+        return keep_if(opened(), [&](NodeId node) {
+            return ring_identity_->check_ring(records_[node.number], directory_of(node));
+        });
+    }
+
+    std::vector<NodeId> opened() const {
+        std::vector<NodeId> nodes;
+        for (NodeId node{0}; node.number < engines_.size(); ++node.number)
+            if (engines_[node.number] != nullptr) nodes.push_back(node);
+        return nodes;
+    }
+    // Returns the open nodes, starting with those whose records agree with the most others.
+    std::vector<NodeId> by_support(bool (*agree)(const RingRecord&, const RingRecord&)) const {
+        std::vector<NodeId> nodes = opened(), sorted;
+        std::vector<std::size_t> dissent(engines_.size());
+        for (const NodeId a : nodes)
+            for (const NodeId b : nodes) dissent[a.number] += !agree(records_[a.number], records_[b.number]);
+        for (std::size_t count = 0; count < nodes.size(); ++count)
+            for (const NodeId node : nodes)
+                if (dissent[node.number] == count) sorted.push_back(node);
+        return sorted;
+    }
+    Result<void> keep_if(const std::vector<NodeId>& nodes, detail::FunctionRef<Result<void>(NodeId)> check) {
+        for (const NodeId node : nodes)
+            if (const Result<void> passed = check(node); !passed) KVILT_TRY(go_on_without(node, passed.error()));
         return {};
     }
 
-    Result<void> load_identities() {
-        ring_identity_->grow(engines_.size());
-        for (std::uint32_t node = 0; node < engines_.size(); ++node)
-            if (engines_[node] != nullptr)
-                if (auto loaded = ring_identity_->load(NodeId{node}, *engines_[node], directory_of(NodeId{node}));
-                    !loaded)
-                    KVILT_TRY(go_on_without(NodeId{node}, std::move(loaded).error()));
-        if (damaged_nodes() < 2) return {}; // open() does not wait for a single node to be read or repaired
-        for (std::uint32_t node = 0; node < engines_.size(); ++node)
-            if (engines_[node] == nullptr && *down_reason_[node] == Errc::corruption)
-                if (auto loaded = load_damaged_identity(NodeId{node}); !loaded && loaded.error() == Errc::incompatible)
-                    return loaded;
+    // Reopens those nodes for writing that are in their places and share the history of the majority.
+    Result<void> admit_nodes() {
+        RingIdentity trial = *ring_identity_; // a record is not known to be durable until its engine has recovered
+        const auto load = [&](NodeId node) { return trial.load(node, records_[node.number], directory_of(node)); };
+        KVILT_TRY(keep_if(by_support([](const RingRecord& a, const RingRecord& b) { return !a.has_diverged_from(b); }),
+                          load));
+        KVILT_TRY(check_foreign_outvoted());
+        KVILT_TRY(open_nodes(opened(), OpenMode::write));
+        return check_foreign_outvoted(); // a newer format may forbid only writing
+    }
+
+    // Unless the nodes that fit outnumber the foreign directories, the options are more likely wrong than the disks.
+    // A node of this ring that names another owner shows that the store's directory is a copy, and the nodes that were
+    // copied with it cannot deny that.
+    Result<void> check_foreign_outvoted() const {
+        std::vector<NodeId> foreign;
+        std::size_t external = 0;
+        for (NodeId node{0}; node.number < engines_.size(); ++node.number) {
+            if (engines_[node.number] == nullptr && *down_reason(node) == Errc::incompatible) foreign.push_back(node);
+            external += engines_[node.number] != nullptr && !is_within(directory_of(node), root_->path());
+        }
+        const bool root_votes = foreign.size() == 1 && root_->ring_id() != 0;
+        const std::size_t votes = opened().size() + (root_votes ? 1 + damaged_nodes() : 0);
+        for (const NodeId node : foreign) {
+            if (votes <= foreign.size()) return std::unexpected(*down_reason(node));
+            if ((root_->manifest() && external > foreign.size()) || directories_.holds_other_store(node)) continue;
+            if (const auto owned = directories_.check_owner(node);
+                !owned && ring_identity_->check_ring(salvage_record(node), {}))
+                return owned;
+        }
         return {};
+    }
+
+    // These three change nothing in the node's directory.
+    Result<RingRecord> read_record(NodeId node) const {
+        KVILT_TRY_ASSIGN(engine, open_engine(node, OpenMode::read));
+        return RingRecord::read(*engine);
+    }
+    RingRecord salvage_record(NodeId node) const {
+        ReplicaSource source = source_of(node, nullptr);
+        const auto stop = [](const Record&) -> Result<void> { return std::unexpected(Error()); };
+        (void)source.read({Range{"\1", {}}}, stop); // the metadata comes first
+        return record_in(source).value_or(RingRecord());
+    }
+    Result<void> identify(NodeId node) const {
+        const Result<RingRecord> record = read_record(node);
+        if (record) return ring_identity_->check(node, *record, directory_of(node));
+        if (record.error() == Errc::corruption)
+            KVILT_TRY(ring_identity_->check(node, salvage_record(node), directory_of(node)));
+        return std::unexpected(record.error());
+    }
+
+    // Damaged nodes may be the only ones to know that another node is outdated.
+    Result<void> load_identities() {
+        KVILT_TRY(keep_if(opened(), [&](NodeId node) { return load_identity(node, records_[node.number]); }));
+        records_.clear();
+        if (damaged_nodes() < 2) return {}; // open() does not wait for a single node to be read or repaired
+        for (NodeId node{0}; node.number < engines_.size(); ++node.number)
+            if (engines_[node.number] == nullptr && *down_reason(node) == Errc::corruption)
+                KVILT_TRY(keep_if({node}, [&](NodeId) { return load_identity(node, salvage_record(node)); }));
+        return check_foreign_outvoted();
     }
 
     // Closes engines whose generation is older than the other nodes have recorded, and starts a new generation on the
     // rest.
     Result<void> begin_generations() {
-        for (std::uint32_t node = 0; node < engines_.size(); ++node) {
-            if (engines_[node] == nullptr) continue;
-            if (auto current = ring_identity_->check_current(NodeId{node}); !current) {
-                down_reason_[node] = std::move(current).error();
-                engines_[node].reset();
-            }
-        }
-        for (const auto& engine : engines_) // otherwise, the id may yet be found in the files of a damaged node
-            if (engine != nullptr) ring_identity_->assign_ring_id(*environment_.random);
-        for (std::uint32_t node = 0; node < engines_.size(); ++node) {
-            if (engines_[node] == nullptr) continue;
-            Result<void> written = directories_.claim(NodeId{node});
-            if (written) written = ring_identity_->write_generation(NodeId{node}, *engines_[node]);
-            if (!written) KVILT_TRY(go_on_without(NodeId{node}, std::move(written).error()));
-        }
-        return {};
+        KVILT_TRY(keep_if(opened(), [&](NodeId node) { return ring_identity_->check_current(node); }));
+        return keep_if(opened(), [&](NodeId node) -> Result<void> {
+            ring_identity_->assign_ring_id(*environment_.random); // if no node is open, a damaged one may yet have it
+            KVILT_TRY(directories_.claim(node));
+            return ring_identity_->write_generation(node, *engines_[node.number], opened());
+        });
     }
 
     Result<void> adopt(const MemberTable& table) const {
@@ -440,7 +513,7 @@ private:
                 if (number >= before.size() || before[number] != directory_of(NodeId{number}) ||
                     (engines_[number] != nullptr && !placement_->is_member(NodeId{number})))
                     changed.push_back(NodeId{number});
-            KVILT_TRY(open_nodes(changed));
+            KVILT_TRY(open_nodes(changed, ring_exists_ ? OpenMode::read : OpenMode::create));
             checked = 0; // another node may have a newer table
         }
         return {};
@@ -460,15 +533,11 @@ private:
         return begin_generations();
     }
 
-    // Damaged nodes may be the only ones to know that another node is outdated.
-    Result<void> load_damaged_identity(NodeId node) {
-        ReplicaSource source = source_of(node, nullptr);
-        KVILT_TRY(source.load_metadata());
-        return ring_identity_->load_salvaged(node, source.identity(), directory_of(node));
-    }
-
-    // Until the membership changes, only the options say where the nodes are.
-    Error no_data_error(NodeId node) const {
+    Error no_data_error(NodeId node, FileSystem& files) const {
+        if (!is_within(root_->path(), directory_of(node)) && detail::holds_only_other_files(files, directory_of(node)))
+            return {Errc::incompatible, 0, "open node",
+                    directory_of(node) + " holds other files, and none of " + name_of(node)};
+        // Until the membership changes, only the options say where the nodes are.
         const bool may_be_elsewhere = !root_->members() && !root_->is_restored() && is_in(node, {});
         return {Errc::not_found, 0, "open node",
                 directory_of(node) + " contains no data for node " + std::to_string(node.number) + ": " +
@@ -483,17 +552,19 @@ private:
                 name_of(node) + " is missing data because its rebuild did not finish: rebuild it again"};
     }
 
-    Result<void> open_node(NodeId node) {
+    Result<void> open_node(NodeId node, OpenMode mode) {
         if (!placement_->is_member(node)) {
             down_reason_[node.number] = Error{Errc::not_found, 0, "open node", "the node has left the ring"};
             return {};
         }
-        KVILT_TRY_ASSIGN(engine, open_engine(node, !ring_exists_));
+        KVILT_TRY_ASSIGN(engine, open_engine(node, mode));
         NodeMetadata metadata(*engine);
         if (!ring_exists_) KVILT_TRY(metadata.set_complete()); // a new ring has no data to miss
         KVILT_TRY_ASSIGN(is_complete, metadata.is_complete());
-        factory_->flush_short_runs(*engine);
+        if (mode != OpenMode::read) factory_->flush_short_runs(*engine);
         if (!is_complete) return std::unexpected(incomplete_error(node));
+        KVILT_TRY_ASSIGN(record, RingRecord::read(*engine));
+        records_[node.number] = std::move(record);
         engines_[node.number] = std::move(engine);
         return {};
     }
@@ -512,6 +583,7 @@ private:
     bool ring_exists_ = false;                    // the ring is not new
     std::optional<RingIdentity> ring_identity_{}; // set by begin()
     std::vector<std::unique_ptr<NodeEngine>> engines_{};
+    std::vector<RingRecord> records_{}; // of the open engines
     std::vector<std::optional<Error>> down_reason_{};
 };
 

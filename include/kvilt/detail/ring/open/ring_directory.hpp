@@ -15,6 +15,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // 1. The ring does without the directory only if a node shows that the ring exists.
 // 2. If the ring isolates its disks, every call on the directory has a time limit.
 // 3. A missing directory is created again only once all nodes have opened, because its disk may be unmounted.
+// 4. A directory on a wrong disk is left alone if most nodes remember another directory at its path.
 class RingDirectory {
 public:
     // Confirms that possibly stale nodes may open. An empty directory cannot, because it may be a mount point.
@@ -36,6 +37,9 @@ public:
     const std::optional<Error>& failure() const noexcept { return failure_; }
     // Set by open() if it could read the manifest, and otherwise by create_manifest().
     const std::optional<engine::ManifestState>& manifest() const noexcept { return manifest_; }
+
+    // The id of the ring according to the manifest, or 0. Releases before 0.27.0 did not record it.
+    std::uint64_t ring_id() const noexcept { return manifest_ ? ring_id_in(*manifest_) : 0; }
 
     // Removes the file `confirmation_name`, and returns whether it was there.
     KVILT_DECL bool take_confirmation() const;
@@ -81,6 +85,8 @@ private:
     KVILT_DECL Result<bool> find_any_node(const NodeList& listed);
     KVILT_DECL Result<void> read(const Environment& environment, const OpenOptions& options,
                                  const engine::Formats& formats);
+    KVILT_DECL bool is_outvoted(const Environment& environment) const; // invariant 4
+    KVILT_DECL static std::uint64_t ring_id_in(const engine::ManifestState& manifest) noexcept;
     KVILT_DECL Result<void> recreate(const Environment& environment);
 
     std::shared_ptr<FileSystem> files_{}; // holds the directory open, if that was possible

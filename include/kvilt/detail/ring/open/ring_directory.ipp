@@ -4,6 +4,8 @@
 #include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/ring/open/ring_directory.hpp>
 
+#include <cstdlib>
+
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL RingDirectory::RingDirectory(const std::string& directory, const Environment& environment)
@@ -40,7 +42,9 @@ KVILT_DECL Result<void> RingDirectory::open(const OpenOptions& options, const en
             if (!there && !found.ok()) return std::unexpected(found.error());
             if (!there) return kvilt::failure(Errc::not_found, "open store", path() + " does not exist");
         }
-        return read(environment, options, formats);
+        if (!ring_exists_ || !is_outvoted(environment)) return read(environment, options, formats);
+        failure_ = Error{Errc::incompatible, 0, "open store", path() + " holds another store: mount the right disk"};
+        return {};
     });
     disk_.environment.files = files_.get();
     for (const auto& disks : {node_disks_, own_disks_})
@@ -76,6 +80,28 @@ KVILT_DECL Result<bool> RingDirectory::find_any_node(const NodeList& listed) {
         if (!here.ok() && found.ok()) found = std::move(here);
     }
     return found;
+}
+
+KVILT_DECL bool RingDirectory::is_outvoted(const Environment& environment) const {
+    using Owner = engine::NodeOwner;
+    const Owner::KnownStore here{environment.files->identify(path()).value_or(FileId())};
+    std::size_t not_against = 0;
+    bool has_own_node = false; // which tells another ring from a copy of this ring's directory
+    for (const std::string& node : listed_) {
+        const auto files = files_at(node);
+        const Owner::Vote vote = files ? Owner(**files, path(), 0, node, here).vote() : Owner::Vote::none;
+        if (vote != Owner::Vote::has_displaced_owner && 2 * ++not_against >= listed_.size()) return false;
+        has_own_node = has_own_node || vote == Owner::Vote::is_owner;
+    }
+    if (has_own_node) return !environment.files->exists(join_path(path(), detail::restored_name)).value_or(true);
+    const auto manifest = engine::Manifest::read(environment, path());
+    return manifest && !engine::has_format(manifest->state().formats, "replication");
+}
+
+KVILT_DECL std::uint64_t RingDirectory::ring_id_in(const engine::ManifestState& manifest) noexcept {
+    for (const auto& [slot, format] : manifest.formats)
+        if (slot == engine::node_format) return std::strtoull(format.c_str(), nullptr, 10);
+    return 0;
 }
 
 KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, const OpenOptions& options,
@@ -117,7 +143,9 @@ KVILT_DECL bool RingDirectory::take_confirmation() const {
 KVILT_DECL Result<void> RingDirectory::retry() {
     KVILT_ASSERT(needs_retry());
     return with_time_limit([&](const Environment& environment) -> Result<void> {
-        KVILT_TRY(engine::Manifest::read(environment, path())); // first, so that a bare mount point gets no lock file
+        KVILT_TRY_ASSIGN(found, engine::Manifest::read(environment, path())); // a wrong disk must get no lock file
+        const std::uint64_t ring = ring_id_in(found.state());
+        if (ring != 0 ? ring != ring_id() : *failure_ == Errc::incompatible) return std::unexpected(*failure_);
         if (disk_.lock == nullptr) {
             KVILT_TRY_ASSIGN(lock, environment.files->lock(path(), LockMode::exclusive));
             late_lock_ = std::move(lock);

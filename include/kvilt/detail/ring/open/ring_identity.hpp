@@ -2,7 +2,6 @@
 // docs/formats/stamps.md
 #pragma once
 
-#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/ring/node/node_metadata.hpp>
 
 #include <algorithm>
@@ -14,6 +13,20 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
+// Two counters for each node of the ring: how many generations one node has begun with it running, and without it.
+// Generations that it has begun alone do not count. Missing counters are zero.
+using PeerCounts = std::vector<std::uint64_t>;
+
+inline bool exceeds_anywhere(const PeerCounts& counts, const PeerCounts& other) noexcept {
+    for (std::size_t at = 0; at < counts.size(); ++at)
+        if (counts[at] > (at < other.size() ? other[at] : 0)) return true;
+    return false;
+}
+inline void raise_to(std::vector<std::uint64_t>& counts, const std::vector<std::uint64_t>& other) {
+    counts.resize(std::max(counts.size(), other.size()));
+    for (std::size_t at = 0; at < other.size(); ++at) counts[at] = std::max(counts[at], other[at]);
+}
+
 // The identity record that each node stores. Version 0.1.0 had none.
 struct RingRecord {
     std::uint64_t ring = 0; // random id, chosen when the ring was created
@@ -24,6 +37,7 @@ struct RingRecord {
     // Whether shards of unequal size may have moved. Releases before 0.16.0 would look for them on the initial nodes,
     // so this adds a byte to the record, which they reject.
     bool moves_weighted_shards = false;
+    std::vector<PeerCounts> peers{}; // the latest known, by node; a separate record, which older releases ignore
 
     std::string encode() const {
         std::string encoded;
@@ -49,21 +63,60 @@ struct RingRecord {
         if (!reader.done() || record.copies == 0) return std::nullopt;
         return record;
     }
+
+    // Decodes both records. If the first is empty, `ring` is 0.
+    static Result<RingRecord> parse(Bytes identity, Bytes encoded_peers) {
+        std::optional<RingRecord> record = identity.empty() ? RingRecord() : decode(identity, 1);
+        if (!record) return failure(Errc::corruption, "open node", "the ring identity record is malformed");
+        for (coding::Reader reader(encoded_peers); reader.ok() && !reader.done();) {
+            PeerCounts& counts = record->peers.emplace_back();
+            for (auto left = reader.varint(); left != 0 && reader.ok(); --left) counts.push_back(reader.varint());
+        }
+        return std::move(*record);
+    }
+    static Result<RingRecord> read(NodeEngine& engine) {
+        KVILT_TRY_ASSIGN(identity, NodeMetadata(engine).read_text("ring"));
+        KVILT_TRY_ASSIGN(counts, NodeMetadata(engine).read_text("peers"));
+        return parse(identity, counts);
+    }
+    Result<void> write(NodeEngine& engine) const {
+        std::string encoded;
+        for (const PeerCounts& counts : peers) {
+            coding::append_varint(encoded, counts.size());
+            for (const std::uint64_t count : counts) coding::append_varint(encoded, count);
+        }
+        KVILT_TRY(engine.put_metadata(StoredKey::own("peers"), encoded));
+        return engine.put_metadata(StoredKey::own("ring"), encode());
+    }
+
+    // See invariant 3 of RingIdentity.
+    bool has_diverged_from(const RingRecord& other) const noexcept {
+        for (std::size_t of = 0; of < std::min(peers.size(), other.peers.size()); ++of)
+            if (exceeds_anywhere(peers[of], other.peers[of]) && exceeds_anywhere(other.peers[of], peers[of]))
+                return true;
+        return false;
+    }
 };
 
-// A node starts a new generation when it opens, when it closes and at each repair(), and makes it durable before other
-// nodes learn of it. A node whose generation is older than the others have recorded was therefore restored from a
-// backup: it lacks writes that it acknowledged, and still has keys whose tombstones were purged. Not thread-safe.
+// A node starts a new generation when it opens, when it closes, at each repair(), and when another node comes or goes.
+// Not thread-safe. docs/decisions/0119-identify-a-disk-before-writing-to-it.md
+//
+// 1. Only a node itself raises its generation and its PeerCounts, and it makes them durable before others learn them.
+// 2. A node that is behind what the others have recorded is therefore an old copy: it lacks writes that it
+//    acknowledged, and still has keys whose tombstones were purged. Its generation may catch up while those others are
+//    absent, but its count of generations with them cannot.
+// 3. If each of two versions of a node's PeerCounts exceeds the other somewhere, both the node and an old copy of it
+//    have taken part in quorums. A leader would roll one history back, so the nodes of only one are admitted. Without
+//    leaders, the histories merge and only invariant 2 applies.
 class RingIdentity {
 public:
     // `nodes` is the initial node count. If `replication_factor_can_change`, the ring may have been created with
     // another replication factor.
-    RingIdentity(std::size_t nodes, std::size_t copies, bool replication_factor_can_change)
-        : initial_nodes_(nodes), replication_factor_can_change_(replication_factor_can_change),
-          current_{.copies = static_cast<std::uint32_t>(copies),
-                   .written = std::numeric_limits<std::uint32_t>::max(),
-                   .generations = std::vector<std::uint64_t>(nodes)},
-          own_generations_(nodes) {}
+    RingIdentity(std::size_t nodes, std::size_t copies, bool replication_factor_can_change, bool has_leader)
+        : initial_nodes_(nodes), replication_factor_can_change_(replication_factor_can_change), has_leader_(has_leader),
+          current_{.copies = static_cast<std::uint32_t>(copies), .written = std::numeric_limits<std::uint32_t>::max()} {
+        grow(nodes);
+    }
 
     // The smallest write quorum with which any write was acknowledged. Valid after load() of all nodes.
     std::size_t written() const noexcept { return current_.written; }
@@ -78,38 +131,61 @@ public:
 
     // Makes room for nodes that have joined.
     void grow(std::size_t nodes) {
-        if (nodes <= own_generations_.size()) return;
-        own_generations_.resize(nodes);
+        if (nodes <= own_.size()) return;
+        own_.resize(nodes);
         current_.generations.resize(nodes);
+        current_.peers.resize(nodes);
     }
 
-    // Returns whether the engine belongs to a node of this ring for which has_left() is true, so that its files can be
-    // removed.
-    Result<bool> is_left_over(NodeEngine& engine, detail::FunctionRef<bool(NodeId)> has_left) const {
-        bool left_over = false;
-        KVILT_TRY(NodeMetadata(engine).view(name, [&](Bytes encoded) {
-            const auto stored = RingRecord::decode(encoded, initial_nodes_);
-            left_over = stored && stored->ring == current_.ring && has_left(NodeId{stored->node});
-        }));
-        return left_over;
+    Result<void> check_ring(const RingRecord& stored, const std::string& directory) const {
+        if (stored.ring == 0 || current_.ring == 0 || stored.ring == current_.ring) return {};
+        return failure(Errc::incompatible, "open node",
+                       directory + " and the rest of the store belong to different rings: list only directories of "
+                                   "the same ring, or empty the wrong one and rebuild its node");
     }
 
-    // Reads a node's record. Returns Errc::incompatible if the directory belongs to another node or another ring.
-    Result<void> load(NodeId node, NodeEngine& engine, const std::string& directory) {
-        own_generations_[node.number] = 0;
-        std::optional<RingRecord> stored;
-        KVILT_TRY_ASSIGN(
-            there, NodeMetadata(engine).view(name, [&](Bytes encoded) { stored = RingRecord::decode(encoded, 1); }));
-        if (!there) return {};
-        return adopt(node, stored, directory);
+    // Errc::incompatible: the directory belongs to another node or another ring. Errc::conflict: see invariant 3.
+    Result<void> check(NodeId node, const RingRecord& stored, const std::string& directory) const {
+        if (stored.ring == 0) return {};
+        KVILT_TRY(check_ring(stored, directory));
+        if (stored.node != node.number)
+            return failure(Errc::incompatible, "open node",
+                           directory + " belongs to node " + std::to_string(stored.node) + " but was given for node " +
+                               std::to_string(node.number) +
+                               ": mount the disks at their original paths, and list the directories in the order used "
+                               "when the ring was created");
+        if (stored.generations.size() < initial_nodes_) // a custom partition layout may omit the nodes
+            return failure(Errc::incompatible, "open node",
+                           directory + " belongs to a ring of " + std::to_string(stored.generations.size()) +
+                               " nodes, but the options give " + std::to_string(initial_nodes_) +
+                               ": restore the original .nodes, and add nodes with join() while the store is open");
+        if (!replication_factor_can_change_ && stored.copies != current_.copies)
+            return refuse_copies(directory, stored.copies, current_.copies);
+        if (!has_leader_ || !stored.has_diverged_from(current_)) return {};
+        return failure(
+            Errc::conflict, "open node",
+            directory +
+                " and the running nodes may each have writes that the other side lacks, because a "
+                "node has lost its recent data while they were apart. To keep the history of the running nodes, "
+                "rebuild() this one with DataLoss::accept. To keep its history, close the store, move their "
+                "directories out of the way, and rebuild them instead");
     }
 
-    // Like load(), for a record that was read from the files of a damaged node. It is empty if none has survived.
-    Result<void> load_salvaged(NodeId node, Bytes encoded, const std::string& directory) {
-        own_generations_[node.number] = 0;
-        if (encoded.empty()) return {};
-        auto stored = RingRecord::decode(encoded, 1);
-        return adopt(node, stored, directory);
+    // Adds what the node knows, if check() allows it.
+    Result<void> load(NodeId node, const RingRecord& stored, const std::string& directory) {
+        own_[node.number] = {};
+        KVILT_TRY(check(node, stored, directory));
+        if (stored.ring == 0) return {};
+        current_.ring = stored.ring;
+        current_.copies = stored.copies;
+        current_.written = std::min(current_.written, stored.written);
+        if (stored.moves_weighted_shards) set_moves_weighted_shards();
+        grow(std::max(stored.generations.size(), stored.peers.size()));
+        raise_to(current_.generations, stored.generations);
+        for (std::size_t of = 0; of < stored.peers.size(); ++of) raise_to(current_.peers[of], stored.peers[of]);
+        if (node.number < stored.generations.size()) own_[node.number].generation = stored.generations[node.number];
+        if (node.number < stored.peers.size()) own_[node.number].peers = stored.peers[node.number];
+        return {};
     }
 
     static Result<void> refuse_copies(const std::string& directory, std::size_t stored, std::size_t wanted) {
@@ -122,10 +198,10 @@ public:
 
     // Fails if the node is older than the others have recorded. Call after load() of all nodes that can be opened.
     Result<void> check_current(NodeId node) const {
-        if (own_generations_[node.number] >= current_.generations[node.number]) return {};
+        if (!is_outdated(node.number)) return {};
         std::size_t outdated = 0;
-        for (std::size_t other = 0; other < own_generations_.size(); ++other)
-            outdated += own_generations_[other] != 0 && own_generations_[other] < current_.generations[other];
+        for (std::size_t other = 0; other < own_.size(); ++other)
+            outdated += own_[other].generation != 0 && is_outdated(other);
         const char* const advice =
             outdated < std::max<std::size_t>(current_.copies, 2)
                 ? "put its most recent directory back, or rebuild it"
@@ -139,29 +215,39 @@ public:
     }
 
     std::uint64_t ring_id() const noexcept { return current_.ring; }
+    void set_ring_id(std::uint64_t ring) noexcept { current_.ring = ring; }
     void assign_ring_id(Random& random) {
         if (current_.ring == 0) current_.ring = random.next() | 1;
     }
 
     // Durably starts a new generation. The caller must then save() it on all running nodes.
     Result<void> advance_generation(NodeId node, NodeEngine& engine, std::uint64_t by = 1) {
-        KVILT_TRY(write_generation(node, engine, by));
+        KVILT_TRY(write_generation(node, engine, {}, by));
         KVILT_TRY(NodeMetadata(engine).make_durable());
         publish_generation(node);
         return {};
     }
     // write_generation() and publish_generation() are the two halves of advance_generation(). The caller must sync the
-    // engine in between.
-    Result<void> write_generation(NodeId node, NodeEngine& engine, std::uint64_t by = 1) {
+    // engine in between. `running` is sorted.
+    Result<void> write_generation(NodeId node, NodeEngine& engine, const std::vector<NodeId>& running = {},
+                                  std::uint64_t by = 1) {
         RingRecord record = current_;
         record.node = node.number;
-        record.generations[node.number] =
-            std::max(own_generations_[node.number], current_.generations[node.number]) + by;
-        KVILT_TRY(engine.put_metadata(StoredKey::own(name), record.encode()));
-        own_generations_[node.number] = record.generations[node.number];
+        std::uint64_t& generation = record.generations[node.number];
+        generation = std::max(own_[node.number].generation, generation) + by;
+        PeerCounts& counts = record.peers[node.number];
+        counts.resize(std::max(counts.size(), 2 * own_.size()));
+        for (NodeId peer{0}; running.size() > 1 && peer.number < own_.size(); ++peer.number)
+            ++counts[2 * peer.number + !std::binary_search(running.begin(), running.end(), peer)];
+        for (std::uint64_t& count : counts) count += has_leader_ ? 0 : by - 1; // with leaders, it would hide a fork
+        KVILT_TRY(record.write(engine));
+        own_[node.number] = {generation, counts};
         return {};
     }
-    void publish_generation(NodeId node) noexcept { current_.generations[node.number] = own_generations_[node.number]; }
+    void publish_generation(NodeId node) {
+        current_.generations[node.number] = own_[node.number].generation;
+        if (own_[node.number].peers) current_.peers[node.number] = *own_[node.number].peers;
+    }
     // For a rebuilt node. Skips far enough ahead that no backup of the previous directory can pass as current, even if
     // the other nodes have missed some generations.
     Result<void> replace_node(NodeId node, NodeEngine& engine) {
@@ -170,54 +256,28 @@ public:
 
     // Records the known generations on the node, with the durability of an ordinary write.
     Result<void> save(NodeId node, NodeEngine& engine) const {
+        KVILT_TRY(check_current(node)); // an old copy would pass as current afterwards
         RingRecord record = current_;
         record.node = node.number;
-        return engine.put_metadata(StoredKey::own(name), record.encode());
+        return record.write(engine);
     }
 
 private:
-    static constexpr const char* name = "ring";
+    // A node's state according to its own records.
+    struct Own {
+        std::uint64_t generation = 0;
+        std::optional<PeerCounts> peers{};
+    };
 
-    Result<void> adopt(NodeId node, std::optional<RingRecord>& stored, const std::string& directory) {
-        if (!stored)
-            return failure(Errc::corruption, "open node", directory + ": the ring identity record is malformed");
-        if (current_.ring == 0) {
-            current_.ring = stored->ring;
-            ring_id_source_ = directory;
-        }
-        if (stored->ring != current_.ring)
-            return failure(Errc::incompatible, "open node",
-                           directory + " and " + ring_id_source_ +
-                               " belong to different rings: list only directories of the same ring, or empty the wrong "
-                               "one and rebuild its node");
-        if (stored->node != node.number)
-            return failure(Errc::incompatible, "open node",
-                           directory + " belongs to node " + std::to_string(stored->node) + " but was given for node " +
-                               std::to_string(node.number) +
-                               ": mount the disks at their original paths, and list the directories in the order used "
-                               "when the ring was created");
-        if (stored->generations.size() < initial_nodes_) // a custom partition layout may omit the nodes
-            return failure(Errc::incompatible, "open node",
-                           directory + " belongs to a ring of " + std::to_string(stored->generations.size()) +
-                               " nodes, but the options give " + std::to_string(initial_nodes_) +
-                               ": restore the original .nodes, and add nodes with join() while the store is open");
-        if (replication_factor_can_change_) current_.copies = stored->copies;
-        if (stored->copies != current_.copies) return refuse_copies(directory, stored->copies, current_.copies);
-        if (stored->moves_weighted_shards) set_moves_weighted_shards();
-        grow(stored->generations.size());
-        stored->generations.resize(own_generations_.size());
-        current_.written = std::min(current_.written, stored->written);
-        own_generations_[node.number] = stored->generations[node.number];
-        for (std::size_t other = 0; other < own_generations_.size(); ++other)
-            current_.generations[other] = std::max(current_.generations[other], stored->generations[other]);
-        return {};
+    bool is_outdated(std::size_t node) const noexcept {
+        return own_[node].generation < current_.generations[node] ||
+               (own_[node].peers && exceeds_anywhere(current_.peers[node], *own_[node].peers));
     }
 
     std::size_t initial_nodes_;
-    bool replication_factor_can_change_;
+    bool replication_factor_can_change_, has_leader_;
     RingRecord current_;
-    std::vector<std::uint64_t> own_generations_; // each node's generation according to its own record
-    std::string ring_id_source_{};               // the directory from which the ring id was read
+    std::vector<Own> own_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -84,9 +84,9 @@ private:
     // The checks of NodeOpener::reopen_engine(), as far as the records that they need have survived.
     Result<void> check_current(const ReplicaSource& source) {
         if (source.number("whole") == 0U) return failure(Errc::not_found, "repair node", "its rebuild did not finish");
-        RingIdentity& identity = opener_.ring_identity();
-        KVILT_TRY(identity.load_salvaged(source.node, source.identity(), opener_.directory_of(source.node)));
-        if (!source.metadata("ring").value_or("").empty()) KVILT_TRY(identity.check_current(source.node));
+        KVILT_TRY(opener_.load_identity(source.node, NodeOpener::record_in(source)));
+        if (!source.metadata("ring").value_or("").empty())
+            KVILT_TRY(opener_.ring_identity().check_current(source.node));
         if (const auto table = source.metadata("members"); table && *table != members_record())
             return failure(Errc::not_found, "repair node", "it has missed a membership change");
         return {};

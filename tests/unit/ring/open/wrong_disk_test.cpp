@@ -1,0 +1,265 @@
+// Tests disks that are damaged, foreign or from another history. The ring runs without them and leaves them alone.
+#include "../ring.hpp"
+#include <map>
+#include <optional>
+
+namespace wrong_disk {
+
+using namespace kvilt;
+using namespace kvilt::testing;
+using Files = std::map<std::string, std::string>;
+
+// Three disks, the first of which also has the store's directory.
+template <class S>
+struct Disks {
+    Disks() { create(); }
+
+    static std::string path(std::uint32_t node) { return "/disk" + std::to_string(node) + "/node"; }
+
+    Result<S> try_open(const std::string& suffix = "") {
+        auto options = ring::small<S>();
+        options.partition.nodes = {
+            {.directory = path(0) + suffix}, {.directory = path(1) + suffix}, {.directory = path(2) + suffix}};
+        return S::open("/disk0/ring" + suffix, options, world.environment());
+    }
+    void create() {
+        open();
+        store->put("key", "old").value();
+        close();
+    }
+    void open() { store.emplace(try_open().value()); }
+    void close() {
+        (void)store->close();
+        store.reset();
+    }
+    void move(const std::string& from, const std::string& to) { world.files().rename(from, to).value(); }
+    void unplug(std::uint32_t node) { move(path(node), path(node) + "-away"); }
+    void plug(std::uint32_t node) { move(path(node) + "-away", path(node)); }
+
+    Files read(const std::string& directory) {
+        Files files;
+        const auto names = world.files().list(directory).value();
+        for (const std::string& name : names) files[name] = world.contents(directory + "/" + name).value_or("");
+        return files;
+    }
+    void write(const std::string& directory, const Files& files) {
+        world.files().create_directory(directory).value();
+        ring::lose_disk(world, directory);
+        for (const auto& [name, text] : files) world.replace(directory + "/" + name, text).value();
+    }
+    void maintain() {
+        for (int round = 0; round < 3; ++round) {
+            world.clock().advance(std::chrono::hours(1));
+            store->cluster().maintain({.time_max = never, .bytes_max = 1_GiB});
+        }
+    }
+    std::optional<Errc> down_reason(std::uint32_t node) {
+        const NodeStatus status = store->cluster().nodes()[node];
+        return status.is_up ? std::nullopt : std::optional(status.down_reason.value().code);
+    }
+    void check_left_alone(std::uint32_t node, Errc why, const Files& files) {
+        CHECK(down_reason(node) == why);
+        store->put("other", "1").value();
+        maintain();
+        CHECK(!store->cluster().rebuild(NodeId{node}));
+        CHECK(!store->cluster().health().empty());
+        CHECK(down_reason(node) == why);
+        CHECK(read(path(node)) == files);
+    }
+    // Nodes `a` and `r` acknowledge a write without `b`. Then `a` is replaced by an old copy, and `r` is unplugged.
+    void forget_a_write(std::uint32_t a, std::uint32_t b, std::uint32_t r) {
+        const Files old = read(path(a));
+        unplug(b);
+        open();
+        store->put("key", "new").value();
+        close();
+        write(path(a), old);
+        unplug(r);
+    }
+    void reopen_often() {
+        for (int run = 0; run < 4; ++run, close()) open();
+    }
+
+    MemoryWorld world{};
+    std::optional<S> store{};
+};
+using WithLeaders = Disks<ring::SlottedLeaders>;
+using Leaderless = Disks<ring::Strict>;
+
+TEST_CASE("no single damaged file keeps a ring closed") {
+    for (const std::string directory : {"/disk0/ring", "/disk0/node"})
+        for (const auto& file : Leaderless().read(directory))
+            for (const Bytes how : {"cut", "flipped", "emptied", "a directory"}) {
+                const std::string path = directory + "/" + file.first;
+                CAPTURE(path + " is " + std::string(how));
+                Leaderless disks;
+                std::string bytes = disks.world.contents(path).value();
+                const std::size_t middle = (bytes.find_last_not_of('\0') + 1) / 2;
+                if (how != "flipped") bytes.resize(how == "cut" ? middle : 0);
+                if (how == "flipped" && !bytes.empty()) bytes[middle] ^= 1;
+                disks.world.replace(path, bytes).value();
+                if (how == "a directory") {
+                    disks.world.files().remove(path).value();
+                    disks.world.files().create_directory(path).value();
+                }
+                disks.open();
+                disks.store->put("other", "1").value();
+                CHECK(disks.store->get("key").value() == "old");
+            }
+}
+
+TEST_CASE("a foreign disk is outvoted and left alone") {
+    for (const std::uint32_t node : {0U, 2U})
+        for (const Bytes what : {"ring", "copy", "damaged", "composition", "neighbour", "photos", "cut OWNER"}) {
+            CAPTURE(std::string(what) + " at " + std::to_string(node));
+            Leaderless disks;
+            const std::string path = disks.path(node);
+            disks.unplug(node);
+            if (what == "ring" || what == "copy" || what == "damaged")
+                disks.try_open("-other").value().cluster().join().value();
+            if (what == "ring") disks.move(path + "-other", path);
+            if (what == "copy" || what == "damaged") disks.write(path, disks.read(path + "-other"));
+            if (what == "damaged") REQUIRE(disks.world.flip(path + "/CURRENT", 12, 1));
+            if (what == "composition") disks.write(path, WithLeaders().read(path));
+            if (what == "neighbour") disks.write(path, disks.read(disks.path(1)));
+            if (what == "photos") disks.write(path, {{"photo", "of a cat"}});
+            if (what == "cut OWNER") {
+                disks.write(path, disks.read(path + "-away"));
+                disks.world.replace(path + "/OWNER", disks.read(path)["OWNER"].substr(0, 20)).value();
+            }
+            const Files files = disks.read(path);
+            disks.open();
+            CHECK(disks.store->cluster().nodes().size() == 3);
+            if (what == "damaged") disks.maintain(); // open() does not wait for its files to be read
+            disks.check_left_alone(node, Errc::incompatible, files);
+            CHECK(!disks.store->cluster().rebuild(NodeId{node}, DataLoss::accept));
+            CHECK(disks.read(path) == files);
+            disks.move(path, path + "-foreign");
+            disks.plug(node);
+            disks.maintain();
+            CHECK(disks.store->get("other", level::all).value() == "1");
+        }
+}
+
+TEST_CASE_FIXTURE(Leaderless, "a locked disk does not keep a ring closed") {
+    const auto lock = world.files().lock(path(0), LockMode::exclusive).value();
+    const Files files = read(path(0));
+    open();
+    check_left_alone(0, Errc::locked, files);
+}
+
+TEST_CASE_FIXTURE(Leaderless, "disks of another ring do not take over a store") {
+    try_open("-other").value().close().value();
+    for (const std::uint32_t node : {0U, 1U}) write(path(node), read(path(node) + "-other"));
+    CHECK(try_open().error() == Errc::incompatible);
+    CHECK(read(path(0)) == read(path(0) + "-other"));
+}
+
+TEST_CASE_FIXTURE(Leaderless, "the first disk of another ring is outvoted together with its store directory") {
+    try_open("-other").value().cluster().join().value();
+    const auto swap_disk = [&](const char* out, const char* in) {
+        for (const std::string directory : {"/disk0/ring", "/disk0/node"}) {
+            move(directory, directory + out);
+            move(directory + in, directory);
+        }
+    };
+    swap_disk("-away", "-other");
+    const Files root = read("/disk0/ring"), files = read(path(0));
+    open();
+    check_left_alone(0, Errc::incompatible, files);
+    CHECK(read("/disk0/ring") == root);
+    swap_disk("-other", "-away");
+    maintain();
+    CHECK(store->cluster().health().empty());
+}
+
+TEST_CASE("the disk that has a write which an old copy has forgotten is not rolled back") {
+    for (const std::uint32_t r : {0U, 2U})
+        for (const Bytes how : {"at open", "while running", "after a rebuild", "after a late start"}) {
+            CAPTURE(std::string(how) + " at " + std::to_string(r));
+            const std::uint32_t a = 1, b = 2 - r;
+            WithLeaders disks;
+            disks.forget_a_write(a, b, r);
+            if (how != "after a late start") disks.plug(b);
+            if (how != "while running") disks.reopen_often();
+            disks.open();
+            if (how == "after a late start") disks.plug(b);
+            disks.store->cluster().start(NodeId{b}).value();
+            disks.store->put("later", "1").value();
+            if (how == "after a rebuild") disks.store->cluster().rebuild(NodeId{a}, DataLoss::accept).value();
+            if (how == "at open") disks.close();
+            disks.plug(r);
+            const Files files = disks.read(disks.path(r));
+            if (how == "at open") disks.open();
+            CHECK(!disks.store->cluster().start(NodeId{r}));
+            disks.check_left_alone(r, Errc::conflict, files);
+
+            if (r == 0) { // keeps the history of that disk
+                disks.close();
+                for (const std::uint32_t node : {a, b}) disks.unplug(node);
+                disks.open();
+            }
+            const auto losers = r == 0 ? std::vector{NodeId{a}, NodeId{b}} : std::vector{NodeId{r}};
+            disks.store->cluster().rebuild(losers, DataLoss::accept).value();
+            disks.close();
+            disks.open();
+            for (const std::uint32_t node : {a, b, r}) CHECK(!disks.down_reason(node));
+            CHECK(disks.store->get("key").value() == (r == 0 ? "new" : "old"));
+        }
+}
+
+TEST_CASE_FIXTURE(WithLeaders, "an old copy that has only run alone is merely outdated") {
+    forget_a_write(0, 1, 2);
+    reopen_often();
+    for (const std::uint32_t node : {1U, 2U}) plug(node);
+    open();
+    CHECK(down_reason(0) == Errc::not_found);
+    CHECK(store->get("key").value() == "new");
+}
+
+TEST_CASE_FIXTURE(WithLeaders, "a copy from the same run is revealed once a node has gone down") {
+    open();
+    const Files old = read(path(0));
+    SUBCASE("stopped") { store->cluster().stop(NodeId{1}).value(); }
+    SUBCASE("crashed") { store->cluster().faults().crash(NodeId{1}).value(); }
+    unplug(1);
+    maintain();
+    store->put("key", "new").value();
+    store.reset();
+    write(path(0), old);
+    open();
+    CHECK(down_reason(0) == Errc::not_found);
+}
+
+TEST_CASE_FIXTURE(Leaderless, "a ring without leaders keeps the writes of both histories") {
+    forget_a_write(0, 1, 2);
+    plug(1);
+    reopen_often();
+    open();
+    store->put("later", "1").value();
+    plug(2);
+    store->cluster().start(NodeId{2}).value();
+    CHECK(down_reason(0) == Errc::not_found);
+    store->cluster().rebuild(NodeId{0}).value();
+    CHECK(store->get("key").value() == "new");
+    CHECK(store->get("later").value() == "1");
+}
+
+TEST_CASE_FIXTURE(WithLeaders, "disks that come and go in any order are not taken for old copies") {
+    for (int run = 0; run < 30; ++run) {
+        const std::uint64_t drawn = world.environment().random->next(), absent = drawn % 7;
+        for (std::uint32_t node = 0; node < 3; ++node)
+            if (absent >> node & 1) unplug(node);
+        open();
+        for (std::uint32_t node = 0; node < 3; ++node) {
+            REQUIRE(down_reason(node).has_value() == ((absent >> node & 1) != 0));
+            if (absent >> node & 1) plug(node);
+        }
+        const NodeId chosen{static_cast<std::uint32_t>(drawn / 7 % 3)};
+        if (run % 3 == 0) store->cluster().start(chosen).value();
+        if (absent == 0) store->cluster().rebuild(chosen).value();
+        run % 2 == 0 ? close() : store.reset();
+    }
+}
+
+} // namespace wrong_disk
