@@ -69,7 +69,7 @@ set(shared_executables
     "parts=unit_(bench|codec|compose|conflict|core|env|log|partition|table|testing_memory_world|tool)"
     "long_rings=simulation_ring"
     "long_stores=unit_(memtable|testing)|compositions_(budget|large|space)|simulation_stores"
-    "documented_rings=unit_presets|unit_ring_(client|commit|disk_faults|durability|golden|metrics|storage|ttl)"
+    "documented_rings=unit_presets|unit_ring_(client|commit|disk_faults|durability|golden|metrics|storage|stories|ttl)"
     "documented_rings=unit_ring_.*(stalls|consistent_hashing|first_disk|restored|bad_disk|admin_races|damage_repair)"
     "rings=unit_(ring|allocations_ring|transfer_dual_store)"
     "stores=unit_"
@@ -428,6 +428,15 @@ if(Python3_Interpreter_FOUND)
         COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/pairwise/run.py ${CMAKE_CXX_COMPILER}
             $<TARGET_OBJECTS:kvilt_test_main> $<TARGET_FILE:kvilt_compiled>)
     add_dependencies(pairwise kvilt_test_main kvilt_compiled)
+endif()
+
+# Replaces one object of kvilt::compiled, so the library must not be a unity build.
+if(Python3_Interpreter_FOUND AND NOT KVILT_TESTS_TOGETHER)
+    set(stories ${CMAKE_CURRENT_SOURCE_DIR}/unit/ring/stories)
+    add_custom_target(planted_bugs USES_TERMINAL VERBATIM
+        COMMAND Python3::Interpreter -B ${stories}/planted_bugs.py ${CMAKE_CXX_COMPILER} ${stories}/model_check_test.cpp
+            $<TARGET_OBJECTS:kvilt_test_main> $<TARGET_FILE:kvilt_compiled>)
+    add_dependencies(planted_bugs kvilt_test_main kvilt_compiled)
 endif()
 
 # The size of the public API, and the checked-in list of its stable names.

@@ -1,0 +1,68 @@
+"""Shows that model_check_test.cpp finds bugs in the ring's control plane. The target `planted_bugs` runs it.
+
+    planted_bugs.py COMPILER MODEL_CHECK_SOURCE OBJECT_OR_LIBRARY...
+
+It plants all bugs in a copy of the headers, each behind a switch, and compiles the control plane once from that copy.
+The linker prefers those definitions, because they come first.
+"""
+import os
+import pathlib
+import re
+import subprocess
+import sys
+import tempfile
+
+INCLUDE = pathlib.Path(__file__).resolve().parents[4] / "include"
+
+# The bug, its file, a text that occurs there once, and its replacement. @ is that text, and BUG the switch.
+BUGS = [
+    ("A rebuild tolerates the loss of a whole write quorum", "restore/restore_plan.ipp",
+     "missing < facts_.promised_copies", "@ + BUG"),
+    ("A node that was down still counts as having every promised write", "control/replica_state.hpp",
+     "void on_missed_before_open() noexcept {", "@ if (BUG) return writes_.open_gaps({Writes::reachable});"),
+    ("Anti-entropy among a minority proves that it is current", "repair/anti_entropy_round.hpp",
+     "absent < ring_.promised_copies()", "@ + BUG"),
+    ("health() omits stale replicas", "maintenance/health.hpp",
+     "void add_stale(NodeId node) {", "@ if (BUG) return;"),
+    ("health() calls every rebuild safe", "maintenance/health.hpp",
+     "!plan && plan.error() == Errc::corruption", "!BUG && @"),
+    ("An old copy of a disk passes as current", "open/ring_identity.hpp",
+     "Result<void> check_current(NodeId node) const {", "@ if (BUG) return {};"),
+]
+
+
+def plant(directory):
+    for number, (name, file, text, replacement) in enumerate(BUGS, 1):
+        path = pathlib.Path("kvilt/detail/ring", file)
+        copy = directory / path
+        source = (copy if copy.exists() else INCLUDE / path).read_text()
+        if source.count(text) != 1:
+            sys.exit(f"{path} has changed: plant this bug again: {name}")
+        switch = f'(std::atoi(std::getenv("KVILT_BUG")) == {number})'
+        copy.parent.mkdir(parents=True, exist_ok=True)
+        copy.write_text(source.replace(text, replacement.replace("BUG", switch).replace("@", text)))
+
+
+def first_violation(program, bug):
+    run = subprocess.run([program, "--source-file=*model_check*", "--abort-after=1"], capture_output=True, text=True,
+                         env={"KVILT_DEPTH": "2", **os.environ, "KVILT_BUG": str(bug)})
+    return run.returncode != 0 and re.search("ERROR: (.*)", run.stdout)[1]
+
+
+def main(compiler, *inputs):
+    with tempfile.TemporaryDirectory() as directory:
+        plant(pathlib.Path(directory))
+        program = f"{directory}/model_check"
+        subprocess.run([compiler, "-std=c++23", "-DKVILT_SEPARATE_COMPILATION", "-DKVILT_ENABLE_ASSERTS",
+                        f"-I{directory}", f"-I{INCLUDE}", INCLUDE / "kvilt/src/ring_control.cpp", *inputs,
+                        "-o", program], check=True)
+        if violation := first_violation(program, 0):
+            sys.exit(f"The check fails without any bug: {violation}")
+        violations = [first_violation(program, number) for number in range(1, len(BUGS) + 1)]
+    for bug, violation in zip(BUGS, violations):
+        print(f"{bug[0]}\n    {violation or 'NOT FOUND'}")
+    return 0 if all(violations) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
