@@ -114,7 +114,17 @@ private:
                 for (const Range& other : of(node).source->holes_in(hole))
                     loss = std::max(loss, loss_at(shard, other.from));
         }
+        if (loss != Loss::none) fall_back_on_stale_replicas(shard, holes);
         return loss;
+    }
+    // Keys that no contributor has get an older value. Otherwise, catching up would erase them from its replica too.
+    void fall_back_on_stale_replicas(ShardId shard, std::vector<Range> lost) {
+        for (const NodeId node : placement_.replicas(shard))
+            if (is_source(node) && contributes(node, shard))
+                for (const Range& range : std::exchange(lost, {}))
+                    for (Range& hole : of(node).source->holes_in(range)) lost.push_back(std::move(hole));
+        for (const NodeId node : placement_.replicas(shard))
+            if (node == target_ || is_source(node)) plan_.ranges[node].try_emplace(shard, lost);
     }
 
     // The target keeps its position if it can get all writes up to it. Otherwise it takes the latest position of its
