@@ -148,7 +148,7 @@ private:
                     "mount its own disk there, or an empty one and rebuild() the node");
         } else if (state.files() == NodeFiles::damaged) {
             const auto& failed = state.retry().last_error(); // only an attempt finds out which keys are damaged
-            add(failed && *failed == Errc::corruption ? Kind::node_needed : Kind::node_lost, node,
+            add(failed && needs_consent(*failed) ? Kind::node_needed : Kind::node_lost, node,
                 name_of(node) + " has damaged files" + down + (state.is_stopped() ? "rebuild()" : maintenance()) +
                     " repairs them from the other replicas");
         } else if (state.files() != NodeFiles::intact && state.files() != NodeFiles::inaccessible) {

@@ -71,6 +71,8 @@ public:
             if (const auto intact = lifecycle_.examine(node); intact || intact.error() != Errc::corruption) continue;
             const Result<void> repaired = restore(node, /*is_damaged=*/true);
             if (repaired && std::erase(nodes, node) == 0) report_.rebuilt.pop_back();
+            if (!repaired && needs_consent(repaired.error())) // health() must no longer call a rebuild safe
+                ring_.slot(node).report()->on_attempt(repaired, ring_.now_us(), 0);
         }
         relocate_ = std::move(relocate);
         const auto rank = [&](NodeId node) { return std::pair(ring_.is_running(node), node); };

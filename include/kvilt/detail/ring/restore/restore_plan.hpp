@@ -58,6 +58,9 @@ struct RestorePlan {
 // Sources reveal their holes only as they are read. Pass the first plan as `begun` to check it again after the copy.
 KVILT_DECL Result<RestorePlan> plan_restore(const RestoreFacts& facts, const RestorePlan* begun = nullptr);
 
+// Whether a restore has failed for lack of DataLoss::accept. A refill reports that as Errc::unavailable.
+inline bool needs_consent(const Error& why) { return why == Errc::corruption || why.subject.contains("DataLoss::"); }
+
 } // namespace kvilt::inline KVILT_ABI::detail::ring
 
 #ifndef KVILT_SEPARATE_COMPILATION
