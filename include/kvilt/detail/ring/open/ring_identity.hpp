@@ -14,7 +14,8 @@
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Two counters for each node of the ring: how many generations one node has begun with it running, and without it.
-// Generations that it has begun alone do not count. Missing counters are zero.
+// Generations that it has begun alone do not count. Missing counters are zero. A node never runs without itself, so
+// that counter holds the first of its own counts that the ring had not seen when it last rebuilt the node.
 using PeerCounts = std::vector<std::uint64_t>;
 
 inline bool exceeds_anywhere(const PeerCounts& counts, const PeerCounts& other) noexcept {
@@ -89,7 +90,14 @@ struct RingRecord {
         return engine.put_metadata(StoredKey::own("ring"), encode());
     }
 
-    // See invariant 3 of RingIdentity.
+    // See invariants 3 and 4 of RingIdentity.
+    bool was_replaced_unseen(const RingRecord& latest) const noexcept {
+        const auto count = [this](const RingRecord& in, std::size_t at) {
+            return node < in.peers.size() && at < in.peers[node].size() ? in.peers[node][at] : 0;
+        };
+        const std::uint64_t unseen = count(latest, 2 * node + 1);
+        return count(*this, 2 * node + 1) < unseen && unseen <= count(*this, 2 * node);
+    }
     bool has_diverged_from(const RingRecord& other) const noexcept {
         for (std::size_t of = 0; of < std::min(peers.size(), other.peers.size()); ++of)
             if (exceeds_anywhere(peers[of], other.peers[of]) && exceeds_anywhere(other.peers[of], peers[of]))
@@ -108,6 +116,7 @@ struct RingRecord {
 // 3. If each of two versions of a node's PeerCounts exceeds the other somewhere, both the node and an old copy of it
 //    have taken part in quorums. A leader would roll one history back, so the nodes of only one are admitted. Without
 //    leaders, the histories merge and only invariant 2 applies.
+// 4. A disk that has taken part in quorums unknown to the nodes that then rebuilt its node is a side of a fork as well.
 class RingIdentity {
 public:
     // `nodes` is the initial node count. If `replication_factor_can_change`, the ring may have been created with
@@ -161,7 +170,7 @@ public:
                                ": restore the original .nodes, and add nodes with join() while the store is open");
         if (!replication_factor_can_change_ && stored.copies != current_.copies)
             return refuse_copies(directory, stored.copies, current_.copies);
-        if (!has_leader_ || !stored.has_diverged_from(current_)) return {};
+        if (!(has_leader_ && stored.has_diverged_from(current_)) && !stored.was_replaced_unseen(current_)) return {};
         return failure(
             Errc::conflict, "open node",
             directory +
@@ -238,8 +247,10 @@ public:
         PeerCounts& counts = record.peers[node.number];
         counts.resize(std::max(counts.size(), 2 * own_.size()));
         for (NodeId peer{0}; running.size() > 1 && peer.number < own_.size(); ++peer.number)
-            ++counts[2 * peer.number + !std::binary_search(running.begin(), running.end(), peer)];
+            ++counts[2 * peer.number + (peer != node && !std::binary_search(running.begin(), running.end(), peer))];
+        const std::uint64_t unseen = counts[2 * node.number] + 1;
         for (std::uint64_t& count : counts) count += has_leader_ ? 0 : by - 1; // with leaders, it would hide a fork
+        if (by != 1) counts[2 * node.number + 1] = unseen;
         KVILT_TRY(record.write(engine));
         own_[node.number] = {generation, counts};
         return {};
