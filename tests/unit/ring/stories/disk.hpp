@@ -15,9 +15,10 @@ using Files = std::map<std::string, std::string>;
 using Versions = std::map<int, int>; // by the number of the key
 
 inline std::string key_of(int key) { return "key" + std::to_string(key); }
-// A value names its key and version, so that it is recognized in any cell and any file.
+// A value names its key and version, so that it is recognized in any cell and any file. It fills an SSTable
+// block, so that a node can start although the value is damaged.
 inline std::string value_of(int key, int version) {
-    return "<value " + std::to_string(key) + " " + std::to_string(version) + ">";
+    return "<value " + std::to_string(key) + " " + std::to_string(version) + ">" + std::string(512, '.');
 }
 inline void find_values(const std::string& text, Versions& newest) {
     for (std::size_t at = 0; (at = text.find("<value ", at)) != text.npos; ++at) {

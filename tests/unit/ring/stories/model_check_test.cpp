@@ -28,7 +28,9 @@ std::vector<Steps> openings() {
     };
     const Steps healthy = {{take_copy, 0}, {take_copy, 1}, {take_copy, 2}, {reopen}, {write}, {maintain}};
     const Steps stale = after(healthy, {{crash, 2}, {write}, {erase}});
-    return {healthy, stale, after(stale, {{unplug, 1}, {empty, 0}, {reopen}}), after(stale, {{empty, 0}, {damage, 1}})};
+    const Steps copied_while_stale = after(healthy, {{crash, 2}, {take_copy, 0}, {start, 0}, {write}, {erase}});
+    return {healthy, stale, after(stale, {{unplug, 1}, {empty, 0}, {reopen}}), after(stale, {{empty, 0}, {damage, 1}}),
+            after(copied_while_stale, {{unplug, 1}, {restore_copy, 0}, {reopen}})};
 }
 
 Steps events() {

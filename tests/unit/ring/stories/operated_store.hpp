@@ -61,6 +61,7 @@ Result<std::unique_ptr<OperatedRing>> open_ring(const NodeList& nodes, const Env
     options.partition.nodes = nodes;
     options.log.segment_bytes_min = 8_KiB;
     options.log.spare_bytes_max = 0;
+    if constexpr (Store::template has<Capability::sstables>) options.table.block_bytes = 512;
     KVILT_TRY_ASSIGN(store, Store::open("/ring", options, environment));
     return std::make_unique<OperatedStore<Store>>(std::move(store));
 }

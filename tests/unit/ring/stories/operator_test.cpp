@@ -72,4 +72,23 @@ TEST_CASE("an operator who follows health() heals every ring and loses no promis
     MESSAGE(lossless, " stories lost nothing; in ", others, " more, the faults made that impossible");
 }
 
+TEST_CASE("consent to a loss does not cost the keys that a stale follower still has") {
+    using enum Action;
+    Story story(subjects[0], 3, 1);
+    for (const Step step :
+         {Step{crash, 2}, {write}, {damage, 0}, {damage, 0}, {damage, 1}, {start, 2}, {rebuild_with_consent, 1}})
+        REQUIRE(story.play(step));
+    Operator(story).finish();
+}
+
+TEST_CASE("health() stops advising a rebuild of a damaged old copy that the ring refuses") {
+    using enum Action;
+    Story story(subjects[4], 3, 1);
+    for (const Action action : {take_copy, start, maintain, crash, write, restore_copy, damage_manifest, reopen})
+        REQUIRE(story.play({action}));
+    REQUIRE(!story.play({rebuild}));
+    CHECK(story.health().at(0).kind == HealthProblem::Kind::node_needed);
+    Operator(story).finish();
+}
+
 } // namespace

@@ -214,7 +214,8 @@ private:
         log_ += " " + key_of(key);
         bool is_promised =
             note(version == 0 ? ring_->erase(key_of(key)) : ring_->put(key_of(key), value_of(key, version), sync));
-        if (version == 0) promises_.erase(key); // even a failed call may take effect
+        if (version == 0 && was_deceived_) is_promised = false; // it erases only the siblings that it can see
+        if (version == 0) promises_.erase(key);                 // even a failed call may take effect
         if (subject_.promises == Promises::once_on_both) {
             observe(true);
             for (const NodeId owner : ring_->owners(key_of(key)))
@@ -296,7 +297,8 @@ private:
             if (action == restore_copy) write_files(*world_, bay.directory(), bay.copied_files);
         } else if (action == damage || action == damage_manifest) {
             harmed_.insert(number);
-            const std::string value = value_of(static_cast<int>(number % fixed_keys), 1);
+            const std::size_t key = number + bay.mounted.contents.is_damaged; // so that two disks can lose the same one
+            const std::string value = value_of(static_cast<int>(key % fixed_keys), 1);
             for (const auto& [name, bytes] : read_files(*world_, bay.directory())) {
                 const std::size_t at = action == damage ? bytes.find(value) : name.starts_with("manifest") ? 20 : ~0U;
                 if (at < bytes.size()) world_->flip(bay.directory() + "/" + name, at, 1).value();
