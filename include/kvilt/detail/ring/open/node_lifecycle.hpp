@@ -167,15 +167,22 @@ public:
         const auto reserve = opener_.use_reserve();
         auto replica = open_existing(node);
         if (!replica) return note_failed_open(node, replica.error());
-        // An old copy of a node can start while all nodes that know better are down.
-        for (const NodeId other : ring_.members(node))
-            if (const auto current = opener_.ring_identity().check_current(other);
-                !current && ring_.is_running(other)) {
-                KVILT_TRY(kill(other));
-                note_failed_open(other, current.error());
-            }
+        KVILT_TRY(stop_old_copies());
         ring_.slot(node).attach(std::move(*replica), how);
         return is_serving_ ? share_generations() : Result<void>();
+    }
+
+    // An old copy of a node can start while all nodes that know better are down. Call after reading the files of one.
+    Result<void> stop_old_copies() {
+        for (const NodeId node : ring_.members()) {
+            if (!ring_.traits().is_on_disk || !ring_.is_running(node)) continue;
+            const Result<void> current = opener_.ring_identity().check_current(node);
+            if (current) continue;
+            KVILT_TRY(kill(node));
+            note_failed_open(node, current.error());
+            for (const NodeId each : ring_.members()) ring_.slot(each).report()->on_missed_write(); // it has vouched
+        }
+        return {};
     }
 
     // Opens a node with a new, empty engine. Its directory must not contain an engine.

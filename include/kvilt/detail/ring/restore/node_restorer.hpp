@@ -100,12 +100,12 @@ private:
         KVILT_TRY(ring_.check_none_congested(node));
         KVILT_TRY(lifecycle_.check_stoppable(node));
         ring_.drain();
-        std::vector<NodeId> lost;
-        for (const NodeId peer : ring_.members(node)) {
+        for (const NodeId peer : ring_.members(node))
             if (!ring_.is_running(peer) && ring_.slot(peer).state().phase() != NodePhase::stalled)
                 (void)lifecycle_.examine(peer);
-            if (!ring_.is_running(peer) || !can_write(peer)) lost.push_back(peer);
-        }
+        KVILT_TRY(lifecycle_.stop_old_copies());
+        std::vector<NodeId> lost = ring_.members(node);
+        std::erase_if(lost, [this](NodeId peer) { return ring_.is_running(peer) && can_write(peer); });
         RestoreFacts facts = known_facts(ring_, node);
         facts.loss = DataLoss::accept; // only asks whether another node must be started first
         KVILT_TRY(plan_restore(facts));

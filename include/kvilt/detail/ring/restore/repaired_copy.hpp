@@ -23,6 +23,7 @@ public:
     // Call before the node stops. Errc::not_found: its files are outdated.
     Result<void> find_sources(NodeLifecycle& lifecycle, DataLoss loss, bool trusts_unidentified) {
         KVILT_TRY(add_source(node_, loss));
+        KVILT_TRY(lifecycle.stop_old_copies());
         for (const NodeId peer : ring_.members(node_))
             if (const auto why = ring_.slot(peer).state().down_reason();
                 ring_.is_running(peer) || (why && is_damage(*why)))
