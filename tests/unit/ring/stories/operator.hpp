@@ -72,7 +72,7 @@ private:
             if (!story_.bays()[other].is_up) story_.play({Action::start, other});
         story_.play({Action::maintain});
         if (!persists(problem)) return;
-        if (story_.harmed_disks() < 2 && !story_.was_deceived() && story_.subject().promises == Promises::quorum)
+        if (!story_.may_need_consent())
             story_.violate("the ring asks for consent to lose data, although at most one disk was lost");
         story_.play({Action::rebuild_with_consent, bay});
     }

@@ -91,13 +91,14 @@ public:
     bool is_healthy() const { return is_open() && health_.empty(); }
     const std::vector<HealthProblem>& health() const { return health_; }
     const std::vector<Bay>& bays() const { return bays_; }
-    const Subject& subject() const { return subject_; }
     // The disks that have lost data since the ring was last whole.
     std::size_t harmed_disks() const { return harmed_.size(); }
     // Whether the faults, and not the ring, have made it impossible to keep some promised write.
     bool had_unavoidable_loss() const { return had_unavoidable_loss_; }
-    // Whether an old copy has run while no reachable disk could reveal it.
-    bool was_deceived() const { return was_deceived_; }
+    // Whether the ring may be unable to prove that a rebuild is safe, although all disks that still exist are back.
+    bool may_need_consent() const {
+        return harmed_.size() > 1 || subject_.promises != Promises::quorum || was_deceived_ || may_look_forked_;
+    }
     std::size_t pick(std::size_t choices) { return random_.next() % choices; }
 
     [[noreturn]] void violate(const std::string& rule) const {
@@ -233,6 +234,7 @@ private:
         if (how == Action::kill) enter(world_->kill());
         if (how == Action::power_loss) {
             enter(world_->crash(testing::CrashChoice::seeded(random_.next(), pick(2) == 0 ? 0 : 50)));
+            had_power_loss_ = true;
             std::erase_if(promises_, [](const auto& entry) { return !entry.second.is_synced; });
         }
         ring_.reset();
@@ -283,6 +285,8 @@ private:
             if (bay.is_foreign) write_files(*world_, bay.directory(), foreign_files(number));
         } else if (action == plug_in) {
             if (bay.unplugged->old_since != 0) harmed_.insert(number);
+            // The nodes that have rebuilt this one may have forgotten its last generation.
+            may_look_forked_ |= bay.unplugged->old_since != 0 && had_power_loss_;
             remove_tree(*world_, bay.path);
             world_->files().rename(bay.shelf(), bay.path).value();
             bay.mounted = *std::exchange(bay.unplugged, std::nullopt);
@@ -482,7 +486,9 @@ private:
     int keys_ = 0;
     int steps_ = 0;
     bool succeeded_ = true;
-    bool was_deceived_ = false;
+    bool had_power_loss_ = false;
+    bool may_look_forked_ = false;
+    bool was_deceived_ = false; // an old copy has run while no reachable disk could reveal it
     bool had_unavoidable_loss_ = false;
     std::unique_ptr<MemoryWorld> world_{};
     std::unique_ptr<OperatedRing> ring_{};
