@@ -169,6 +169,9 @@ public:
         if (!replica) return note_failed_open(node, replica.error());
         KVILT_TRY(stop_old_copies());
         ring_.slot(node).attach(std::move(*replica), how);
+        for (const NodeId other : ring_.members(node)) // the node may have the keys for which a repair was refused
+            if (const auto why = ring_.slot(other).state().retry().last_error(); why && *why == Errc::corruption)
+                ring_.slot(other).report()->on_attempt({}, 0, 0);
         return is_serving_ ? share_generations() : Result<void>();
     }
 
