@@ -120,8 +120,9 @@ public:
     ///
     /// For a ring, nodes whose files are damaged are skipped and listed in Backup::lost_nodes. After opening the ring,
     /// call `cluster().rebuild()` for those nodes and for any that the backup did not include. All nodes are
-    /// restored inside `to`, and the ring ignores NodeSpec::directory in its options, so it opens with the options of
-    /// the original without touching the original's disks.
+    /// restored inside `to`. Opening the ring moves them to the directories in its options if all of those exist and
+    /// are empty. Otherwise, it runs inside `to`, leaves the original's data alone, and reports
+    /// HealthProblem::Kind::node_misplaced.
     ///
     /// @param to The directory to restore to. It must be empty or not yet exist.
     /// @param number The backup to restore, or 0 for the latest.

@@ -42,6 +42,9 @@ struct DestroyOptions {
 /// checkpoints and backups. The directory itself is removed if it ends up empty. The call succeeds if there is no
 /// store. On success, the deletion is durable.
 ///
+/// The files that a ring's replaced or removed nodes have left behind are deleted too. Such a directory is skipped if
+/// it cannot be read or locked, or if it no longer names this ring as its owner.
+///
 /// If the call is interrupted by a crash or an I/O error, the store is either intact, gone, or refuses to open with
 /// Errc::incompatible. It never opens with part of its data. Call destroy() again to finish. Of the errors below, only
 /// Errc::io and Errc::full can occur after something has been changed.

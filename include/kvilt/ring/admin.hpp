@@ -305,8 +305,8 @@ public:
 
     /// Rebuilds a node in the new directory given by `spec`, typically because its disk has failed or filled up.
     ///
-    /// The node keeps its number and its shards, and the files in its old directory are left in place. Other nodes may
-    /// be lost or full at the same time.
+    /// The node keeps its number and its shards. The files in its old directory stay until you delete them or destroy()
+    /// the ring. Other nodes may be lost or full at the same time.
     ///
     /// If the call fails before the ring has recorded the new directory, a running node keeps running. If it fails
     /// later, the node stays down until you rebuild or replace it again, and health() reports it as lost.

@@ -53,6 +53,10 @@ struct HealthProblem {
         /// a disk back. Until then, the node can be rebuilt, replaced or removed only with DataLoss::accept.
         node_needed,
         node_foreign, ///< The node's directory holds something else, which the ring leaves untouched.
+
+        /// The node is not in the directory that you named: a restored ring could not move it there, the options have
+        /// changed, or the directory was deleted, renamed or mounted over while the node was running.
+        node_misplaced,
     };
 
     Kind kind{};            ///< The kind of problem, for use by programs.

@@ -276,8 +276,7 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
         return failure(Errc::corruption, "restore", one.directory + " is damaged in every node");
     if (directories.back().starts_with(detail::join_path(target, "node-"))) {
         const std::string marker = detail::join_path(target, detail::restored_name);
-        KVILT_TRY(
-            write_text(marker, "While this file exists, the ring ignores the node directories in its options.\n"));
+        KVILT_TRY(write_text(marker, "The nodes of this ring stay here until their own directories are empty.\n"));
         permissions.apply_to_file(*environment_.files, marker);
         KVILT_TRY(environment_.files->sync_directory(target));
     }

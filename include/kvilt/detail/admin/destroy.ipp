@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/destroy.hpp>
+#include <kvilt/detail/engine/directory_history.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::removal {
@@ -62,6 +63,7 @@ public:
             KVILT_TRY_ASSIGN(own, engine::list_store_files(files_, directory_));
             if (has_nodes_) std::erase_if(own, has_records);
             KVILT_TRY(mark());
+            for (const Node& node : departed_) (void)remove(node.path, node.files); // they hold no data
             for (const Node& node : nodes_) KVILT_TRY(remove_node(node.path, node.files));
             KVILT_TRY(remove_data(directory_, std::move(own)));
             KVILT_TRY(detail::remove_own(files_, detail::join_path(directory_, "OWNER")));
@@ -75,6 +77,7 @@ public:
     }
 
 private:
+    using History = engine::DirectoryHistory;
     using Manifest = engine::Manifest;
     using Names = std::vector<std::string>;
     struct Node {
@@ -173,7 +176,6 @@ private:
     // Finds, checks and locks the directories of the shards or nodes.
     Result<void> find_nodes() {
         Names chosen;
-        for (const std::string& path : options_.node_directories) chosen.push_back(files_.absolute(path));
         KVILT_TRY_ASSIGN(table, ring::MembersFile(files_, directory_).read());
         std::size_t members = 0;
         if (table)
@@ -183,17 +185,38 @@ private:
                 if (path.empty() || member.state == ring::MemberState::gone) continue;
                 chosen.push_back(detail::load_path(directory_, path));
             }
+        KVILT_TRY_ASSIGN(history, History::read(files_, directory_));
+        for (std::string& path : history.used) path = detail::load_path(directory_, path);
+        for (const std::string& path : options_.node_directories)
+            if (!table || !History::has(history.used, files_.absolute(path))) chosen.push_back(files_.absolute(path));
         for (const std::string& name : names_)
             if (is_node(name)) KVILT_TRY(add_node(detail::join_path(directory_, name), true));
         for (const std::string& path : chosen) KVILT_TRY(add_node(path, is_within(lexically_normal(path), directory_)));
+        const std::size_t found = nodes_found_; // a former directory does not make up for a missing node
+        for (const std::string& path : history.used)
+            if (!History::has(chosen, path)) (void)add_former_node(path, history.stores); // its disk may have failed
         if (table) nodes_expected_ = members;
         // A node that is left behind would bring its data back when a ring is created in the same place.
-        if (nodes_found_ >= nodes_expected_ || is_resumed_ || options_.ignore_missing_nodes) return {};
+        if (found >= nodes_expected_ || is_resumed_ || options_.ignore_missing_nodes) return {};
         return failure(Errc::invalid_argument, "destroy store",
-                       "found only " + std::to_string(nodes_found_) + " of the " + std::to_string(nodes_expected_) +
+                       "found only " + std::to_string(found) + " of the " + std::to_string(nodes_expected_) +
                            " shards or nodes of " + directory_ +
                            ": mount their disks and list them in "
                            ".node_directories, or set .ignore_missing_nodes if they are lost");
+    }
+
+    // The ring has given this directory up, so anything may be there now. `stores` are the paths that the ring has had.
+    Result<void> add_former_node(const std::string& node, const Names& stores) {
+        KVILT_TRY_ASSIGN(owner, engine::NodeOwner(files_, directory_, identity_, node).recorded_store());
+        const bool is_inside = is_within(lexically_normal(node), directory_);
+        if (const auto manifest = Manifest::read(options_.environment, node))
+            if (const auto& formats = manifest->state().formats;
+                !engine::has_format(formats, "replication") || engine::has_format(formats, engine::node_format))
+                return {}; // a store of its own
+        if (owner.empty() ? is_inside : History::has(stores, owner)) return add_node(node, is_inside);
+        const auto table = ring::MembersFile::for_departed_node(files_, node, directory_).read();
+        if (table.ok() && *table) departed_.push_back({node, {ring::MembersFile::name_of(**table)}});
+        return {};
     }
 
     Result<void> add_node(const std::string& node, bool is_inside) {
@@ -286,6 +309,7 @@ private:
     std::size_t nodes_found_ = 0; // distinct directories that hold data
     std::uint64_t identity_ = 0;  // 0 unless the manifest is readable
     std::vector<Node> nodes_{};
+    std::vector<Node> departed_{}; // the member tables that departed nodes have left behind
     std::vector<FileId> locked_{};
     std::vector<std::unique_ptr<DirectoryLock>> locks_{};
 };

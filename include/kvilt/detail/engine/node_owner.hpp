@@ -59,6 +59,9 @@ public:
     // For a node that this restored ring does not use: see invariant 6. The owner's next claim() undoes it.
     KVILT_DECL Result<void> disown() const;
 
+    // Returns the path at which the owner last opened the node, or "" if there is no valid record.
+    KVILT_DECL Result<std::string> recorded_store() const;
+
 private:
     struct Ownership {
         std::uint64_t store_inode = 0;

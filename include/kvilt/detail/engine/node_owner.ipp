@@ -65,6 +65,11 @@ KVILT_DECL Result<void> NodeOwner::disown() const {
     return write(*recorded);
 }
 
+KVILT_DECL Result<std::string> NodeOwner::recorded_store() const {
+    KVILT_TRY_ASSIGN(recorded, read());
+    return recorded ? recorded->store : std::string();
+}
+
 KVILT_DECL bool NodeOwner::is_store_path(const std::string& path) const {
     std::string one = lexically_normal(path), other = lexically_normal(store_);
     while (one != other) { // a symbolic link may lead to a common ancestor

@@ -27,7 +27,7 @@ enum class FileKind : std::uint8_t {
     clock,
     owner,
     lineage,
-    reserved, // KVILT-CATALOGUE, KVILT-LOADING, KVILT-RESTORED
+    reserved, // KVILT-CATALOGUE, KVILT-DIRECTORIES, KVILT-LOADING, KVILT-MOVING, KVILT-RESTORED
     lock,
     ballast,
     probe
@@ -37,8 +37,10 @@ enum class FileKind : std::uint8_t {
 inline constexpr Bytes unfinished_mark = "a checkpoint that is not finished\n";
 inline constexpr Bytes backup_mark = "a backup\n";
 
-// Marks a restored ring, whose nodes are inside its directory wherever the options place them.
+// Marks a restored ring, whose nodes are inside its directory until they can move to their own.
 inline constexpr const char* restored_name = "KVILT-RESTORED";
+inline constexpr const char* moving_name = "KVILT-MOVING";                 // see engine::DirectoryMove
+inline constexpr const char* directory_history_name = "KVILT-DIRECTORIES"; // see engine::DirectoryHistory
 
 // Returns whether `name` is `prefix` followed by at least `digits` digits, and nothing else.
 KVILT_DECL bool is_numbered(Bytes name, Bytes prefix, std::size_t digits) noexcept;
@@ -80,6 +82,9 @@ KVILT_DECL Result<std::unique_ptr<File>> recreate(FileSystem& files, const std::
 
 // Like recreate(), but appends ".new" to `path` until the name is available.
 KVILT_DECL Result<std::unique_ptr<File>> create_temporary(FileSystem& files, std::string& path);
+
+// Creates or atomically replaces a small file, and syncs it and its directory.
+KVILT_DECL Result<void> replace_durably(FileSystem& files, const std::string& directory, Bytes name, Bytes contents);
 
 } // namespace kvilt::inline KVILT_ABI::detail
 

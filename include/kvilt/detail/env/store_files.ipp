@@ -143,6 +143,7 @@ KVILT_DECL std::optional<FileKind> kind_of_file(Bytes name) noexcept {
     if (name == "HISTORY") return FileKind::timelines;
     if (name == "CLOCK") return FileKind::clock;
     if (name == "KVILT-CATALOGUE" || name == "KVILT-LOADING" || name == restored_name) return FileKind::reserved;
+    if (name == moving_name || name == directory_history_name) return FileKind::reserved;
     if (name == "OWNER") return FileKind::owner;
     if (name == "latency-probe") return FileKind::probe;
     return std::nullopt;
@@ -226,6 +227,16 @@ KVILT_DECL Result<std::unique_ptr<File>> create_temporary(FileSystem& files, std
     for (int attempt = 1;; ++attempt, path += ".new")
         if (auto file = recreate(files, path); file || file.error() != Errc::exists || attempt == attempts_max)
             return file;
+}
+
+KVILT_DECL Result<void> replace_durably(FileSystem& files, const std::string& directory, Bytes name, Bytes contents) {
+    std::string temporary = join_path(directory, name) + ".new";
+    KVILT_TRY_ASSIGN(file, create_temporary(files, temporary));
+    KVILT_TRY(file->write_at(0, contents));
+    KVILT_TRY(file->sync());
+    KVILT_TRY(file->close());
+    KVILT_TRY(files.rename(temporary, join_path(directory, name)));
+    return files.sync_directory(directory);
 }
 
 } // namespace kvilt::inline KVILT_ABI::detail

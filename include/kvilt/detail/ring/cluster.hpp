@@ -521,7 +521,9 @@ private:
     void place_initial_shards([[maybe_unused]] std::size_t copies) override {
         if constexpr (Ring::Placement::replication_factor_can_change) {
             options_.partition.nodes = placement_.map().nodes();
+            const MemberTable members = placement_.members();
             placement_ = initial_placement(copies);
+            placement_.set_initial_members(members);
         }
     }
     void start_front(std::uint64_t time, std::uint64_t epoch) override {

@@ -276,3 +276,42 @@ TEST_CASE("destroy leaves no node behind that would bring a ring's data back") {
     kvilt::destroy(root / "ring", {.node_directories = {root / "1", root / "2"}}).value();
     CHECK(!Slotted::open(root / "ring", options).value().contains(key(1)).value());
 }
+
+TEST_CASE("options that name a directory which the ring has never used are reported") {
+    const TemporaryDirectory root;
+    const auto options = [&](const char* first) {
+        return Slotted::Options{.partition = {.nodes = {{.directory = root / first}, {}, {}}}};
+    };
+    auto store = Slotted::open(root / "ring", options("old")).value();
+    fill(store);
+    store.cluster().replace(NodeId{0}, {.directory = root / "new"}).value();
+    store.close().value();
+    std::filesystem::create_directory_symlink(root / "new", root / "link");
+    for (const char* first : {"old", "new", "link"}) check_opens_complete(root / "ring", options(first));
+    store = Slotted::open(root / "ring", options("edited")).value();
+    CHECK(store.cluster().health().at(0).kind == HealthProblem::Kind::node_misplaced);
+    store.cluster().replace(NodeId{0}, {.directory = root / "edited"}).value();
+    check_complete(store);
+}
+
+TEST_CASE("destroy empties the directories that nodes have left, unless they belong to others now") {
+    const TemporaryDirectory root;
+    const auto open = [&](const char* ring, const char* first) {
+        return Slotted::open(root / ring, {.partition = {.nodes = {{.directory = root / first}, {}, {}}}}).value();
+    };
+    auto store = open("ring", "first");
+    for (const char* next : {"second", "ring/inner", "reused", "lost", "last"})
+        store.cluster().replace(NodeId{0}, {.directory = root / next}).value();
+    store.cluster().leave(store.cluster().join({.directory = root / "left"}).value().node).value();
+    store.close().value();
+    for (const char* name : {"reused", "lost"}) std::filesystem::remove_all(root / name);
+    open("other", "reused").close().value();
+
+    std::filesystem::rename(root / "last", root / "unmounted");
+    CHECK(!kvilt::destroy(root / "ring", {.node_directories = {root / "first"}}));
+    std::filesystem::rename(root / "unmounted", root / "last");
+    kvilt::destroy(root / "ring").value();
+    CHECK(!std::filesystem::exists(root / "ring"));
+    for (const char* name : {"first", "second", "last", "left"}) CHECK(std::filesystem::is_empty(root / name));
+    CHECK(open("other", "reused").cluster().health().empty());
+}

@@ -1,4 +1,4 @@
-// Checks that a restored ring opens with the options of the original, and never uses the original's directories.
+// Checks that a restored ring opens with the options of the original, and takes only directories that are free.
 #include <kvilt/backup.hpp>
 #include <kvilt/destroy.hpp>
 
@@ -20,6 +20,45 @@ S open(MemoryWorld& world, const std::string& directory) {
     return try_open<S>(world, directory).value();
 }
 
+template <class S>
+int misplaced(S&& store) {
+    int count = 0;
+    for (const HealthProblem& problem : store.cluster().health())
+        count += problem.kind == HealthProblem::Kind::node_misplaced;
+    return count;
+}
+
+// Backs `store` up, loses all its disks, and restores it to "ring".
+template <class S>
+void restore_after_disaster(MemoryWorld& world, S store) {
+    Backups backups("backups", world.environment());
+    store.put("before", "1").value();
+    store.cluster().repair().value();
+    backups.add(store).value();
+    store.close().value();
+    remove_tree(world.files(), "ring").value();
+    for (const char* disk : {"a", "b", "c", "d"}) {
+        lose_disk(world, disk);
+        (void)world.files().sync_directory(disk);
+    }
+    backups.restore("ring").value();
+}
+
+// Checks that the ring is on its disks, and survives the loss of its own directory.
+template <class S>
+void check_moved(MemoryWorld& world) {
+    auto store = open<S>(world, "ring");
+    store.put("moved", "1").value();
+    store.cluster().repair().value();
+    for (const HealthProblem& problem : store.cluster().health()) FAIL_CHECK(problem.text);
+    store.close().value();
+    for (const char* file : {"ring/node-0/CURRENT", "a/KVILT-MOVING"}) CHECK(!world.files().exists(file).value());
+    remove_tree(world.files(), "ring").value();
+    store = open<S>(world, "ring");
+    for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.is_up);
+    for (const char* name : {"before", "moved"}) CHECK(store.get(name).value() == "1");
+}
+
 // Returns the number of nodes that are up.
 template <class S>
 int check_restored(S store, const std::string& directory) {
@@ -28,14 +67,15 @@ int check_restored(S store, const std::string& directory) {
         CHECK(node.directory.contains(directory + "/node-"));
         up += node.is_up;
     }
+    CHECK(misplaced(store) == 3);
     CHECK(store.get("before").value() == "1");
     CHECK_FALSE(store.get("after").value());
     store.put("restored", "1").value();
     return up;
 }
 
-TEST_CASE_TEMPLATE("a restored ring ignores the node directories in the options", S, documented::ReadmeRing,
-                   presets::RedisCluster) {
+TEST_CASE_TEMPLATE("a restored ring moves to the directories in the options once they are free", S,
+                   documented::ReadmeRing, presets::RedisCluster) {
     MemoryWorld world;
     Backups backups("backups", world.environment());
     auto live = open<S>(world, "ring");
@@ -65,16 +105,69 @@ TEST_CASE_TEMPLATE("a restored ring ignores the node directories in the options"
     backups.restore("ring", 1).value();
     CHECK(check_restored(open<S>(world, "ring"), "ring") == 3);
 
-    for (const std::string disk : {"a", "b", "c"}) {
-        const std::string node = "ring/node-" + std::to_string(disk[0] - 'a');
-        const auto names = world.files().list(node).value();
+    for (const char* disk : {"a", "b", "c"}) {
+        CHECK(misplaced(open<S>(world, "ring")) == 3);
         lose_disk(world, disk);
-        for (const std::string& name : names)
-            world.replace(disk + "/" + name, world.contents(node + "/" + name).value()).value();
-        lose_disk(world, node);
     }
-    world.files().remove("ring/KVILT-RESTORED").value();
-    CHECK(open<S>(world, "ring").contains("restored").value());
+    world.files().rename("b", "unmounted").value();
+    CHECK(misplaced(open<S>(world, "ring")) == 3);
+    world.files().rename("unmounted", "b").value();
+    world.inject({.kind = CallKind::write, .os_code = ENOSPC, .path = "c/manifest"});
+    CHECK(misplaced(open<S>(world, "ring")) == 3);
+    CHECK(!world.files().exists("a/CURRENT").value());
+    check_moved<S>(world);
+}
+
+TEST_CASE("the move of a restored ring survives a crash at any point") {
+    for (const bool has_joined : {false, true}) {
+        MemoryWorld world;
+        auto store = open<Siblings>(world, "ring");
+        if (has_joined) store.cluster().join({.directory = "d"}).value();
+        restore_after_disaster(world, std::move(store));
+        std::vector<std::unique_ptr<MemoryWorld>> crashed;
+        world.on_call([&](const Call& call) {
+            if (call.done || call.kind != CallKind::sync_directory) return;
+            crashed.push_back(world.crash(CrashChoice::nothing_unsynced()));
+            crashed.push_back(world.kill());
+        });
+        store = open<Siblings>(world, "ring");
+        world.on_call({});
+        for (const auto& after : crashed) check_moved<Siblings>(*after);
+    }
+}
+
+TEST_CASE_TEMPLATE("a restored ring finds the places of nodes that had joined or were replaced", S, Siblings,
+                   presets::Mirrored) {
+    MemoryWorld world;
+    auto store = open<S>(world, "ring");
+    store.cluster().replace(NodeId{1}, {.directory = "spare"}).value();
+    store.cluster().join({.directory = "d"}).value();
+    store.cluster().leave(NodeId{2}).value();
+    restore_after_disaster(world, std::move(store));
+    world.files().remove("d").value();
+    for (int run = 0; run < 2; ++run) CHECK(misplaced(open<S>(world, "ring")) == 1);
+    world.files().create_directory("d").value();
+    check_moved<S>(world);
+}
+
+TEST_CASE("a restored ring keeps its new directories when its members change, and rebuilds a lost node there") {
+    MemoryWorld world;
+    restore_after_disaster(world, open<Siblings>(world, "ring"));
+    remove_tree(world.files(), "ring/node-1").value();
+    auto store = open<Siblings>(world, "ring");
+    store.cluster().rebuild(NodeId{1}).value();
+    store.cluster().join({.directory = "d"}).value();
+    store.close().value();
+    check_moved<Siblings>(world);
+}
+
+TEST_CASE("two spellings of one directory never hold two nodes") {
+    MemoryWorld world;
+    const Siblings::Options twice{
+        .partition = {.nodes = {{.directory = "a"}, {.directory = "b"}, {.directory = "b/../a"}}}};
+    CHECK(Siblings::open("new", twice, world.environment()).error() == Errc::invalid_option);
+    restore_after_disaster(world, open<Siblings>(world, "ring"));
+    CHECK(misplaced(Siblings::open("ring", twice, world.environment()).value()) == 3);
 }
 
 TEST_CASE("the nodes of a restored ring can move to new disks, but not to the original's") {
@@ -93,6 +186,7 @@ TEST_CASE("the nodes of a restored ring can move to new disks, but not to the or
     restored.close().value();
     restored = open<S>(world, "restored");
     CHECK(restored.cluster().nodes()[0].directory.ends_with("new"));
+    CHECK(misplaced(restored) == 2);
     CHECK(restored.get("before", level::all).value() == "1");
     CHECK(open<S>(world, "ring").get("before", level::all).value() == "1");
 }

@@ -260,7 +260,7 @@ KVILT_DECL std::vector<NodeStatus> ControlPlane::nodes() const {
 
 KVILT_DECL std::vector<HealthProblem> ControlPlane::health() const {
     const RequestGate::Pass pass(ring_->gate());
-    return HealthCheck(*ring_, parts_->scheduler, parts_->changes.is_active()).run();
+    return HealthCheck(*ring_, opener_->directories(), parts_->scheduler, parts_->changes.is_active()).run();
 }
 
 KVILT_DECL Result<std::vector<PeerView>> ControlPlane::view(NodeId observer) const {

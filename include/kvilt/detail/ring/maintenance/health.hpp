@@ -9,8 +9,8 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // Uses only in-memory state, so it is cheap to poll and never waits for a disk.
 class HealthCheck {
 public:
-    HealthCheck(RingCore& ring, const RepairScheduler& scheduler, bool is_changing)
-        : ring_(ring), scheduler_(scheduler), is_changing_(is_changing) {}
+    HealthCheck(RingCore& ring, const NodeDirectories& directories, const RepairScheduler& scheduler, bool is_changing)
+        : ring_(ring), directories_(directories), scheduler_(scheduler), is_changing_(is_changing) {}
 
     std::vector<HealthProblem> run() {
         for (const NodeId node : ring_.members()) {
@@ -20,6 +20,9 @@ public:
             replica ? check_running(node, state, *replica) : check_down(node, state);
             if (const auto& why = state.retry().last_error())
                 add_failure(first, node, "the last maintenance of " + name_of(node), *why);
+            if (const std::string wrong = directories_.misplacement(node, state.directory()); !wrong.empty())
+                add(Kind::node_misplaced, node,
+                    name_of(node) + " " + wrong + (ring_.traits().members_can_change ? ", or replace() the node" : ""));
         }
         if (const auto compared = scheduler_.outcome(Task::anti_entropy); !compared)
             add_failure(problems_.size(), no_node, "anti-entropy", compared.error());
@@ -227,6 +230,7 @@ private:
         ring_.traits().members_can_change
             ? "; otherwise replace() it"
             : "; otherwise close the store, mount another disk at the same path, reopen it and rebuild() the node";
+    const NodeDirectories& directories_;
     const RepairScheduler& scheduler_;
     bool is_changing_; // a caller is moving shards
     std::vector<HealthProblem> problems_{};

@@ -23,7 +23,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 class NodeDirectories {
 public:
     NodeDirectories() = default; // for in-memory rings
-    explicit NodeDirectories(const RingDirectory& root) : root_(&root), store_(root.path()) {}
+    explicit NodeDirectories(RingDirectory& root) : root_(&root), store_(root.path()) {}
 
     const std::string& of(NodeId node) const noexcept { return paths_[node.number]; }
     // See engine::NodeOwner.
@@ -34,11 +34,7 @@ public:
     const std::vector<std::string>& all() const noexcept { return paths_; }
     // In the member table, "./" stands for the store's directory.
     KVILT_DECL std::string path_of(NodeId node, const NodeSpec& spec) const;
-    // Converts a user-supplied directory to the form kept in the member table: absolute, or relative to the store's
-    // directory if it lies below it. The ring then finds its nodes from any working directory, and nodes below the
-    // store's directory follow it when it is moved or copied.
-    KVILT_DECL std::string stored_path(const std::string& given) const;
-    // In a restored ring, drops the directories instead, because they belong to the original.
+    // See RingDirectory::stored_path(). In a restored ring, drops the directories, which may be the original's.
     KVILT_DECL NodeList with_stored_paths(const NodeList& given) const;
 
     void follow(const PlacementBase& placement) {
@@ -74,6 +70,16 @@ public:
     // original directories, which may be in use, so the restored ones take precedence.
     KVILT_DECL void prefer_nodes_below(MemberTable& table) const;
 
+    // Call while the ring opens. Finds the nodes that are not in the directories that the user named. A restored ring
+    // moves them there if it can: it then calls close(), and updates `table`, which gets `next_version` if it has one.
+    // `original` is as for RingDirectory::remember().
+    KVILT_DECL Result<void> settle(MemberTable& table, const MemberTable& original, std::uint64_t next_version,
+                                   detail::FunctionRef<void()> close);
+    // Returns what is wrong with a node's being in `directory`, and the remedy, or "". Thread-safe after settle().
+    KVILT_DECL std::string misplacement(NodeId node, const std::string& directory) const;
+    // Returns Errc::invalid_option if two of the paths lead to one directory.
+    KVILT_DECL Result<void> check_distinct(const std::vector<std::string>& paths) const;
+
     // Returns another member whose directory equals, contains or lies inside the directory of `node`, or no_node. This
     // is possible because users can choose any directory.
     NodeId neighbour(NodeId node, const PlacementBase& placement) const {
@@ -103,7 +109,12 @@ public:
     KVILT_DECL Result<void> remove_files(NodeId node, const MemberTable& table) const;
 
 private:
-    const RingDirectory* root_ = nullptr;
+    // Copies all nodes with a non-empty target, or none, so that the options never lead to a mixture of two rings.
+    KVILT_DECL Result<void> copy_nodes(const std::vector<std::string>& targets,
+                                       detail::FunctionRef<void()> close) const;
+
+    std::vector<std::string> opened_in_{}, misplacements_{}; // by node number
+    RingDirectory* root_ = nullptr;
     std::string store_{}; // the store's own directory
     std::vector<std::string> paths_{};
 };

@@ -1,6 +1,7 @@
 // Definitions for node_directories.hpp.
 #pragma once
 
+#include <kvilt/detail/engine/directory_move.hpp>
 #include <kvilt/detail/ring/open/node_directories.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
@@ -10,15 +11,10 @@ KVILT_DECL std::string NodeDirectories::path_of(NodeId node, const NodeSpec& spe
     return detail::load_path(store_, spec.directory);
 }
 
-KVILT_DECL std::string NodeDirectories::stored_path(const std::string& given) const {
-    std::string path = root_->disk().environment.files->absolute(given);
-    return is_within(path, store_) ? detail::store_path(store_, path) : path;
-}
-
 KVILT_DECL NodeList NodeDirectories::with_stored_paths(const NodeList& given) const {
     std::vector<NodeSpec> nodes(given.begin(), given.end());
     for (NodeSpec& node : nodes)
-        if (!node.directory.empty()) node.directory = root_->is_restored() ? "" : stored_path(node.directory);
+        if (!node.directory.empty()) node.directory = root_->is_restored() ? "" : root_->stored_path(node.directory);
     return NodeList(std::move(nodes));
 }
 
@@ -41,7 +37,110 @@ KVILT_DECL Result<void> NodeDirectories::check_owner(NodeId node) const {
 
 KVILT_DECL Result<void> NodeDirectories::claim(NodeId node) const {
     KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
+    if (const std::string inside = path_of(node, {}); of(node) != inside)
+        KVILT_TRY((engine::DirectoryMove{*files, root_->failure() ? "" : inside, of(node)}.finish()));
     return root_->owner_of(*files, of(node)).claim();
+}
+
+KVILT_DECL Result<void> NodeDirectories::settle(MemberTable& table, const MemberTable& original,
+                                                std::uint64_t next_version, detail::FunctionRef<void()> close) {
+    using History = engine::DirectoryHistory;
+    const History history = root_->remember(table, original);
+    opened_in_ = paths_;
+    misplacements_.assign(paths_.size(), "");
+    std::vector<std::string> listed(paths_.size()), joined(paths_.size()); // the targets of restored nodes
+    for (std::uint32_t node = 0; node < paths_.size(); ++node) {
+        if (!table.is_member(NodeId{node})) continue;
+        const std::string named = root_->named(node), path = detail::load_path(store_, named);
+        if (root_->is_restored() && table.members[node].spec.directory.empty()) {
+            if (named.empty() && node < history.original.size() &&
+                detail::load_path(store_, history.original[node]) != paths_[node])
+                joined[node] = history.original[node];
+            listed[node] = named;
+        } else if (!named.empty() && !history.stores.empty() && !History::has(history.used, named) &&
+                   !History::has(history.declined, named) && check_distinct({path, paths_[node]})) {
+            misplacements_[node] =
+                path +
+                ", because options cannot move a node once the membership has changed: list its actual directory";
+        }
+    }
+    Result<void> copied;
+    bool has_moved = false;
+    for (const auto& targets : {listed, joined}) {
+        if (copied) copied = copy_nodes(targets, close);
+        for (std::size_t node = 0; node < targets.size(); ++node) {
+            if (targets[node].empty()) continue;
+            const std::string path = detail::load_path(store_, targets[node]);
+            if (copied) {
+                table.members[node].spec.directory = targets[node];
+                paths_[node] = path;
+                has_moved = true;
+            } else {
+                misplacements_[node] = path + ", because the restored ring cannot move it (" + copied.error().reason() +
+                                       "): provide an empty directory for each such node, and reopen the store";
+            }
+        }
+    }
+    if (!has_moved) return {};
+    if (table.version != 0) {
+        table.version = next_version;
+        KVILT_TRY(root_->save_members(table));
+    }
+    for (std::uint32_t node = 0; node < root_->listed().size(); ++node) // so that the options lead to the ring
+        if (const std::string& path = root_->listed()[node]; !table.is_member(NodeId{node}))
+            if (const auto files = root_->files_at(path);
+                files && engine::DirectoryMove{**files, "", path}.check(root_->owner_of(**files, path)))
+                (void)MembersFile::for_departed_node(**files, path, store_).write(table);
+    return copied ? root_->end_restore() : Result<void>();
+}
+
+KVILT_DECL Result<void> NodeDirectories::copy_nodes(const std::vector<std::string>& targets,
+                                                    detail::FunctionRef<void()> close) const {
+    using Move = engine::DirectoryMove;
+    std::vector<std::string> after = paths_;
+    for (std::size_t node = 0; node < targets.size(); ++node) {
+        if (targets[node].empty()) continue;
+        if (root_->failure()) return std::unexpected(*root_->failure());
+        const std::string& to = after[node] = detail::load_path(store_, targets[node]);
+        KVILT_TRY_ASSIGN(files, root_->files_at(to));
+        if (is_within(lexically_normal(to), store_)) KVILT_TRY(files->create_directory(to));
+        KVILT_TRY((Move{*files, paths_[node], to}.check(root_->owner_of(*files, to))));
+    }
+    if (after == paths_) return {};
+    KVILT_TRY(check_distinct(after));
+    close();
+    // Not with files_at(), whose DiskWatch would take the one busy disk for a slow one.
+    const auto run = [&](std::size_t node, decltype(&Move::copy) step) {
+        const auto act = [&](const Environment& limited) {
+            return (Move{*limited.files, paths_[node], after[node]}.*
+                    step)(root_->owner_of(*limited.files, after[node]));
+        };
+        return targets[node].empty() ? Result<void>() : root_->with_time_limit(act, after[node]);
+    };
+    Result<void> copied;
+    for (std::size_t node = 0; copied && node < targets.size(); ++node) copied = run(node, &Move::copy);
+    for (std::size_t node = 0; !copied && node < targets.size(); ++node) (void)run(node, &Move::discard);
+    return copied;
+}
+
+KVILT_DECL std::string NodeDirectories::misplacement(NodeId node, const std::string& directory) const {
+    if (node.number >= opened_in_.size() || opened_in_[node.number] != directory || misplacements_[node.number].empty())
+        return {};
+    return "is in " + directory + " instead of " + misplacements_[node.number];
+}
+
+KVILT_DECL Result<void> NodeDirectories::check_distinct(const std::vector<std::string>& paths) const {
+    std::map<std::string, std::string> seen;
+    for (const std::string& path : paths) {
+        const auto files = root_->files_at(path);
+        const FileId id = files ? (*files)->identify(path).value_or(FileId()) : FileId();
+        const std::string key =
+            id == FileId() ? lexically_normal(path) : std::to_string(id.device) + ":" + std::to_string(id.inode);
+        if (const auto [other, is_new] = seen.emplace(key, path); !is_new)
+            return failure(Errc::invalid_option, "open store",
+                           other->second + " and " + path + " are one directory, but each node needs its own");
+    }
+    return {};
 }
 
 KVILT_DECL void NodeDirectories::disown_original_nodes() const {

@@ -64,11 +64,13 @@ public:
         // A new ring creates none of its nodes if one of their directories belongs to another store.
         for (NodeId node{0}; !ring_exists_ && node.number < placement.nodes(); ++node.number)
             KVILT_TRY(directories_.check_owner(node));
+        if (!ring_exists_) KVILT_TRY(directories_.check_distinct(directories_.all()));
         KVILT_TRY(open_all());
         if (traits_.members_can_change) KVILT_TRY(find_latest_members());
         ring_identity_->grow(engines_.size());
         if (ring_exists_) KVILT_TRY(admit_nodes());
         KVILT_TRY(check_enough_open());
+        KVILT_TRY(settle_directories());
         KVILT_TRY(check_identities(protocol));
         return check_any_open();
     }
@@ -111,6 +113,7 @@ public:
     RingDirectory* root() noexcept { return root_ ? &*root_ : nullptr; } // null in memory
     const std::shared_ptr<NodeDisks>& isolated_disks() const noexcept { return disks_; }
     RingIdentity& ring_identity() noexcept { return *ring_identity_; }
+    const NodeDirectories& directories() const noexcept { return directories_; }
     std::string directory_of(NodeId node) const { return root_ ? directories_.of(node) : std::string(); }
 
     // While the returned guard exists, full or damaged nodes still write their metadata, using reserved space if
@@ -209,9 +212,9 @@ public:
 
     // ---- Nodes that join, leave or get another directory
 
-    // Call for each user-supplied directory. See NodeDirectories::stored_path().
+    // Call for each user-supplied directory. See RingDirectory::stored_path().
     void keep_path(NodeSpec& spec) const {
-        if (root_ && !spec.directory.empty()) spec.directory = directories_.stored_path(spec.directory);
+        if (root_ && !spec.directory.empty()) spec.directory = root_->stored_path(spec.directory);
     }
     // Returns whether `spec` names the node's current directory.
     bool is_in(NodeId node, const NodeSpec& spec) const {
@@ -496,6 +499,25 @@ private:
             if (table && placement_->accepts(*table)) return table;
         }
         return std::nullopt;
+    }
+
+    // See NodeDirectories::settle(). The nodes adopt a new table when they start.
+    Result<void> settle_directories() {
+        MemberTable table = placement_->members(), original;
+        std::uint64_t epoch = table.version;
+        std::vector<NodeId> all;
+        for (NodeId node{0}; root_->is_restored() && node.number < engines_.size(); ++node.number) {
+            all.push_back(node);
+            if (engines_[node.number] == nullptr) continue;
+            const NodeMetadata metadata(*engines_[node.number]);
+            epoch = std::max(epoch, metadata.read("era").value_or(0));
+            if (const auto own = read_member_table(metadata); own.ok() && *own && (*own)->version > original.version)
+                original = **own;
+        }
+        KVILT_TRY(directories_.settle(table, original, epoch + 1, [&] { engines_.clear(); }));
+        if (!engines_.empty()) return {};
+        table.version != 0 ? placement_->adopt(table) : placement_->set_initial_members(table);
+        return open_nodes(all);
     }
 
     // The members file may be missing, or older than the tables that the nodes have recorded.

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/core/function_ref.hpp>
+#include <kvilt/detail/engine/directory_history.hpp>
 #include <kvilt/detail/engine/node_owner.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
 #include <kvilt/detail/ring/open/disk_watch.hpp>
@@ -54,6 +55,12 @@ public:
     bool is_restored() const noexcept { return is_restored_; }
     // The node directories according to the options.
     const std::vector<std::string>& listed() const noexcept { return listed_; }
+    // Returns the directory that the options name for the node, as a stored_path(), or "" if they leave it to the ring.
+    KVILT_DECL std::string named(std::size_t node) const;
+    // Converts a user-supplied directory to the form kept in the member table: absolute, or relative to the store's
+    // directory if it lies below it. The ring then finds its nodes from any working directory, and nodes below the
+    // store's directory follow it when it is moved or copied.
+    KVILT_DECL std::string stored_path(const std::string& given) const;
     // Whether the options lead to nodes outside the directory.
     bool is_dispensable() const noexcept { return ring_exists_ && lists_external_node_ && !is_restored_; }
 
@@ -73,12 +80,18 @@ public:
 
     // Fails only if the next open() would have no other way to find the nodes.
     KVILT_DECL Result<void> save_members(const MemberTable& table) const;
+    // Adds the directories in `table` to the history, as far as possible, and returns it. `original` is the table that
+    // the nodes of a restored ring have stored.
+    KVILT_DECL engine::DirectoryHistory remember(const MemberTable& table, const MemberTable& original = {}) const;
+    // Call once all nodes of a restored ring are in their own directories.
+    KVILT_DECL Result<void> end_restore();
 
     // Returns nothing if the directory cannot be examined, or if its file system has no permissions.
     KVILT_DECL std::optional<engine::StorePermissions> permissions() const;
 
-    // Calls act() with an environment whose calls on the directory have a time limit.
-    KVILT_DECL Result<void> with_time_limit(detail::FunctionRef<Result<void>(const Environment&)> act) const;
+    // Calls act() with an environment whose calls on the directory, or on `other`, have a time limit.
+    KVILT_DECL Result<void> with_time_limit(detail::FunctionRef<Result<void>(const Environment&)> act,
+                                            const std::string& other = {}) const;
 
 private:
     // Returns whether a listed directory holds a node, or leads to one. Fails if none does and one is unreadable.

@@ -223,7 +223,49 @@ KVILT_DECL Result<void> RingDirectory::save_members(const MemberTable& table) co
     KVILT_ASSERT(disk_.lock != nullptr || failure_);
     const auto write = [&](const Environment& limited) { return MembersFile(*limited.files, path()).write(table); };
     const Result<void> saved = disk_.lock != nullptr ? with_time_limit(write) : std::unexpected(*failure_);
+    if (saved) (void)remember(table);
     return is_dispensable() ? Result<void>() : saved;
+}
+
+KVILT_DECL engine::DirectoryHistory RingDirectory::remember(const MemberTable& table,
+                                                            const MemberTable& original) const {
+    using History = engine::DirectoryHistory;
+    History history;
+    if (table.version == 0 || disk_.lock == nullptr || !manifest_) return history;
+    (void)with_time_limit([&](const Environment& limited) -> Result<void> {
+        KVILT_TRY_ASSIGN(before, History::read(*limited.files, path()));
+        history = before;
+        const bool is_first = history.stores.empty(); // the options then count as those that created the ring
+        History::add(history.stores, path());
+        for (std::size_t node = 0; node < table.members.size(); ++node) {
+            const std::string& directory = table.members[node].spec.directory;
+            History::add(history.used, directory);
+            if (is_first || (is_restored_ && directory.empty()))
+                History::add(is_restored_ ? history.declined : history.used, named(node));
+            if (is_first && node < original.members.size())
+                history.original.push_back(original.members[node].spec.directory);
+        }
+        return history == before ? Result<void>() : history.write(*limited.files, path());
+    });
+    return history;
+}
+
+KVILT_DECL Result<void> RingDirectory::end_restore() {
+    KVILT_TRY(files_->remove(detail::join_path(path(), detail::restored_name)));
+    is_restored_ = false;
+    return files_->sync_directory(path());
+}
+
+KVILT_DECL std::string RingDirectory::named(std::size_t node) const {
+    const std::string usual = detail::join_path(path(), "node-" + std::to_string(node));
+    return node < listed_.size() && lexically_normal(listed_[node]) != lexically_normal(usual)
+               ? stored_path(listed_[node])
+               : "";
+}
+
+KVILT_DECL std::string RingDirectory::stored_path(const std::string& given) const {
+    std::string whole = files_->absolute(given);
+    return is_within(whole, path()) ? detail::store_path(path(), whole) : whole;
 }
 
 KVILT_DECL std::optional<engine::StorePermissions> RingDirectory::permissions() const {
@@ -235,13 +277,13 @@ KVILT_DECL std::optional<engine::StorePermissions> RingDirectory::permissions() 
     return found;
 }
 
-KVILT_DECL Result<void>
-RingDirectory::with_time_limit(detail::FunctionRef<Result<void>(const Environment&)> act) const {
+KVILT_DECL Result<void> RingDirectory::with_time_limit(detail::FunctionRef<Result<void>(const Environment&)> act,
+                                                       const std::string& other) const {
     Environment environment = disk_.environment;
     if (own_disks_ == nullptr) return act(environment);
     const DiskWatch watch(own_disks_, *environment.executor, is_dispensable() ? 0 : DiskWatch::indispensable,
                           disk_timeout_);
-    KVILT_TRY_ASSIGN(files, own_disks_->file_system_for(path()));
+    KVILT_TRY_ASSIGN(files, own_disks_->file_system_for(other.empty() ? path() : other));
     environment.files = files.get();
     return act(environment);
 }

@@ -100,6 +100,8 @@ public:
     virtual std::vector<double> shard_sizes() const = 0;
     virtual bool accepts(const MemberTable& table) const = 0;
     virtual void adopt(const MemberTable& table) = 0;
+    // Overrides the directories in the options of a ring that has no member table.
+    void set_initial_members(const MemberTable& table) { table_.members = table.members; }
     // Returns the number of replicas that must still move before every node has its share.
     virtual std::uint64_t remaining_moves() const { return MovePlan(members(), shard_sizes()).moves().size(); }
 
@@ -111,7 +113,7 @@ protected:
     PlacementBase(const PlacementBase&) = default;
     PlacementBase& operator=(const PlacementBase&) = default;
 
-    MemberTable table_{}; // version 0 and no members if the partition policy computed the replicas
+    MemberTable table_{}; // version 0 if the partition policy computed the replicas
     PlacementVersion placement_version_ = 1;
     std::size_t initial_nodes_; // number of nodes that the partition policy lists
     std::size_t shards_;
@@ -209,7 +211,7 @@ public:
     // Returns the current member table. Its version is 0 if the membership has never changed.
     MemberTable members() const final {
         MemberTable table = table_;
-        if (table.version == 0)
+        if (table.members.empty())
             for (const NodeSpec& node : map_.nodes()) table.members.push_back({node, MemberState::present});
         return table;
     }

@@ -44,13 +44,7 @@ KVILT_DECL bool StagedFiles::holds_data(Bytes name) noexcept {
 
 KVILT_DECL Result<void> StagedFiles::enter(Bytes step) {
     KVILT_TRY(files_.sync_directory(directory_)); // completes the previous step
-    std::string temporary = detail::join_path(directory_, "CURRENT.new");
-    KVILT_TRY_ASSIGN(file, detail::create_temporary(files_, temporary));
-    KVILT_TRY(file->write_at(0, step));
-    KVILT_TRY(file->sync());
-    KVILT_TRY(file->close());
-    KVILT_TRY(files_.rename(temporary, detail::join_path(directory_, "CURRENT")));
-    return files_.sync_directory(directory_);
+    return detail::replace_durably(files_, directory_, "CURRENT", step);
 }
 
 KVILT_DECL Result<void> StagedFiles::remove_old() {
