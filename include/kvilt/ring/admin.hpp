@@ -53,7 +53,8 @@ public:
     /// An empty list means that every replica has every write, apart from those in flight. Following the advice of a
     /// problem never loses a write, unless you pass DataLoss::accept.
     ///
-    /// This only reports what the ring already knows and does not scan any data, so it is cheap enough to poll.
+    /// It also checks that each node is in the directory that you named, but reads no data, so it is cheap enough to
+    /// poll. In a ring with threads, a disk that begins to hang delays one call by 50 ms.
     ///
     /// @throws Exception With `Errc::closed` if the store has been closed.
     std::vector<HealthProblem> health() const {

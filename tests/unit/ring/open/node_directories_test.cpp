@@ -3,6 +3,7 @@
 #include <kvilt/destroy.hpp>
 
 #include "../../env/temporary_directory.hpp"
+#include "../isolation/slow_world.hpp"
 #include "../ring.hpp"
 #include <filesystem>
 #include <fstream>
@@ -64,6 +65,7 @@ TEST_CASE("relative directories of nodes are resolved once and a renamed ring ke
         for (int i = 0; i < 100; ++i) store.put(key(i), value(i)).value();
         REQUIRE(::chdir((root / "elsewhere").c_str()) == 0);
         files.rename("../ring", "../renamed").value();
+        CHECK(store.cluster().health().empty());
         for (const std::uint32_t node : {0u, 3u}) {
             store.cluster().faults().crash(NodeId{node}).value();
             store.cluster().start(NodeId{node}).value();
@@ -314,4 +316,51 @@ TEST_CASE("destroy empties the directories that nodes have left, unless they bel
     CHECK(!std::filesystem::exists(root / "ring"));
     for (const char* name : {"first", "second", "last", "left"}) CHECK(std::filesystem::is_empty(root / name));
     CHECK(open("other", "reused").cluster().health().empty());
+}
+
+TEST_CASE_TEMPLATE("health() notices without maintenance that a running node's directory has gone", S, Slotted,
+                   Careful) {
+    namespace fs = std::filesystem;
+    const TemporaryDirectory root;
+    typename S::Options options{.partition = {.nodes = {{.directory = root / "disk"}, {}, {}}}};
+    options.replication.maintenance.every = never;
+    auto store = S::open(root / "ring", options).value();
+    const auto is_healthy = [&] { return store.cluster().health().empty(); };
+    const auto is_misplaced = [&] {
+        const auto problems = store.cluster().health();
+        return problems.size() == 1 && problems[0].kind == HealthProblem::Kind::node_misplaced;
+    };
+    fs::rename(root / "ring", root / "moved");
+    fs::rename(root / "disk", root / "away");
+    CHECK(eventually(is_misplaced));
+    copy_directory(root / "away", root / "disk");
+    store.put("key", "value").value();
+    store.cluster().maintain();
+    CHECK(eventually(is_misplaced));
+    CHECK(store.cluster().rebuild(NodeId{0}).error() == Errc::incompatible);
+    fs::remove_all(root / "disk");
+    fs::rename(root / "away", root / "disk");
+    CHECK(eventually(is_healthy));
+
+    for (const bool is_deleted : {false, true}) {
+        is_deleted ? void(fs::remove_all(root / "disk")) : fs::rename(root / "disk", root / "away");
+        CHECK(eventually([&] { return !is_healthy(); }));
+        store.cluster().rebuild(NodeId{0}).value();
+        CHECK(eventually(is_healthy));
+        CHECK(store.get("key", level::all).value() == "value");
+    }
+}
+
+TEST_CASE("the lookup of a directory on a hung disk is neither awaited nor repeated") {
+    using namespace kvilt::detail::ring;
+    const auto disk = std::make_shared<NodeDisk>("disk", nullptr, nullptr, replication::SlowDiskOptions());
+    std::atomic<bool> hangs = true;
+    std::atomic<int> calls = 0;
+    const auto look_up = [&] { return ++calls, hangs.wait(true), false; };
+    for (int poll = 0; poll < 3; ++poll) CHECK(disk->poll(look_up));
+    CHECK(calls <= 1);
+    hangs = false;
+    hangs.notify_all();
+    CHECK(eventually([&] { return !disk->poll(look_up); }));
+    disk->shut_down();
 }

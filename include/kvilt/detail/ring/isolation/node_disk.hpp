@@ -25,6 +25,7 @@
 #include <condition_variable>
 #include <deque>
 #include <exception>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -140,6 +141,21 @@ public:
         (void)submit(call);
     }
 
+    // Runs check() on an I/O thread, and waits briefly for its answer. If that is late, or the previous check is still
+    // stuck, returns the last answer instead, or true if there is none. Every call must ask the same question.
+    bool poll(std::function<bool()> check) {
+        const auto ask = [this, check = std::move(check)] { return polled_.exchange(check()); };
+        const auto call = std::make_shared<CallOf<decltype(ask)>>(CallKind::buffered, ask);
+        std::unique_lock lock(mutex_);
+        const auto previous = poll_.lock();
+        const std::uint64_t until_us = call->began_us + poll_wait_us;
+        const bool is_stuck = previous && !previous->has_ended && previous->began_us + poll_wait_us <= call->began_us;
+        if (is_stuck || is_quarantined() || !submit(call)) return polled_.load();
+        if (!previous || previous->has_ended) poll_ = call;
+        while (!call->has_ended && steady_us() < until_us) wait_until(call->ended, lock, until_us);
+        return polled_.load();
+    }
+
     // Waits for the calls in progress, and releases `lock`. After a quarantine, the last of those calls releases it
     // instead.
     void unlock_directory(std::shared_ptr<DirectoryLock> directory_lock) noexcept {
@@ -218,6 +234,7 @@ private:
     static constexpr std::size_t threads_max = 64;
     static constexpr std::uint64_t sync_credit_us = 2'000'000;
     static constexpr std::uint64_t client_poll_us = 10'000;
+    static constexpr std::uint64_t poll_wait_us = 50'000;
 
     struct Call {
         explicit Call(CallKind of) : kind(of) {}
@@ -370,6 +387,7 @@ private:
     const bool writes_inline_;
     std::shared_ptr<WriteLanes> lanes_; // null after shut_down()
     std::atomic<bool> quarantined_{false};
+    std::atomic<bool> polled_{true};
     std::atomic<std::uint64_t> inline_begun_{0};
     std::atomic<std::uint64_t> inline_ended_{0};
 
@@ -382,7 +400,7 @@ private:
     bool stopping_ = false;
     std::shared_ptr<DirectoryLock> parked_lock_{};
     std::shared_ptr<FileSystem> probe_target_{};
-    std::weak_ptr<Call> probe_{};
+    std::weak_ptr<Call> probe_{}, poll_{};
     std::array<std::uint64_t, 3> sync_us_{}; // the durations of the last syncs
     std::size_t syncs_ = 0;
     std::uint64_t last_sync_us_ = 0; // when the last sync ended

@@ -6,7 +6,7 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
-// Uses only in-memory state, so it is cheap to poll and never waits for a disk.
+// Uses in-memory state and looks up each node's directory, so it is cheap to poll.
 class HealthCheck {
 public:
     HealthCheck(RingCore& ring, const NodeDirectories& directories, const RepairScheduler& scheduler, bool is_changing)
@@ -64,6 +64,11 @@ private:
             add(Kind::node_read_only, node,
                 name_of(node) + " is read-only: " + writable.error().subject + "; " + maintenance() +
                     " tries to resume or repair it" + if_disk_lost);
+        else if (directories_.is_displaced(replica.storage().disk()))
+            add(Kind::node_misplaced, node,
+                name_of(node) + " is running, but " + state.directory() +
+                    " no longer leads to its files: put its disk back, or mount an empty one there and rebuild() the "
+                    "node");
         if (replica.storage().device_full())
             add(Kind::node_full, node,
                 name_of(node) +

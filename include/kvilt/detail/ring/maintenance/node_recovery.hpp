@@ -100,12 +100,16 @@ private:
         return !is_healthy && ring_.check_none_congested();
     }
 
-    // A node keeps running after its files are deleted, and would otherwise notice only on its next sync.
+    // A node keeps running after its files are deleted or its disk is pulled, and would otherwise notice only on its
+    // next sync. If its files still work elsewhere, it keeps serving, and health() reports it.
     void detect_deleted_files() {
-        next_file_probe_us_ = ring_.now_us() + 60 * second_us;
+        next_file_probe_us_ = ring_.now_us() + second_us;
         for (const ReplicaSlot* const slot : ring_.all_slots())
             if (const auto replica = slot->enter(); replica && !slot->is_congested())
-                (void)replica->storage().check_present();
+                if (NodeEngine& storage = replica->storage(); opener_.directories().is_displaced(storage.disk()) &&
+                                                              storage.check_present() &&
+                                                              replica->metadata().write_text("probe", "1"))
+                    (void)storage.sync();
     }
 
     // ---- Recovery of one node, under operator_mutex()

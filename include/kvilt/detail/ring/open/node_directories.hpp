@@ -77,6 +77,8 @@ public:
                                    detail::FunctionRef<void()> close);
     // Returns what is wrong with a node's being in `directory`, and the remedy, or "". Thread-safe after settle().
     KVILT_DECL std::string misplacement(NodeId node, const std::string& directory) const;
+    // See RingDirectory::leads_to(). `running` is null for a node in memory.
+    bool is_displaced(const engine::StoreDirectory* running) const { return running && !root_->leads_to(*running); }
     // Returns Errc::invalid_option if two of the paths lead to one directory.
     KVILT_DECL Result<void> check_distinct(const std::vector<std::string>& paths) const;
 

@@ -70,6 +70,9 @@ public:
     KVILT_DECL engine::NodeOwner owner_of(FileSystem& files, const std::string& node) const;
     // Returns the file system for calls on a node's directory. Fails while an earlier call on it is stuck.
     KVILT_DECL Result<std::shared_ptr<FileSystem>> files_at(const std::string& node) const;
+    // Returns whether the path of a running node still leads to its files. The path of a node inside this directory
+    // follows it when it is moved. Thread-safe. See NodeDisk::poll() for a disk that hangs.
+    KVILT_DECL bool leads_to(const engine::StoreDirectory& node) const;
 
     // Gives the directory a manifest if it has none. Can fail only for a new ring. `ring` is the id in the nodes.
     KVILT_DECL Result<void> create_manifest(engine::Formats formats, std::uint64_t ring, bool all_nodes_opened);

@@ -165,6 +165,17 @@ KVILT_DECL Result<std::shared_ptr<FileSystem>> RingDirectory::files_at(const std
     return std::shared_ptr<FileSystem>(std::move(isolated));
 }
 
+KVILT_DECL bool RingDirectory::leads_to(const engine::StoreDirectory& node) const {
+    const auto check = [live = files_, directory = node.directory](const FileSystem& held) {
+        const auto id = live->identify(directory);
+        return id && detail::yields(held.identify(directory), *id) &&
+               live->identify(engine::Manifest::current_path(directory));
+    };
+    if (node_disks_ == nullptr) return check(*node.files);
+    const auto& isolated = static_cast<const IsolatedFileSystem&>(*node.files);
+    return isolated.disk()->poll([check, held = isolated.underlying()] { return check(*held); });
+}
+
 KVILT_DECL Result<void> RingDirectory::create_manifest(engine::Formats formats, std::uint64_t ring,
                                                        bool all_nodes_opened) {
     if (manifest_) return {};

@@ -148,6 +148,12 @@ private:
         const auto reserve = opener_.use_reserve();
         if (!relocate_) KVILT_TRY(ring_.check_none_congested());
         if (!relocate_) KVILT_TRY(opener_.check_not_hung(node));
+        if (const Replica* const running = ring_.slot(node).replica();
+            running && !relocate_ && opener_.directories().is_displaced(running->storage().disk()) &&
+            opener_.directories().has_manifest(opener_.directory_of(node)))
+            return failure(Errc::incompatible, "restore node",
+                           opener_.directory_of(node) + " holds other files than the running node's: mount its own "
+                                                        "disk or an empty one there, or stop() the node first");
         if (ring_.is_cut_off(node))
             return failure(Errc::unavailable, "restore node", "it cannot reach all nodes: heal() its links first");
         KVILT_TRY_ASSIGN(lost, prepare(node));
