@@ -36,7 +36,7 @@ struct ReadPlan {
     std::size_t write_back_needed = 0;
     /// Whether to send the result to stale replicas after the read (read repair).
     bool repair = false;
-    /// Whether a fallback node can answer in place of an unreachable replica.
+    /// Whether a fallback node can answer in place of an unreachable replica. Its "absent" is never accepted as proof.
     bool uses_fallback_nodes = false;
 };
 

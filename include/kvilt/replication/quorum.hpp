@@ -24,7 +24,8 @@ enum class QuorumMode : std::uint8_t {
 
     /// A fallback node stands in for an unreachable replica and hands the writes over later (hinted handoff). The store
     /// stays writable as long as any W nodes are reachable, but a read can miss an acknowledged write even if
-    /// R + W > N.
+    /// R + W > N. A fallback node cannot show that a key is absent: a read that finds no value, and an erase that must
+    /// read the key first, fail with `Errc::unavailable` if too few of the key's own replicas answer.
     sloppy,
 };
 

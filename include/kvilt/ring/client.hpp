@@ -47,10 +47,10 @@ struct RingRequests {
         KVILT_TRY(cluster.check());
         return cluster->erase(key, options, via);
     }
-    template <class Use>
+    template <ring::ReadFor purpose = ring::ReadFor::value, class Use>
     Result<void> read(Bytes key, ConsistencyLevel level, Use use) const {
         KVILT_TRY(cluster.check());
-        return cluster->read(key, level, via, std::move(use));
+        return cluster->template read<purpose>(key, level, via, std::move(use));
     }
 
     const BackendRef<ring::Cluster<Ring>>& ring() const noexcept { return cluster; }

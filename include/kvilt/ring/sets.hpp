@@ -72,13 +72,18 @@ public:
         for (int attempt = 1;; ++attempt) {
             KVILT_TRY_ASSIGN(fence_epoch, client_.fence_epoch()); // must be taken before the read
             std::string operation;
-            KVILT_TRY(client_.read(key, options.level, [&](const Cell& cell) {
+            const auto find = [&](const Cell& cell) {
                 const std::vector<Bytes> items = Ring::Conflict::items(cell);
                 if (std::binary_search(items.begin(), items.end(), Bytes(bytes)))
                     operation = Ring::Conflict::remove(bytes, cell, fence_epoch);
                 return Ring::Conflict::check_set(cell);
-            }));
+            };
+            // Fallback nodes cannot show that the item is absent, but may complete the quorum of a read that finds it.
+            const auto witnessed = client_.template read<detail::ring::ReadFor::removal>(key, options.level, find);
+            const bool reads_again = !witnessed && witnessed.error() == Errc::unavailable;
+            KVILT_TRY(reads_again ? client_.read(key, options.level, find) : witnessed);
             if (operation.empty()) {
+                KVILT_TRY(witnessed);
                 KVILT_TRY(client_.write_nothing(key, options));
                 return false;
             }

@@ -182,6 +182,41 @@ TEST_CASE("every acknowledged addition counts once; no item is lost; no removed 
     CHECK(unknown > 0);
 }
 
+TEST_CASE("fallback nodes add to counters and sets, but do not pass off their part as the whole") {
+    MemoryWorld world;
+    Shop store = open(world);
+    const auto replicas = store.cluster().owners("k");
+    const auto without_replicas = [&](auto act) {
+        for (const NodeId replica : replicas) store.cluster().stop(replica).value();
+        act();
+        for (const NodeId replica : replicas) store.cluster().start(replica).value();
+    };
+    SUBCASE("counter") {
+        Counters likes(store);
+        likes.add("k", 100).value();
+        without_replicas([&] {
+            likes.add("k").value();
+            CHECK(likes.get("k").error() == Errc::unavailable);
+            CHECK(likes.erase("k").error() == Errc::unavailable);
+        });
+        CHECK(likes.get("k").value() == 101);
+    }
+    SUBCASE("set") {
+        Sets carts(store);
+        carts.insert("k", "eggs").value();
+        without_replicas([&] {
+            carts.insert("k", "jam").value();
+            CHECK(carts.get("k").error() == Errc::unavailable);
+            CHECK(carts.remove("k", "jam").error() == Errc::unavailable);
+            store.cluster().start(replicas[0]).value();
+            CHECK(carts.get("k").value().size() == 2);
+            CHECK(carts.remove("k", "tea").error() == Errc::unavailable);
+            CHECK(carts.remove("k", "eggs").value());
+        });
+        CHECK(carts.get("k").value() == std::vector<std::string>{"jam"});
+    }
+}
+
 TEST_CASE("a counter stays small across crashes") {
     MemoryWorld world;
     Shop store = open(world);

@@ -346,9 +346,10 @@ public:
         if constexpr (!C::total_order) {
             if (options.context.empty()) {
                 std::string context;
-                KVILT_TRY(read(key, options.level, via, [&](const std::optional<Cell>& cell, const ReadSummary&) {
+                const auto use = [&](const std::optional<Cell>& cell, const ReadSummary&) {
                     if (cell) context = C::context(*cell);
-                }));
+                };
+                KVILT_TRY(read<ReadFor::removal>(key, options.level, via, use));
                 return replicate({key, RecordKind::tombstone, {}, context, options.level, options.sync}, via);
             }
         }
@@ -357,7 +358,8 @@ public:
 
     // Calls use(const std::optional<Cell>&, const ReadSummary&) once a quorum has replied. If `use` returns a Result,
     // that becomes the result of the read. It must not be Errc::unavailable, which would cause a retry.
-    template <class Use, class Used = std::invoke_result_t<Use&, const std::optional<Cell>&, const ReadSummary&>,
+    template <ReadFor purpose = ReadFor::value, class Use,
+              class Used = std::invoke_result_t<Use&, const std::optional<Cell>&, const ReadSummary&>,
               class Returned = std::conditional_t<std::is_void_v<Used>, Result<void>, Used>>
     Returned read(Bytes key, ConsistencyLevel level, NodeId via, Use use) const {
         return request_through(via, StoreCall::get, [&](Coordinator& coordinator) -> Returned {
@@ -367,6 +369,7 @@ public:
                 nodes_.template prefetch<declared_reads<typename Ring::Replication>>(shard, key,
                                                                                      engine::LookupPurpose::read);
             typename Ring::Read operation(coordinator, key, level, shard);
+            if constexpr (purpose == ReadFor::removal && !Ring::has_leader) operation.require_witnesses();
             if (const auto& done = nodes_.run(operation, ClientRequest::Kind::read); !done)
                 return std::unexpected(done.error());
             load_meter_.count(operation.number(), shard, key, operation.cell() ? operation.cell()->value.size() : 0);

@@ -76,6 +76,7 @@ TEST_CASE("fallback nodes accept a thousand writes of a key and writes without c
     const auto replicas = store.cluster().owners("k");
     for (std::size_t round = 1; round <= 3; ++round) {
         for (const NodeId replica : replicas) store.cluster().stop(replica).value();
+        store.put("k", "first").value(); // until then, the fallback nodes have nothing to fetch
         for (int write = 0; write < 350; ++write)
             store.put("k", std::to_string(write), {.context = store.fetch("k").value().context}).value();
         store.put("k", "blind").value();

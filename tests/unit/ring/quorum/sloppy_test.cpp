@@ -1,4 +1,6 @@
 // Tests a sloppy ring with vector clocks in a network partition. Both sides accept writes, and no write is lost.
+#include <kvilt/ring/session.hpp>
+
 #include "../ring.hpp"
 #include <algorithm>
 #include <set>
@@ -96,6 +98,101 @@ TEST_CASE("fallback nodes accept and keep the writes of a key whose replicas are
     store.close().value();
     auto again = open(world);
     CHECK(again.get("k").value() == "one");
+}
+
+TEST_CASE("fallback nodes neither report a key as absent nor decide what an erase removes") {
+    using enum ConsistencyLevel;
+    MemoryWorld world;
+    auto store = Sloppy::open("ring", small<Sloppy>(6), world.environment()).value();
+    store.put("k", "old").value();
+    const std::string context = store.fetch("k").value().context;
+    const auto replicas = store.cluster().owners("k");
+    for (const NodeId replica : replicas) store.cluster().stop(replica).value();
+    const auto check_reads_fail = [&] {
+        const auto change = [](std::optional<std::string>&) { FAIL("update() has seen no value"); };
+        for (const ConsistencyLevel level : {one, standard, all}) {
+            CHECK(store.get("k", {.level = level}).error() == Errc::unavailable);
+            CHECK(store.contains("k", {.level = level}).error() == Errc::unavailable);
+            CHECK(store.ttl("k", {.level = level}).error() == Errc::unavailable);
+            CHECK(Session(store).fetch("k", {.level = level}).error() == Errc::unavailable);
+            CHECK(store.update("k", UniteCharacters(), change, {.level = level}).error() == Errc::unavailable);
+        }
+    };
+    const auto check_erases_fail = [&] {
+        for (const ConsistencyLevel level : {one, standard, all}) {
+            CHECK(store.erase("k", {.level = level}).error() == Errc::unavailable);
+            CHECK(Session(store).erase("k", {.level = level}).error() == Errc::unavailable);
+        }
+    };
+    check_reads_fail();
+    check_erases_fail();
+
+    store.put("k", "sibling", {.expires_in = 1h, .level = all}).value();
+    CHECK(store.get("k").value() == "sibling");
+    check_erases_fail();
+    world.clock().advance(2h);
+    check_reads_fail();
+
+    store.erase("k", {.context = context}).value();
+    for (const NodeId replica : replicas) store.cluster().start(replica).value();
+    CHECK(store.get("k").value() == std::nullopt);
+}
+
+TEST_CASE("empty fallback nodes do not confirm the answer of a stale replica") {
+    MemoryWorld world;
+    auto options = small<Sloppy>(6);
+    options.replication.hint_bytes_max = 0;
+    auto store = Sloppy::open("ring", options, world.environment()).value();
+    const auto replicas = store.cluster().owners("k");
+    const auto miss_a_write = [&] {
+        store.cluster().stop(replicas[0]).value();
+        store.put("k", "new").value();
+        for (const NodeId replica : replicas) store.cluster().stop(replica).value();
+        store.cluster().start(replicas[0]).value();
+    };
+    SUBCASE("without the key") {
+        miss_a_write();
+        CHECK(store.get("k").error() == Errc::unavailable);
+        CHECK(store.get("k", level::one).value() == std::nullopt);
+    }
+    SUBCASE("with an old value") {
+        store.put("k", "old").value();
+        miss_a_write();
+        CHECK(store.get("k").value() == "old");
+        CHECK(store.get("k", level::all).error() == Errc::unavailable);
+    }
+    CHECK(store.erase("k").error() == Errc::unavailable);
+}
+
+TEST_CASE("the late reply of a replica counts once, although a fallback node has answered in its place") {
+    MemoryWorld world;
+    auto store = open(world);
+    const auto replicas = store.cluster().owners("k");
+    for (const NodeId replica : replicas) store.cluster().stop(replica).value();
+    auto& coordinator = kvilt::detail::BackendAccess::backend(store).front_coordinator();
+    kvilt::detail::ring::ReadOperation read(coordinator, "k", ConsistencyLevel::standard);
+    read.start();
+    read.retry();
+    for (const NodeId replica : {replicas[0], replicas[0], replicas[1]}) {
+        CHECK_FALSE(read.done());
+        read.reply({.kind = MessageKind::reply, .from = replica});
+    }
+    CHECK((read.done() && read.result().has_value()));
+    CHECK(read.summary().replies == 2);
+}
+
+TEST_CASE("with last-write-wins, fallback nodes accept an erase and then know that the key is absent") {
+    using Store = Of<replication::Quorum<2, 1, 2, QuorumMode::sloppy>>;
+    MemoryWorld world;
+    auto store = Store::open("ring", small<Store>(), world.environment()).value();
+    store.put("k", "v").value();
+    const auto replicas = store.cluster().owners("k");
+    for (const NodeId replica : replicas) store.cluster().stop(replica).value();
+    CHECK(store.get("k").error() == Errc::unavailable);
+    store.erase("k").value();
+    CHECK(store.get("k").value() == std::nullopt);
+    for (const NodeId replica : replicas) store.cluster().start(replica).value();
+    CHECK(store.get("k", level::all).value() == std::nullopt);
 }
 
 TEST_CASE("hint storage is bounded: dropped hints are counted and repair makes up for them") {

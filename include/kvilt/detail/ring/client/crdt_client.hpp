@@ -48,11 +48,11 @@ public:
     }
 
     // Calls use(const Cell&) -> Result<void> if the key has a cell.
-    template <class Use>
+    template <ring::ReadFor purpose = ring::ReadFor::value, class Use>
     Result<void> read(KeyView key, ConsistencyLevel level, Use use) const {
         KVILT_TRY_ASSIGN(bytes, key_of(key));
         Result<void> used;
-        KVILT_TRY(requests_.read(bytes, level, [&](const std::optional<Cell>& cell, const auto&) {
+        KVILT_TRY(requests_.template read<purpose>(bytes, level, [&](const std::optional<Cell>& cell, const auto&) {
             if (cell) used = use(*cell);
         }));
         return used;

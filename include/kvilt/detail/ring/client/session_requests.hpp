@@ -38,7 +38,7 @@ public:
         std::string context = options.context;
         if constexpr (!Conflict::total_order)
             if (context.empty())
-                KVILT_TRY(read(key, options.level, [&](const std::optional<Cell>& cell, const auto&) {
+                KVILT_TRY(read<ring::ReadFor::removal>(key, options.level, [&](const auto& cell, const auto&) {
                     if (cell) context = ring::context_of<Conflict>(key, *cell);
                 }));
         requests_.cluster->upkeep().has_tombstones.store(true);
@@ -46,7 +46,7 @@ public:
                                         requests_.via, write_observer(key));
     }
 
-    template <class Use>
+    template <ring::ReadFor purpose = ring::ReadFor::value, class Use>
     Result<void> read(Bytes key, ConsistencyLevel level, Use use) const {
         KVILT_TRY(requests_.cluster.check());
         const auto found = memory_->keys.find(std::string(key));
@@ -64,7 +64,7 @@ public:
                 if (cell) remember(key, *cell, fence_epoch, true);
                 use(cell, summary);
             };
-            if (auto read = requests_.read(key, *asked, take); !read)
+            if (auto read = requests_.template read<purpose>(key, *asked, take); !read)
                 return again ? older_than_seen(read.error().code, read.error().reason()) : read;
             if (used) return {};
             if (!next) return older_than_seen(Errc::unavailable, "no other replica has caught up");

@@ -20,11 +20,18 @@ struct ReadSummary {
     std::size_t repaired = 0; // replicas to which the read sent a newer cell
 };
 
+enum class ReadFor : bool { value, removal };
+
 // Runs in up to three steps:
 // 1. `read` asks as many replicas as the quorum needs, and more if some do not answer.
 // 2. `write_back` sends the joined cell to enough replicas before the read returns. It runs if the plan requires it, or
 //    if the read finds an expired value.
 // 3. Read repair then sends the joined cell to the replicas that returned stale data.
+//
+// A fallback node has only the writes of the current outage. It can supply a value, but cannot show that there is no
+// other. So "absent", level `all` and the read before a removal need a quorum of *witnesses*: the key's own replicas,
+// and fallback nodes with a cell that supersedes all earlier ones. A merged value, such as a counter, needs one
+// witness.
 template <class Coordinator>
 class ReadOperation final : public Operation {
 public:
@@ -39,7 +46,11 @@ public:
     ReadOperation(Coordinator& coordinator, Bytes key, ConsistencyLevel level, ShardId shard)
         : Operation(coordinator.next_operation()), coordinator_(coordinator), key_(key), shard_(shard),
           replicas_(coordinator, shard, level), placement_version_(coordinator.placement().placement_version()),
-          fence_epoch_(coordinator.fence_epoch()), plan_(R::read_plan(level, coordinator.replication())) {}
+          fence_epoch_(coordinator.fence_epoch()), plan_(R::read_plan(level, coordinator.replication())),
+          needs_witnesses_(level == ConsistencyLevel::all) {}
+
+    // Call before start() if a write will remove the values that this read finds.
+    void require_witnesses() noexcept { needs_witnesses_ = true; }
 
     void start() override {
         if (!plan_) return finish(std::unexpected(plan_.error()));
@@ -78,13 +89,14 @@ public:
 
     void expire() override {
         if (done()) return;
-        if (saw_corruption_ && !any_replica_answered())
+        const bool none_answered = phase_ == Phase::read && count_witnesses() == 0;
+        if (saw_corruption_ && none_answered)
             return fail(Errc::corruption, "read", "every replica that responded has corrupt data: repair the nodes");
-        if (saw_storage_failure_ && !any_replica_answered())
+        if (saw_storage_failure_ && none_answered)
             return fail(Errc::unavailable, "read", "no replica that responded can read its disk: see health()");
         fail(Errc::unavailable, "read",
-             std::to_string(replicas_.counted(summary_.replies)) + " of " + std::to_string(plan_->needed) +
-                 " required nodes responded");
+             std::to_string(count_witnesses()) + " of " + std::to_string(plan_->needed) + " required nodes responded" +
+                 (has_fallbacks_ ? ", not counting fallback nodes: start the key's replicas" : ""));
     }
 
     // Returns the join of all replies, or nullopt if no replica has the key. Valid once the operation is done.
@@ -125,8 +137,17 @@ private:
         return target.state != State::failed;
     }
     void ask_fallback(Message& read, Target& target) {
+        has_fallbacks_ = true;
         for (const NodeId node : coordinator_.placement().fallback_nodes(shard_))
             if (!replicas_.includes(node) && coordinator_.alive(node)) return void(ask(read, target, node));
+    }
+    // A replica that answers late takes its place back from the fallback node.
+    [[KVILT_NOINLINE]] void reinstate(NodeId replica) {
+        for (Target& target : replicas_.targets()) {
+            if (done() || target.replica != replica || !asked_fallback(target)) continue;
+            summary_.replies -= target.state == State::answered;
+            replicas_.ask(target, replica);
+        }
     }
 
     // Asks the remaining replicas, and then fallback nodes if the plan allows them. A fallback node rarely has the key,
@@ -155,6 +176,7 @@ private:
     }
 
     void on_reply(const Message& message) {
+        if (has_fallbacks_ && !message.error) reinstate(message.from);
         Target* target = replicas_.record_reply(message.from, !message.error);
         if (target == nullptr) return;
         if (message.error) {
@@ -173,17 +195,22 @@ private:
         if (!asking_) proceed();
     }
 
-    bool any_replica_answered() {
-        for (const Target& target : replicas_.targets())
-            if (target.state == State::answered && !asked_fallback(target)) return true;
-        return phase_ != Phase::read;
+    std::size_t count_witnesses() {
+        std::size_t count = 0;
+        for (std::size_t at = 0; at < replicas_.targets().size(); ++at)
+            if (const Target& target = replicas_.targets()[at]; target.state == State::answered)
+                count += !asked_fallback(target) || (C::total_order && versions_[at] != JoinedCell<C>::nothing);
+        return replicas_.counted(count);
+    }
+    [[KVILT_NOINLINE]] bool lacks_witnesses() {
+        if (needs_witnesses_ || !cell() || C::values(*cell()) == 0) return count_witnesses() < plan_->needed;
+        return !C::provides.has(Capability::siblings) && count_witnesses() == 0;
     }
 
     void proceed() {
         if (done() || phase_ != Phase::read || replicas_.counted(summary_.replies) < plan_->needed) return;
-        // Fallback nodes cannot show that a key is absent which the replicas have failed to read.
-        if (saw_storage_failure_ && !joined_.cell() && !any_replica_answered()) return;
         if constexpr (HasDeadlines<C>) replace_expired();
+        if (has_fallbacks_ && lacks_witnesses()) return;
         joined_version_ = joined_.version();
         const bool all_agree = count_agreeing() == summary_.replies;
         if constexpr (HasDeadlines<C>)
@@ -272,6 +299,8 @@ private:
     PlacementVersion placement_version_; // of the placement that chose the replicas
     std::uint64_t fence_epoch_;
     Result<ReadPlan> plan_;
+    bool needs_witnesses_;
+    bool has_fallbacks_ = false;
     Phase phase_ = Phase::read;
     bool asking_ = false;
     bool saw_corruption_ = false;

@@ -239,13 +239,13 @@ private:
     }
 
     // Without a `chosen` replica, it asks a fallback node if the plan allows that. Errc::full may stand for a limit of
-    // the key, which a fallback node would not notice.
+    // the key, which a fallback node would not notice. Nor can it check a version, or create the next one.
     void send_update(NodeId chosen, bool may_decline) {
         KVILT_ASSERT(!sent_ && !cell_); // invariant 1
         phase_ = Phase::update;
         const bool is_concurrent = coordinator_.is_concurrent();
         NodeId hinted_for = no_node;
-        if (chosen == no_node && plan_->uses_fallback_nodes && refusal_ != Errc::full) {
+        if (chosen == no_node && !C::total_order && plan_->uses_fallback_nodes && refusal_ != Errc::full) {
             hinted_for = replicas_.targets().front().replica;
             chosen = first_fallback();
         }
