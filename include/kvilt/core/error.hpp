@@ -155,6 +155,12 @@ namespace detail {
 /// The recovery advice that is appended to error messages about damaged store files.
 inline constexpr const char* damage_cure =
     "; restore a backup, or copy what is still readable to a new directory with kvilt::salvage() or `kvilt salvage`";
+/// The advice for damaged files that salvage() cannot read.
+inline constexpr const char* backup_cure = "; restore a backup";
+/// The advice for a store that a failed write has made read-only.
+inline constexpr const char* read_only_cure = "; fix the cause, then call resume() or reopen the store";
+/// The advice for a store whose files were deleted while it was open.
+inline constexpr const char* removal_cure = ": copy any data you need before closing the store";
 
 } // namespace detail
 

@@ -395,7 +395,7 @@ private:
         const auto call = cluster_.enter();
         KVILT_TRY(cluster_.check(call));
         const detail::RunningCallback running(&*cluster_); // a MoveProgress cannot close the store
-        return (cluster_->control().*function)(args...);
+        return detail::ring::with_ring_advice((cluster_->control().*function)(args...));
     }
     auto change_members(const auto&... args) const {
         static_assert(detail::ring::members_can_change<Ring>,

@@ -1,5 +1,7 @@
 // Tests that requests are routed around a replica whose disk returns errors.
 
+#include <kvilt/backup.hpp>
+
 #include "../../rings.hpp"
 #include "ring.hpp"
 
@@ -105,6 +107,54 @@ TEST_CASE_TEMPLATE("a ring that cannot write at all says why and writes nothing"
     world.clear_faults();
     store.resume().value();
     for (int n = 1; n < keys; ++n) CHECK(store.get(key(n)).value() == value(0));
+}
+
+TEST_CASE_TEMPLATE("no error of a ring gives advice that is meant for a single store", Store, documented::ReadmeRing,
+                   presets::Mirrored) {
+    MemoryWorld world;
+    Store store = Store::open("ring", small<Store>(3), world.environment()).value();
+    overwrite_all(store, 0);
+    store.flush().value();
+    SUBCASE("read-only nodes") {
+        store.put("unsynced", "").value();
+        fail_writes(world, "ring/node-", EROFS);
+    }
+    SUBCASE("damaged nodes") {
+        for (const NodeStatus& node : store.cluster().nodes()) {
+            const auto names = world.files().list(node.directory).value();
+            for (const std::string& name : names)
+                if (name.starts_with("table-") || name == "CURRENT")
+                    world.flip(node.directory + "/" + name, 2, 1).value();
+        }
+    }
+    std::string said;
+    const auto note = [&](const auto& result) { said += result.ok() ? "" : result.error().message() + "\n"; };
+    for (int n = 0; n < keys; ++n) note(store.get(key(n)));
+    if constexpr (std::same_as<Store, presets::Mirrored>) note(store.scan().for_each([](Bytes, Bytes) {}));
+    for (int n = 0; n < 3; ++n) note(store.put(key(n), "new"));
+    note(store.sync());
+    note(store.flush());
+    note(store.compact());
+    note(store.verify());
+    note(Backups("backups", world.environment()).add(store));
+    note(store.resume());
+    auto cluster = store.cluster();
+    note(cluster.differences());
+    note(cluster.repair());
+    note(cluster.scrub());
+    note(cluster.join());
+    note(cluster.stop(NodeId{0}));
+    note(cluster.start(NodeId{0}));
+    note(cluster.rebuild(NodeId{0}));
+    for (const HealthProblem& problem : cluster.health()) said += problem.text + "\n";
+    for (const NodeStatus& node : cluster.nodes()) said += node.down_reason.value_or(Error()).subject;
+    CHECK(said.contains("see the ring's health()"));
+    const std::size_t while_open = said.size();
+    note(store.close());
+    note(Store::open("ring", small<Store>(3), world.environment()));
+    INFO(said);
+    CHECK_FALSE(said.substr(while_open).contains("health()"));
+    for (const char* advice : {"resume()", "salvage", "open the store read-only"}) CHECK_FALSE(said.contains(advice));
 }
 
 TEST_CASE("a leader that cannot read a key hands over until a replica can") {

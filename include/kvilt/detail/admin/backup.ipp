@@ -3,6 +3,7 @@
 
 #include <kvilt/backup.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
+#include <kvilt/detail/ring/node/damage.hpp>
 
 namespace kvilt::inline KVILT_ABI {
 
@@ -19,7 +20,7 @@ KVILT_DECL Result<Backup> Backups::add_nodes(detail::FunctionRef<Result<void>(de
         added.lost_nodes = nodes.left_out;
         return {};
     };
-    KVILT_TRY(run(write));
+    KVILT_TRY(detail::ring::with_ring_advice(run(write)));
     return added;
 }
 

@@ -48,8 +48,7 @@ public:
 
     // Makes the store read-only because of `error`.
     void reject_writes_after(const Error& error) noexcept {
-        reject_writes(
-            read_only_error("an operation failed: ", error, "; fix the cause, then call resume() or reopen the store"));
+        reject_writes(read_only_error("an operation failed: ", error, read_only_cure));
     }
 
     void reject_writes(Error error) noexcept { set_error(&failure_, std::move(error)); }

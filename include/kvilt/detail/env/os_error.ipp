@@ -42,8 +42,7 @@ KVILT_DECL std::unexpected<Error> os_failure(const char* operation, std::string 
 }
 
 KVILT_DECL std::unexpected<Error> removed_while_open(const char* operation, const std::string& path) {
-    return failure(Errc::not_found, operation,
-                   path + " was removed while the store was open: copy any data you need before closing the store",
+    return failure(Errc::not_found, operation, path + " was removed while the store was open" + detail::removal_cure,
                    ENOENT);
 }
 

@@ -52,9 +52,9 @@ public:
         static_assert(Backend<Cluster>);
         std::unique_ptr<EngineFactory> engines(new EngineFactoryOf<typename P::Storage>(options.engine));
         auto control = std::make_unique<ControlPlane>(options.traits(), std::move(engines), directory, environment);
-        KVILT_TRY(control->open_directory(options.partition.nodes));
+        KVILT_TRY(with_ring_advice(control->open_directory(options.partition.nodes), ""));
         auto cluster = std::unique_ptr<Cluster>(new Cluster(options, environment, std::move(control)));
-        KVILT_TRY(cluster->control_->open(cluster->nodes_, *cluster));
+        KVILT_TRY(with_ring_advice(cluster->control_->open(cluster->nodes_, *cluster), ""));
         return cluster;
     }
     static Result<std::unique_ptr<Cluster>> open(const Options& options) {
@@ -414,7 +414,7 @@ public:
         })));
         return bytes;
     }
-    Result<void> resume() { return control_->resume(); }
+    Result<void> resume() { return with_ring_advice(control_->resume()); }
     Result<std::uint64_t> verify() const { return control_->verify(); }
     Stats stats() const { return nodes_.stats(); }
 
@@ -430,7 +430,7 @@ public:
         return {};
     }
 
-    Result<void> close() { return control_->close(); }
+    Result<void> close() { return with_ring_advice(control_->close(), ""); }
 
     // ---- The parts of the ring, for administration and repair
 

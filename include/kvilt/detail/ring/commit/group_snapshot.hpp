@@ -62,7 +62,7 @@ public:
                 replica.slot->report()->on_error(done.error());
                 if (!error) error = done.error();
             }
-        return error ? std::unexpected(std::move(*error)) : lost();
+        return with_ring_advice<void>(error ? std::unexpected(std::move(*error)) : lost());
     }
 
 private:

@@ -49,10 +49,9 @@ struct ControlPlane::Parts {
         if (is_any_running || failed) return {};
         if (loss == DataLoss::accept) return failed;
         if (opener.root()->take_confirmation()) return repair_at_open(DataLoss::accept);
-        failed.error().subject = without_engine_advice(std::move(failed.error().subject)) +
-                                 "; no node can be repaired safely: restore a backup or, to accept lost keys and "
-                                 "older values, create the empty file " +
-                                 detail::join_path(opener.root()->path(), RingDirectory::confirmation_name);
+        failed.error().subject += "; no node can be repaired safely: restore a backup or, to accept lost keys and "
+                                  "older values, create the empty file " +
+                                  detail::join_path(opener.root()->path(), RingDirectory::confirmation_name);
         return failed;
     }
 
@@ -117,6 +116,7 @@ struct ControlPlane::Parts {
         status.liveness = slot.is_failing() ? Liveness::suspect : slot.liveness();
         status.directory = state.directory();
         status.down_reason = state.down_reason();
+        if (status.down_reason) replace_engine_advice(status.down_reason->subject);
         if (const IsolatedNode* const isolated = slot.isolated()) {
             status.disk_latency = from_us(isolated->latency_us());
             status.queued_bytes = isolated->queue().bytes();
@@ -222,7 +222,7 @@ KVILT_DECL Result<void> ControlPlane::each_engine(detail::FunctionRef<Result<voi
     ring_->drain();
     const std::vector<ReplicaSlot*> slots = ring_->all_slots();
     return ring_->each([&](NodeId node, Replica& replica) {
-        const Result<void> result = act(replica.storage());
+        const Result<void> result = with_ring_advice(act(replica.storage()));
         return node.number < slots.size() && slots[node.number]->is_quarantined() ? Result<void>() : result;
     });
 }
@@ -236,10 +236,8 @@ KVILT_DECL Result<void> ControlPlane::resume() {
 KVILT_DECL Result<std::uint64_t> ControlPlane::verify() const {
     std::uint64_t bytes = 0;
     KVILT_TRY(each_engine([&](NodeEngine& engine) -> Result<void> {
-        auto checked = engine.verify();
-        if (!checked.ok()) checked.error().subject = without_engine_advice(std::move(checked.error().subject));
-        KVILT_TRY(checked);
-        bytes += *checked;
+        KVILT_TRY_ASSIGN(checked, engine.verify());
+        bytes += checked;
         return {};
     }));
     const RequestGate::Pass pass(ring_->gate());

@@ -36,7 +36,7 @@ public:
         // As long as there is another problem, it may be what keeps anti-entropy from confirming these nodes.
         for (const NodeId node : problems_.empty() ? ring_.members() : std::vector<NodeId>())
             if (!ring_.is_current(node)) add_stale(node);
-        for (HealthProblem& problem : problems_) problem.text = without_engine_advice(std::move(problem.text));
+        for (HealthProblem& problem : problems_) replace_engine_advice(problem.text, "");
         return std::move(problems_);
     }
 

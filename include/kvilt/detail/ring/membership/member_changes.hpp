@@ -250,10 +250,7 @@ private:
             {
                 const Lock lock(*this);
                 began_us = ring_.now_us();
-                if (Result<void> moved = move_batch(change, settled, report); !moved) {
-                    moved.error().subject = without_engine_advice(std::move(moved.error().subject));
-                    return std::unexpected(std::move(moved).error());
-                }
+                KVILT_TRY(move_batch(change, settled, report));
                 remove_departed();
                 report.remaining = placement().remaining_moves();
             }

@@ -71,7 +71,8 @@ public:
         if constexpr (P::Threads::many)
             if (detail::NoWait::absorb(error)) return;
         if (is_damage(error)) corruption_errors_.fetch_add(1);
-        const std::string why = error.reason(); // the coordinator adds the operation name and error code
+        std::string why = error.reason(); // the coordinator adds the operation name and error code
+        replace_engine_advice(why);
         const std::string time = coordinator_.encode_latest_time();
         reply.error = error.code;
         reply.cell.reset();

@@ -31,7 +31,7 @@ public:
         call_nodes(act, false);
         if (!every_shard([&](const Tally& tally) { return tally.current >= plan_.needed; })) call_nodes(act, true);
         if (every_shard([&](const Tally& tally) { return tally.done >= plan_.needed && is_covered(tally); })) return {};
-        KVILT_TRY(first_error_);
+        KVILT_TRY(with_ring_advice(first_error_));
         return too_many_down(operation);
     }
 

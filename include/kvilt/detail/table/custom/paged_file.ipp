@@ -60,7 +60,7 @@ KVILT_DECL Result<Sequence> PagedFile::highest_sequence() const {
 }
 
 KVILT_DECL std::unexpected<Error> PagedFile::corruption(const std::string& path, Bytes problem) {
-    return failure(Errc::corruption, "read SSTable", path + ": " + std::string(problem) + "; restore a backup");
+    return failure(Errc::corruption, "read SSTable", path + ": " + std::string(problem) + detail::backup_cure);
 }
 
 } // namespace kvilt::inline KVILT_ABI::detail::sstable
