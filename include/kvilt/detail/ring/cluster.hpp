@@ -633,19 +633,12 @@ private:
             if (const auto replica = slot->enter()) return act(static_cast<Node&>(*replica).coordinator());
         return failure(Errc::unavailable, "coordinate", "node " + std::to_string(via.number) + " is down");
     }
-    // Like coordinate(), but if the quorum fails because replicas are still receiving the shard or being repaired,
-    // waits and retries.
+    // Like coordinate(), but retries if the quorum has failed for a transient reason.
     template <class Act>
     [[KVILT_ALWAYS_INLINE]] std::invoke_result_t<Act&, Coordinator&> retry_through(NodeId via, Act&& act) const {
-        [[maybe_unused]] bool has_waited = false;
-        for (typename Gate::Attempts attempts(nodes_.gate());;) {
+        for (typename RingNodes<Ring>::Attempts attempts(nodes_);;) {
             auto result = coordinate(via, act);
-            if (!result.ok() && result.error() == Errc::unavailable) {
-                if (attempts.again()) continue;
-                if constexpr (isolates_disks<Ring>)
-                    if (!std::exchange(has_waited, true) && upkeep().repair_outage.wait()) continue;
-            }
-            return result;
+            if (result.ok() || result.error() != Errc::unavailable || !attempts.again()) return result;
         }
     }
 

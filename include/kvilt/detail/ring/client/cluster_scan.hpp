@@ -204,7 +204,7 @@ private:
     }
 
     Result<Page> request_page(PageCursor& cursor) {
-        for (typename Gate::Attempts attempts(nodes_->gate());;) {
+        for (typename RingNodes<Ring>::Attempts attempts(*nodes_);;) {
             typename Gate::Pass pass(nodes_->gate());
             if (ordered && !find_shard(cursor)) return Page();
             typename Ring::Pages operation(*coordinator_, {cursor.shard, *cursor.from, reverse_, page_bytes_, level_});

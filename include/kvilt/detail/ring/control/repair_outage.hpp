@@ -27,13 +27,10 @@ public:
         RepairOutage& outage_;
     };
 
-    // Returns true if a repair was in progress and has ended in time.
-    [[KVILT_NOINLINE]] bool wait() const {
-        for (const std::uint64_t deadline_us = deadline_us_.load(); deadline_us != 0 && steady_us() < deadline_us;) {
+    // Waits for the repair in progress, if any.
+    [[KVILT_NOINLINE]] void wait() const {
+        for (const std::uint64_t end_us = deadline_us_.load(); steady_us() < end_us && deadline_us_.load() == end_us;)
             std::this_thread::sleep_for(std::chrono::milliseconds(5));
-            if (deadline_us_.load() != deadline_us) return true;
-        }
-        return false;
     }
 
 private:

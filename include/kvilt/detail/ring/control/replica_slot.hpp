@@ -12,7 +12,11 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // Thread-safe, but attach() and detach() need external synchronization. NodeSlot adds the path of requests.
 class ReplicaSlot : public Endpoint {
 public:
-    explicit ReplicaSlot(const Clock& clock) : clock_(clock), state_(to_us(clock.monotonic_time())) {}
+    // Shared by all slots. Grows when a node starts or stops, and is odd while one drops its queue but still seems up.
+    using Restarts = std::atomic<std::uint32_t>;
+
+    ReplicaSlot(const Clock& clock, Restarts& restarts)
+        : restarts_(restarts), clock_(clock), state_(to_us(clock.monotonic_time())) {}
     virtual ~ReplicaSlot() = default;
 
     // Converts to true if the node is running, and then keeps it from stopping.
@@ -65,13 +69,16 @@ public:
         if (isolated_ != nullptr)
             isolated_->begin_run(static_cast<const IsolatedFileSystem&>(*disk->files).disk()->shared_from_this());
         in_flight_.open();
+        restarts_.fetch_add(2);
     }
     // Waits for the calls in flight, and returns the node, or null if it was down.
     std::unique_ptr<Replica> detach() {
         if (replica_ == nullptr) return nullptr;
+        restarts_.fetch_add(1);
         if (isolated_ != nullptr) isolated_->discard();
         const std::uint64_t now_us = to_us(clock_.monotonic_time());
         report()->on_stop(now_us); // first, because other threads see the node as down during the wait
+        restarts_.fetch_add(1);
         in_flight_.close();
         release_snapshots();
         if (isolated_ != nullptr) isolated_->end_run();
@@ -126,6 +133,7 @@ private:
     mutable InFlightCalls in_flight_{};
     mutable std::atomic<bool> may_be_failing_{false};
     std::atomic<std::uint64_t> unsynced_{0}; // still_running, or the result of crashed_run()
+    Restarts& restarts_;
     const Clock& clock_;
     mutable std::mutex mutex_{}; // guards the two fields below
     mutable ReplicaState state_;

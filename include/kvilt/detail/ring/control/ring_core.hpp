@@ -31,13 +31,14 @@ struct RingUpkeep {
     std::atomic<std::uint64_t> skipped_tombstones{0}; // by the scans of snapshots, since the last purge
     std::atomic<bool> has_weak_writes{false};         // unsynced, and below the standard level
     std::atomic<bool> closing{false};                 // cancels long-running work
+    ReplicaSlot::Restarts restarts{0};
     RepairOutage repair_outage{};
 };
 
 // Thread-safe. A thread that uses the placement or looks up a slot must hold a gate pass or one of the two mutexes.
 class RingCore : public FailureDetector, LagObserver, GateObserver {
 public:
-    using MakeSlot = ReplicaSlot* (*)(const Clock&);
+    using MakeSlot = ReplicaSlot* (*)(const Clock&, ReplicaSlot::Restarts&);
 
     RingCore(const RingTraits& traits, const Environment& environment, PlacementBase& placement, MakeSlot make_slot)
         : traits_(traits), environment_(environment), placement_(placement), make_slot_(make_slot),
@@ -148,7 +149,7 @@ public:
         if (supervisor() != nullptr) paused = supervisor()->pause();
         if (count > network_.size()) network_.grow(count);
         while (slots_.size() < count) {
-            slots_.push_back(std::unique_ptr<ReplicaSlot>(make_slot_(clock())));
+            slots_.push_back(std::unique_ptr<ReplicaSlot>(make_slot_(clock(), upkeep_.restarts)));
             const NodeId node{static_cast<std::uint32_t>(slots_.size() - 1)};
             network_.attach(node, *slots_.back());
             if (supervisor() != nullptr) isolate_slot(node);

@@ -22,7 +22,7 @@ public:
 
     RingNodes(const RingTraits& traits, const Environment& environment, Placement& placement)
         : RingCore(traits, environment, placement,
-                   [](const Clock& clock) -> ReplicaSlot* { return new NodeSlot<Ring>(clock); }),
+                   [](const Clock& clock, auto& count) -> ReplicaSlot* { return new NodeSlot<Ring>(clock, count); }),
           timers_(to_us(traits.slow_disks.request_timeout)) {}
 
     const Placement& placement() const noexcept { return static_cast<Placement&>(RingCore::placement()); }
@@ -33,6 +33,27 @@ public:
         else
             return open_gate_;
     }
+
+    // Decides whether to repeat a request that has missed its quorum. Replicas may have been receiving its shard, or
+    // under repair. It may also have relied on a node that then stopped, or have given up on one that is back.
+    class Attempts {
+    public:
+        explicit Attempts(const RingNodes& nodes) : upkeep_(nodes.upkeep()), moves_(nodes.gate()) {}
+        // May wait, so the caller must not hold a gate pass.
+        bool again() {
+            if (moves_.again()) return true;
+            if (!Ring::Threads::many || ++repeats_ > 3) return false;
+            upkeep_.repair_outage.wait();
+            const std::uint32_t now = upkeep_.restarts.load();
+            return std::exchange(restarts_, now) != now || now % 2 != 0;
+        }
+
+    private:
+        const RingUpkeep& upkeep_;
+        typename Gate::Attempts moves_;
+        std::uint32_t restarts_ = Ring::Threads::many ? upkeep_.restarts.load() : 0;
+        int repeats_ = 0;
+    };
 
     // Runs the operation behind a client's call. The caller must hold a gate pass.
     template <class Op>
