@@ -53,7 +53,7 @@ function(kvilt_bank_on store header expression)
     set(programs ${programs} first_program_on_${store}=${source}=${definition} PARENT_SCOPE)
 endfunction()
 
-kvilt_bank_on(mirrored kvilt/ring/presets.hpp [[kvilt::presets::Mirrored::open("bank",
+kvilt_bank_on(mirrored kvilt/ring/mirrored.hpp [[kvilt::open_mirrored("bank",
     {.partition = {.nodes = {{.directory = "disk1"}, {.directory = "disk2"}, {.directory = "disk3"}}}})]])
 if(TARGET kvilt::etcd)
     list(APPEND programs settings_on_etcd=applications/settings.cpp=ON_ETCD
@@ -78,6 +78,9 @@ else()
             target_link_libraries(example_${CMAKE_MATCH_1} PRIVATE kvilt::etcd)
         endif()
         add_dependencies(examples example_${CMAKE_MATCH_1})
+        if(KVILT_BUILD_TESTS AND program MATCHES "^([^=]*mirrored[^=]*)=")
+            target_link_libraries(example_${CMAKE_MATCH_1} PRIVATE kvilt_test_mirror)
+        endif()
     endforeach()
 endif()
 foreach(program IN LISTS programs)

@@ -143,7 +143,8 @@ ${calls}    return 1;
         file(GENERATE OUTPUT ${unit} CONTENT "${text}")
         add_executable(${together} ${unit})
         target_include_directories(${together} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
-        target_link_libraries(${together} PRIVATE ${kvilt_for_examples} kvilt_warnings ${components})
+        target_link_libraries(${together} PRIVATE ${kvilt_for_examples} kvilt_warnings ${components}
+            $<TARGET_NAME_IF_EXISTS:kvilt_test_mirror>)
         add_custom_command(TARGET ${together} POST_BUILD ${links} VERBATIM)
         add_dependencies(examples ${together})
     endforeach()

@@ -17,11 +17,11 @@ using namespace std::chrono_literals;
 kvilt::Database open_new_shop() { return kvilt::remote::Postgres::open("postgresql://").value(); }
 
 #elif defined(ON_MIRRORED)
-#include <kvilt/ring/presets.hpp>
+#include <kvilt/ring/mirrored.hpp>
 
 const kvilt::presets::Mirrored::Options three_disks{
     .partition = {.nodes = {{.directory = "disk1"}, {.directory = "disk2"}, {.directory = "disk3"}}}};
-kvilt::Database open_new_shop() { return kvilt::presets::Mirrored::open("new shop", three_disks).value(); }
+kvilt::Database open_new_shop() { return kvilt::open_mirrored("new shop", three_disks).value(); }
 
 #else
 

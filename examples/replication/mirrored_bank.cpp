@@ -1,6 +1,6 @@
 // The README's bank on three disks, one of which fails and is replaced. See docs/guides/mirrored.md.
 #include <kvilt/kvilt.hpp>
-#include <kvilt/ring/presets.hpp>
+#include <kvilt/ring/mirrored.hpp>
 
 #include "../expect.hpp"
 #include <filesystem>
@@ -29,7 +29,7 @@ int main() {
 
     const kvilt::presets::Mirrored::Options three_disks{
         .partition = {.nodes = {{.directory = "disk1"}, {.directory = "disk2"}, {.directory = "disk3"}}}};
-    kvilt::Database db = kvilt::presets::Mirrored::open("bank", three_disks).value();
+    kvilt::Database db = kvilt::open_mirrored("bank", three_disks).value();
 
     auto accounts = kvilt::Map<int, Account>::open(db, "accounts").value();
     accounts.put(1, {"ann", 120}).value();

@@ -1,4 +1,4 @@
-#include <kvilt/ring/presets.hpp>
+#include <kvilt/ring/mirrored.hpp>
 
 #include "open.hpp"
 #include "ring_admin.hpp"
@@ -23,8 +23,7 @@ Result<Database> open_mirrored(const std::string& directory, const DatabaseOptio
     if (options.sync_every_write) chosen.log.sync = Sync::every_write;
     detail::OpenOptions::of(options).copy_to(chosen);
     const Environment environment = options.environment != nullptr ? *options.environment : Environment::system();
-    KVILT_TRY_ASSIGN(store, presets::Mirrored::open(directory + "/ring", chosen, environment));
-    return Database(std::move(store));
+    return kvilt::open_mirrored(directory + "/ring", chosen, environment);
 }
 
 std::unique_ptr<RingAdmin> admin_of_mirrored(Database& db) {

@@ -48,7 +48,7 @@
 #include <kvilt/dual_store.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/monitoring.hpp>
-#include <kvilt/ring/presets.hpp>
+#include <kvilt/ring/mirrored.hpp>
 #include <kvilt/salvage.hpp>
 #include <kvilt/secondary.hpp>
 #include <kvilt/testing/memory_world.hpp>

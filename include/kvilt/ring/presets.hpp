@@ -41,10 +41,7 @@ using DynamoDb =
     Store<memtable::Art<threads::Many>, log::Written, table::Lsm<compaction::Leveled, filter::Bloom<10>, reads::Cached>,
           partition::Slots<>, replication::LeaderFollower<3>, conflict::Overwrite>;
 
-/// A Database on three disks, which survives the loss of any one of them.
-///
-///     kvilt::Database db = kvilt::presets::Mirrored::open("bank", {.partition = {.nodes = {
-///         {.directory = "/disk1/bank"}, {.directory = "/disk2/bank"}, {.directory = "/disk3/bank"}}}}).value();
+/// A Database on three disks, which survives the loss of any one of them. Open it with open_mirrored().
 ///
 /// All keys form one replica group, so its leader can order and validate every commit. The store therefore has
 /// transactions, snapshots, indexes and migrations, and converts to a Database; see cluster_of(). It has no change

@@ -1,10 +1,8 @@
-#include <kvilt/ring/presets.hpp>
+#include <kvilt/ring/mirrored.hpp>
 
 #include "openers.hpp"
 kvilt::Result<kvilt::Database> open_mirrored(const std::string& dir) {
-    auto s = kvilt::presets::Mirrored::open(dir + "/ring", {.partition = {.nodes = {{.directory = dir + "/disk0"},
-                                                                                    {.directory = dir + "/disk1"},
-                                                                                    {.directory = dir + "/disk2"}}}});
-    if (!s) return s.error();
-    return kvilt::Database(std::move(*s));
+    const kvilt::NodeList disks{
+        {.directory = dir + "/disk0"}, {.directory = dir + "/disk1"}, {.directory = dir + "/disk2"}};
+    return kvilt::open_mirrored(dir + "/ring", {.partition = {.nodes = disks}});
 }
