@@ -105,6 +105,7 @@ nav:
       - Replication:
           - Transactions on replicated disks: guides/mirrored.md
           - Operating a ring: guides/replication.md
+          - Recovering a ring: guides/ring_recovery.md
           - Slow and hung disks: guides/slow_disks.md
           - Conflict resolution: guides/conflict_resolution.md
       - Remote stores:
