@@ -142,6 +142,8 @@ private:
         RepairWork work{.throttle = &throttle_};
         (void)repairer_.deliver_hints(no_node, no_node, work);
         (void)AntiEntropyRound(ring_, /*is_full=*/false).run(repairer_, work); // on failure, maintenance tries again
+        for (const NodeId node : ring_.members())
+            if (ring_.is_lagging(node)) (void)repairer_.repair_followers(node, work, /*only_node=*/true);
     }
 
     Result<void> restore(NodeId node, bool is_damaged) {
