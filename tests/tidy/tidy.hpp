@@ -104,9 +104,9 @@ inline bool may_name_policies(Text header) {
 }
 
 // The folders of detail/ring/, from the lowest up: see docs/design/ring_control_plane.md.
-inline constexpr Text ring_layers[] = {"placement",  "gossip",      "protocol", "isolation", "node",   "quorum",
-                                       "leader",     "operations",  "control",  "open",      "repair", "restore",
-                                       "membership", "maintenance", "member",   "commit",    "client"};
+inline constexpr Text ring_layers[] = {"placement",   "gossip",     "protocol", "isolation", "node",   "quorum",
+                                       "leader",      "operations", "control",  "open",      "repair", "restore",
+                                       "maintenance", "member",     "commit",   "client"};
 
 inline bool may_include(Text header, Text other) {
     const Text from = area_of(header);

@@ -83,7 +83,8 @@ public:
         KVILT_TRY(cluster_->nodes().check_known(node));
         if (cluster_->nodes().supervisor() == nullptr)
             return failure(Errc::invalid_argument, "delay disk", "the store's executor does not dedicate threads");
-        cluster_->nodes().disks()->inject_delay(cluster_->node_slot(node).state().directory(), detail::to_us(delay));
+        cluster_->nodes().disks()->inject_delay(cluster_->node_slot(node).read_state().directory(),
+                                                detail::to_us(delay));
         return {};
     }
 

@@ -77,8 +77,7 @@ enum class DataLoss : bool {
     /// The call fails, and deletes nothing, unless the other nodes are known to have all of those writes.
     refuse,
     /// Gives up whatever exists only in missing or damaged files, of any node, even if a missing disk returns later.
-    /// Keys
-    /// may vanish or go back to older values, erased keys may return, and a commit may survive only in part.
+    /// Keys may vanish or go back to older values, erased keys may return, and a commit may survive only in part.
     accept,
 };
 

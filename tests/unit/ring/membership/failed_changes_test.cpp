@@ -269,9 +269,9 @@ TEST_CASE("a node is not removed while no other replica of one of its shards is 
     for (const char* directory : {"ring/node-1", "ring/node-2"}) lose_disk(world, directory);
     const auto refused = cluster.remove(NodeId{0});
     REQUIRE(!refused);
-    CHECK(refused.error().message().contains("no other running node has a replica of"));
+    CHECK(refused.error().message().contains("have no intact replica"));
     cluster.start(NodeId{0}).value();
-    for (const std::uint32_t node : {1U, 2U}) cluster.rebuild(NodeId{node}).value();
+    for (const std::uint32_t node : {1U, 2U}) cluster.rebuild(NodeId{node}, DataLoss::accept).value();
     CHECK(wrong(store) == "");
 }
 

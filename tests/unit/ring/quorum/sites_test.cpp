@@ -150,7 +150,7 @@ TEST_CASE("a site that has lost all its disks is rebuilt from the other site") {
     const RebuildReport report = store.cluster().rebuild(oslo).value();
     CHECK(report.rebuilt == oslo);
     CHECK(report.shards_empty == 0);
-    CHECK(report.shards_short != 0); // what only this site had is lost
+    CHECK(report.shards_short == 0); // the other site has missed no write
     CHECK(store.cluster().differences().value() == 0);
     for (int i = 0; i < 100; ++i) CHECK(store.via(oslo[1]).get(key(i)).value() == value(i));
     CHECK(store.via(oslo[0]).get("k").value() == "meanwhile");

@@ -63,7 +63,8 @@ TEST_CASE_TEMPLATE("two lost disks can be rebuilt in any order and no key with a
             CHECK(report.rebuilt == std::vector{NodeId{1}, NodeId{2}});
             CHECK(report.lost.empty());
             CHECK(report.shards_short > 0);
-            CHECK(report.shards_short < report.shards);
+            if (!std::is_same_v<Store, Sloppy>) // a fallback node may have acknowledged writes of any shard
+                CHECK(report.shards_short < report.shards);
             CHECK(report.shards_empty == 0);
         } else {
             CHECK(store.cluster().rebuild(NodeId{1}, DataLoss::accept).value().lost == std::vector{NodeId{2}});

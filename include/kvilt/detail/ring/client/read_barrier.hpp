@@ -89,7 +89,7 @@ private:
             if (!includes_suspects && node.slot->is_failing()) continue;
             const Pass pass(cluster_.nodes().gate());
             node.is_present = node.slot->with([&](const Member<Ring>& member) {
-                if (node.slot->state().has_all(Writes::acknowledged))
+                if (node.slot->read_state().has_all(Writes::acknowledged))
                     node.complete_in = cluster_.placement().placement_version();
                 if constexpr (Ring::has_leader) node.groups_behind = member.groups_behind();
                 if constexpr (members_can_change<Ring>) node.is_receiving = member.receives_shards();
@@ -143,7 +143,8 @@ private:
         for (NodeId node{0}; write_.uses_fallback_nodes && node.number < nodes_.size(); ++node.number) {
             if (nodes_[node.number].slot == nullptr || is_present(node)) continue;
             absent += std::find(replicas.begin(), replicas.end(), node) == replicas.end();
-            if (absent == write_.needed || nodes_[node.number].slot->state().counters().hints != 0) return blame(node);
+            if (absent == write_.needed || nodes_[node.number].slot->read_state().counters().hints != 0)
+                return blame(node);
         }
         return true;
     }

@@ -44,7 +44,7 @@ public:
     Reporter report() const { return {std::lock_guard(mutex_), state_}; }
 
     // Requests only count their failures, which become events here.
-    ReplicaState state() const {
+    ReplicaState read_state() const {
         const Entered running = enter();
         const Reporter reporter = report();
         if (running) reporter->on_counters(running->counters());

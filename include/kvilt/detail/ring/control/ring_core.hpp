@@ -99,7 +99,7 @@ public:
     }
     // Whether the node is known to have every write that the ring has promised to keep, apart from those in flight.
     bool is_current(NodeId node) const {
-        return slot(node).state().has_all(Writes::promised) && !is_lagging(node) &&
+        return slot(node).read_state().has_all(Writes::promised) && !is_lagging(node) &&
                !(traits_.has_leader && slot(node).liveness() == Liveness::suspect); // leaders skip a suspect
     }
 

@@ -42,7 +42,7 @@ struct ControlPlane::Parts {
         Result<void> failed;
         bool is_any_running = false;
         for (const NodeId node : ring.members()) {
-            if (const auto why = ring.slot(node).state().down_reason(); why && *why == Errc::corruption)
+            if (const auto why = ring.slot(node).read_state().down_reason(); why && *why == Errc::corruption)
                 if (!changes.restorer(loss).repair(node) && failed) failed = std::unexpected(*why);
             is_any_running = is_any_running || ring.is_running(node);
         }
@@ -86,7 +86,7 @@ struct ControlPlane::Parts {
 
     Result<void> repair_damaged(bool only_suspects, std::uint64_t& repaired) {
         for (const NodeId node : ring.members()) {
-            if (!ring.is_running(node) || (only_suspects && ring.slot(node).state().files() != NodeFiles::damaged))
+            if (!ring.is_running(node) || (only_suspects && ring.slot(node).read_state().files() != NodeFiles::damaged))
                 continue;
             const Result<void> intact = lifecycle.examine(node);
             KVILT_TRY(intact || !is_damage(intact.error()) ? intact : changes.restorer().repair(node));
@@ -109,7 +109,7 @@ struct ControlPlane::Parts {
     NodeStatus status(NodeId node) const {
         const ReplicaSlot& slot = ring.slot(node);
         const auto replica = slot.enter();
-        const ReplicaState state = slot.state();
+        const ReplicaState state = slot.read_state();
         NodeStatus status{.node = node};
         for (ShardId shard = 0; shard < ring.placement().shards(); ++shard)
             status.shards += ring.placement().is_replica(shard, node);
@@ -235,11 +235,12 @@ KVILT_DECL Result<void> ControlPlane::resume() {
 
 KVILT_DECL Result<std::uint64_t> ControlPlane::verify() const {
     std::uint64_t bytes = 0;
-    KVILT_TRY(each_engine([&](NodeEngine& engine) -> Result<void> {
+    const auto verify_one = [&](NodeEngine& engine) -> Result<void> {
         KVILT_TRY_ASSIGN(checked, engine.verify());
         bytes += checked;
         return {};
-    }));
+    };
+    KVILT_TRY(each_engine(verify_one));
     const RequestGate::Pass pass(ring_->gate());
     for (const NodeId node : ring_->members())
         if (ring_->traits().is_on_disk && (!ring_->is_running(node) || ring_->slot(node).is_quarantined()))

@@ -16,7 +16,7 @@ public:
         for (const NodeId node : ring_.members()) {
             const std::size_t first = problems_.size();
             const auto replica = ring_.slot(node).enter();
-            const ReplicaState state = ring_.slot(node).state();
+            const ReplicaState state = ring_.slot(node).read_state();
             replica ? check_running(node, state, *replica) : check_down(node, state);
             if (const auto& why = state.retry().last_error())
                 add_failure(first, node, "the last maintenance of " + name_of(node), *why);

@@ -4,7 +4,7 @@
 // Otherwise, it could undo a stop(), crash() or start() that came in between. No task accepts the loss of data.
 #pragma once
 
-#include <kvilt/detail/ring/membership/member_changes.hpp>
+#include <kvilt/detail/ring/maintenance/member_changes.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
@@ -39,7 +39,7 @@ public:
                 slot.report()->on_quarantine(why);
                 return true;
             }
-            const auto lock = lock_if([&] { return slot.state().phase() == NodePhase::stalled && is_due(node); });
+            const auto lock = lock_if([&] { return slot.read_state().phase() == NodePhase::stalled && is_due(node); });
             if (lock && opener_.check_not_hung(node) && ring_.check_none_congested())
                 return attempt(node, [&] { return restart(node); });
         }
@@ -59,7 +59,7 @@ public:
     bool scrub_file() {
         for (const bool is_suspected : {true, false})
             for (const NodeId node : ring_.members())
-                if (needs_scrub(node) && is_suspected == (ring_.slot(node).state().files() == NodeFiles::damaged))
+                if (needs_scrub(node) && is_suspected == (ring_.slot(node).read_state().files() == NodeFiles::damaged))
                     return scrub_next_file(node);
         return false;
     }
@@ -74,8 +74,8 @@ private:
         return lock;
     }
 
-    bool is_due(NodeId node) const { return ring_.slot(node).state().retry().is_due(ring_.now_us()); }
-    bool has_failed_before(NodeId node) const { return ring_.slot(node).state().retry().last_error().has_value(); }
+    bool is_due(NodeId node) const { return ring_.slot(node).read_state().retry().is_due(ring_.now_us()); }
+    bool has_failed_before(NodeId node) const { return ring_.slot(node).read_state().retry().last_error().has_value(); }
     bool attempt(NodeId node, detail::FunctionRef<Result<void>()> heal) {
         const std::uint64_t began_us = ring_.now_us();
         const Result<void> result = heal();
@@ -87,7 +87,7 @@ private:
     // Also clears the error of the last attempt if the node has recovered by itself.
     bool needs_recovery(NodeId node, std::uint64_t drill_us) {
         ReplicaSlot& slot = ring_.slot(node);
-        const ReplicaState state = slot.state();
+        const ReplicaState state = slot.read_state();
         if (!is_due(node) || slot.is_congested() || state.is_stopped()) return false;
         if (state.phase() == NodePhase::stalled && !opener_.check_not_hung(node) &&
             slot.down_us() < to_us(options_.remove_after))
@@ -145,7 +145,7 @@ private:
         if (resumed.error() == Errc::corruption) ring_.slot(node).report()->on_error(resumed.error());
         if (!opener_.has_lost_files(node))
             return resumed.error() == Errc::corruption ? restore(node, /*is_lost=*/false) : resumed;
-        const std::uint64_t lost_us = ring_.slot(node).state().retry().failing_for_us(ring_.now_us());
+        const std::uint64_t lost_us = ring_.slot(node).read_state().retry().failing_for_us(ring_.now_us());
         return lost_us < to_us(options_.rebuild_after) ? resumed : restore(node, /*is_lost=*/true);
     }
 
@@ -169,7 +169,7 @@ private:
     }
 
     Result<void> restore(NodeId node, bool is_lost) {
-        KVILT_ASSERT(!ring_.slot(node).state().is_stopped());
+        KVILT_ASSERT(!ring_.slot(node).read_state().is_stopped());
         NodeRestorer restorer = changes_.restorer();
         if (is_lost) KVILT_TRY(restorer.rebuild({node}));
         if (!is_lost) KVILT_TRY(restorer.repair(node));
@@ -183,7 +183,7 @@ private:
     bool needs_scrub(NodeId node) const {
         const ReplicaSlot& slot = ring_.slot(node);
         if (!ring_.traits().is_on_disk || !slot.is_running() || slot.is_congested() || !is_due(node)) return false;
-        return slot.state().files() == NodeFiles::damaged ||
+        return slot.read_state().files() == NodeFiles::damaged ||
                is_overdue(ring_, node, "checked", options_.scrub_interval);
     }
 
@@ -191,10 +191,11 @@ private:
         ReplicaSlot& slot = ring_.slot(node);
         Result<bool> more = false;
         std::uint64_t run = 0;
-        if (const auto replica = slot.enter()) run = slot.state().run(), more = replica->storage().scrub_next_file();
+        if (const auto replica = slot.enter())
+            run = slot.read_state().run(), more = replica->storage().scrub_next_file();
         report_.checked_files += more.value_or(false);
         // After a restart, the result says nothing about the files that the node has now.
-        const auto lock = lock_if([&] { return !more.value_or(false) && slot.state().run() == run; });
+        const auto lock = lock_if([&] { return !more.value_or(false) && slot.read_state().run() == run; });
         if (lock) more.ok() ? slot.report()->on_verified() : slot.report()->on_error(more.error());
         return !lock || !slot.is_running() || attempt(node, [&]() -> Result<void> {
             if (!more.ok())

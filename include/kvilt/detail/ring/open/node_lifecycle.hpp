@@ -63,7 +63,7 @@ public:
 
     // A node that has not been able to start may still tell what the others had missed.
     void hear_damaged_node(const ReplicaSource& source) {
-        if (silent_nodes() < ring_.promised_copies() || ring_.slot(source.node).state().run() != 0) return;
+        if (silent_nodes() < ring_.promised_copies() || ring_.slot(source.node).read_state().run() != 0) return;
         const std::uint64_t end = NodeMetadata::end_of_run(ring_.clock(), source.number("incarnation").value_or(0));
         const auto unsettled = source.metadata("unsettled");
         hear(source.node, unsettled && (source.number("closed") == 1U || (end != 0 && source.number("ended") == end)),
@@ -77,7 +77,7 @@ public:
         for (const NodeId node : nodes) dropped.push_back(ring_.slot(node).dropped_writes());
         std::string unsettled;
         for (const NodeId node : ring_.members())
-            if (!ring_.is_current(node) || !ring_.slot(node).state().has_all(Writes::reachable))
+            if (!ring_.is_current(node) || !ring_.slot(node).read_state().has_all(Writes::reachable))
                 coding::append(unsettled, node.number);
         std::vector<std::unique_ptr<Replica>> replicas;
         for (const NodeId node : nodes) replicas.push_back(ring_.slot(node).detach());
@@ -85,9 +85,7 @@ public:
             if (replicas[at] == nullptr) return {};
             ReplicaSlot& slot = ring_.slot(nodes[at]);
             NodeMetadata& metadata = replicas[at]->metadata();
-            const bool is_orderly =
-                slot.dropped_writes() == dropped[at] && (metadata.read_text("unsettled").value_or("?") == unsettled ||
-                                                         metadata.write_own("unsettled", unsettled));
+            const bool is_orderly = slot.dropped_writes() == dropped[at] && metadata.write_own("unsettled", unsettled);
             if (!closes) return is_orderly ? metadata.mark_ended(ring_.clock()) : Result<void>();
             KVILT_TRY(is_orderly ? replicas[at]->close() : replicas[at]->storage().close());
             slot.note_synced_elsewhere(slot.crashed_run());
@@ -108,7 +106,7 @@ public:
         const ReplicaSlot* const slot = ring_.find_slot(node);
         if (ring_.supervisor() == nullptr || slot == nullptr) return timeouts;
         if (!needs_files) timeouts.emplace_back(ring_.supervisor());
-        const ReplicaState state = slot->state();
+        const ReplicaState state = slot->read_state();
         std::uint64_t timeout_us = to_us(ring_.traits().slow_disks.disk_timeout);
         if (!needs_files || slot->is_congested()) timeout_us = std::min(timeout_us, Supervisor::short_timeout_us);
         if (const auto disk = slot->disk())
@@ -123,7 +121,7 @@ public:
         for (const NodeId node : ring_.members()) {
             all.splice(all.end(), before_stopping(node, /*needs_files=*/true));
             if (!ring_.is_running(node)) // maintenance may be starting or repairing it
-                all.emplace_back(ring_.supervisor(), ring_.slot(node).state().directory(),
+                all.emplace_back(ring_.supervisor(), ring_.slot(node).read_state().directory(),
                                  Supervisor::short_timeout_us);
         }
         return all;
@@ -150,7 +148,7 @@ public:
     Result<void> examine(NodeId node) {
         ReplicaSlot& slot = ring_.slot(node);
         if (slot.is_running()) {
-            (void)slot.state(); // the verification disproves only the errors that have been counted so far
+            (void)slot.read_state(); // the verification disproves only the errors that have been counted so far
             const auto verified = slot.replica()->storage().verify();
             verified.ok() ? slot.report()->on_verified() : slot.report()->on_error(verified.error());
             KVILT_TRY(verified);
@@ -170,7 +168,7 @@ public:
         KVILT_TRY(stop_old_copies());
         ring_.slot(node).attach(std::move(*replica), how);
         for (const NodeId other : ring_.members(node)) // the node may have the keys for which a repair was refused
-            if (const auto why = ring_.slot(other).state().retry().last_error(); why && *why == Errc::corruption)
+            if (const auto why = ring_.slot(other).read_state().retry().last_error(); why && *why == Errc::corruption)
                 ring_.slot(other).report()->on_attempt({}, 0, 0);
         return is_serving_ ? share_generations() : Result<void>();
     }

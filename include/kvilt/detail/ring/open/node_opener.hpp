@@ -517,7 +517,7 @@ private:
         KVILT_TRY(directories_.settle(table, original, epoch + 1, [&] { engines_.clear(); }));
         if (!engines_.empty()) return {};
         table.version != 0 ? placement_->adopt(table) : placement_->set_initial_members(table);
-        return open_nodes(all);
+        return open_nodes(all, OpenMode::write);
     }
 
     // The members file may be missing, or older than the tables that the nodes have recorded.

@@ -18,7 +18,7 @@ public:
     AntiEntropyRound(RingCore& ring, bool is_full) : ring_(ring), parts_(ring.slot_count()), is_full_(is_full) {
         bool has_dropped_hints = false;
         for (const NodeId node : ring.members()) {
-            Part& part = parts_[node.number] = {ring.slot(node).state(), true};
+            Part& part = parts_[node.number] = {ring.slot(node).read_state(), true};
             if (!takes_part(node)) continue;
             had_hints_ = had_hints_ || part.at_start.counters().hints != 0;
             has_dropped_hints = has_dropped_hints || part.at_start.dropped_hints() != 0;

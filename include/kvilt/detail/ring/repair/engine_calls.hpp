@@ -82,7 +82,7 @@ private:
         const Pass pass(nodes_.gate());
         const auto replica = part.slot->enter();
         if (!replica) return false;
-        part.is_current = part.slot->state().has_all(Writes::unsynced);
+        part.is_current = part.slot->read_state().has_all(Writes::unsynced);
         part.groups_behind = replica->groups_behind();
         return true;
     }

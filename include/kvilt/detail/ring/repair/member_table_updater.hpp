@@ -103,7 +103,7 @@ private:
         const std::uint64_t version = ring_.placement().members().moves_version;
         if (std::exchange(inherited_in_[receiver], version) == version) return;
         for (const ShardMove& move : replica.incoming_moves())
-            if (const ReplicaState source = ring_.slot(move.from).state(); ring_.known(move.from))
+            if (const ReplicaState source = ring_.slot(move.from).read_state(); ring_.known(move.from))
                 ring_.slot(receiver).report()->on_shards_received_from(source);
     }
 

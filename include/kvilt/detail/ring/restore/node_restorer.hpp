@@ -24,7 +24,7 @@ inline RestoreFacts known_facts(const RingCore& ring, NodeId target) {
                        std::vector<NodeFacts>(ring.slot_count()),
                        target};
     for (const NodeId node : ring.members()) {
-        const ReplicaState state = ring.slot(node).state();
+        const ReplicaState state = ring.slot(node).read_state();
         facts.nodes[node.number] = {.is_member = true,
                                     .is_running = state.phase() == NodePhase::running,
                                     .is_stalled = state.phase() == NodePhase::stalled,
@@ -66,7 +66,8 @@ public:
         const NodeId moved = relocate ? nodes.front() : no_node;
         KVILT_TRY(ring_.check_none_congested(moved));
         for (const NodeId node : ring_.members(moved)) {
-            if (ring_.slot(node).state().is_stopped() && std::find(nodes.begin(), nodes.end(), node) == nodes.end())
+            if (ring_.slot(node).read_state().is_stopped() &&
+                std::find(nodes.begin(), nodes.end(), node) == nodes.end())
                 continue;
             if (const auto intact = lifecycle_.examine(node); intact || intact.error() != Errc::corruption) continue;
             const Result<void> repaired = restore(node, /*is_damaged=*/true);
@@ -101,7 +102,7 @@ private:
         KVILT_TRY(lifecycle_.check_stoppable(node));
         ring_.drain();
         for (const NodeId peer : ring_.members(node))
-            if (!ring_.is_running(peer) && ring_.slot(peer).state().phase() != NodePhase::stalled)
+            if (!ring_.is_running(peer) && ring_.slot(peer).read_state().phase() != NodePhase::stalled)
                 (void)lifecycle_.examine(peer);
         KVILT_TRY(lifecycle_.stop_old_copies());
         std::vector<NodeId> lost = ring_.members(node);
@@ -186,7 +187,7 @@ private:
     Result<RestorePlan> while_stopped(NodeId node,
                                       detail::FunctionRef<Result<RestorePlan>(std::unique_ptr<Replica>&)> act) {
         ReplicaSlot& slot = ring_.slot(node);
-        const ReplicaState before = slot.state();
+        const ReplicaState before = slot.read_state();
         const bool was_current = ring_.is_current(node);
         std::unique_ptr<Replica> old = slot.detach();
         if (old != nullptr)
@@ -197,7 +198,7 @@ private:
         Result<RestorePlan> plan = act(old);
         if (old != nullptr) slot.attach(std::move(old), ReplicaState::Start::resumed);
         if (was_current && slot.is_running() && (!lifecycle_.is_serving() || running < ring_.promised_copies()))
-            if (const ReplicaState now = slot.state(); now.has_all(Writes::whole_commits))
+            if (const ReplicaState now = slot.read_state(); now.has_all(Writes::whole_commits))
                 slot.report()->on_caught_up(Writes::promised, now); // no write can have been acknowledged without it
         return plan;
     }

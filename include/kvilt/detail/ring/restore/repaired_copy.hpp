@@ -25,7 +25,7 @@ public:
         KVILT_TRY(add_source(node_, loss));
         KVILT_TRY(lifecycle.stop_old_copies());
         for (const NodeId peer : ring_.members(node_))
-            if (const auto why = ring_.slot(peer).state().down_reason();
+            if (const auto why = ring_.slot(peer).read_state().down_reason();
                 ring_.is_running(peer) || (why && is_damage(*why)))
                 (void)add_source(peer, loss); // the others may suffice
         for (ReplicaSource& source : sources_)

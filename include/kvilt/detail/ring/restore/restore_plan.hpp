@@ -52,14 +52,14 @@ struct RestorePlan {
 // 1. A replica that is intact at the key has every promised write or, with leaders, has reached the target's position.
 // 2. The nodes that cannot supply the key are too few to have acknowledged a write by themselves.
 // 3. Writes need one acknowledgement, only the target cannot supply the key, and nothing readable is deleted. If its
-// disk
-//    could still return, another replica must also have missed nothing since the ring opened.
+//    disk could still return, another replica must also have missed nothing since the ring opened.
 //
 // Sources reveal their holes only as they are read. Pass the first plan as `begun` to check it again after the copy.
 KVILT_DECL Result<RestorePlan> plan_restore(const RestoreFacts& facts, const RestorePlan* begun = nullptr);
 
 // Whether a restore has failed for lack of DataLoss::accept. A refill reports that as Errc::unavailable.
-inline bool needs_consent(const Error& why) { return why == Errc::corruption || why.subject.contains("DataLoss::"); }
+inline constexpr const char* judge_restore = "plan restore";
+inline bool needs_consent(const Error& why) { return why == Errc::corruption || Bytes(why.operation) == judge_restore; }
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring
 

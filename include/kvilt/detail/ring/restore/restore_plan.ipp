@@ -26,7 +26,7 @@ public:
             if (of(node).is_running)
                 return wait_for(node, "cannot write", "fix its disk, or stop() it to do without it");
         if (facts_.loss == DataLoss::accept) return std::move(plan_);
-        return failure(Errc::corruption, "restore node", describe_risk());
+        return failure(Errc::corruption, judge_restore, describe_risk());
     }
 
 private:
@@ -89,8 +89,7 @@ private:
         if (survivors == 0) return Loss::all_writes;
         // No other node knows what such files have acknowledged while they ran without it.
         const NodeFiles files = of(target_).files;
-        if (!facts_.keeps_files &&
-            (files == NodeFiles::diverged || (files == NodeFiles::outdated && facts_.promised_copies == 1)))
+        if (files == NodeFiles::diverged || (files == NodeFiles::outdated && facts_.promised_copies == 1))
             return Loss::some_writes;
         if (is_any_current || (key && facts_.has_leader) || missing < facts_.promised_copies) return Loss::none;
         const bool is_gone =
@@ -161,8 +160,7 @@ private:
     }
 
     std::string describe_risk() const {
-        std::string text = std::string(own_ != nullptr ? "damaged keys in " : "") +
-                           std::to_string(plan_.shards_short + plan_.shards_empty) + " shards of " + name_of(target_) +
+        std::string text = (own_ != nullptr ? "some damaged keys of " : "some keys of ") + name_of(target_) +
                            " have no intact replica that is known to be current";
         for (NodeId node{0}; node.number < facts_.nodes.size(); ++node.number)
             if (of(node).source != nullptr && of(node).source->is_distrusted())
