@@ -323,7 +323,7 @@ public:
                                                                             engine::LookupPurpose::write);
             typename Ring::Write operation(coordinator, request, shard);
             if (const auto& done = nodes_.run(operation, ClientRequest::Kind::write); !done)
-                return std::unexpected(done.error());
+                return nodes_.note_failed_write(shard, done.error());
             load_meter_.count(operation.number(), shard, request.key, bytes);
             if constexpr (Prunes<C>) must_prune = operation.cell() && has_long_stamp<C>(*operation.cell());
             see(operation.cell());

@@ -119,6 +119,8 @@ public:
     void on_missed_before_open() noexcept {
         writes_.open_gaps({Writes::reachable, Writes::promised, Writes::acknowledged});
     }
+    // A write or a purge has ended halfway, so the replicas may differ although none has missed a promised write.
+    void on_partial_write() noexcept { writes_.open_gaps({Writes::reachable}); }
     void on_placement_change() noexcept { writes_.open_gaps({Writes::acknowledged}); }
     void on_shards_received_from(const ReplicaState& source) noexcept { writes_.open_gaps_of(source.writes_); }
 

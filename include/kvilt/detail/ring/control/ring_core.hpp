@@ -103,6 +103,12 @@ public:
                !(traits_.has_leader && slot(node).liveness() == Liveness::suspect); // leaders skip a suspect
     }
 
+    [[KVILT_COLD]] std::unexpected<Error> note_failed_write(ShardId shard, const Error& why) const {
+        for (const NodeId node : placement_.replicas(shard))
+            if (why == Errc::outcome_unknown) slot(node).report()->on_partial_write();
+        return std::unexpected(why);
+    }
+
     // These three take their own gate pass. find_slot() returns null for a node that does not belong to the ring.
     ReplicaSlot* find_slot(NodeId node) const {
         const RequestGate::Pass pass(gate_);

@@ -161,7 +161,10 @@ public:
         // An older backup would resurrect purged keys, so it must be detectable.
         KVILT_TRY(lifecycle_.begin_generation());
         std::optional<RequestGate::Closed> closed; // the fence would fail requests in flight
-        const auto hold_requests = [&](bool hold) { hold ? void(closed.emplace(ring_.gate())) : closed.reset(); };
+        bool is_dropping = false;
+        const auto hold_requests = [&](bool hold) {
+            (is_dropping = !hold) ? closed.reset() : void(closed.emplace(ring_.gate()));
+        };
         const AnyOperation operation = protocol_.purge(begin, end, hold_requests, lowest_epoch);
         ring_.upkeep().has_tombstones.store(false);
         // A purge may stop after any request, so close() need not wait for it.
@@ -171,6 +174,8 @@ public:
         closed.reset();
         bytes += operation->totals().bytes;
         if (!purged) ring_.upkeep().has_tombstones.store(true);
+        for (const NodeId node : ring_.members())
+            if (!purged && is_dropping) ring_.slot(node).report()->on_partial_write();
         KVILT_TRY(purged);
         return operation->totals().items;
     }
