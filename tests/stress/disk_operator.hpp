@@ -17,9 +17,8 @@ public:
         });
         add("node repair", 2, [this] {
             start_all();
-            admin_->repair().value();
-            // Known fault: rebuild() may wipe the only current copy if another node is behind.
-            if (admin_->health().empty()) rebuild(any_node());
+            if (random_.below(2) == 0) admin_->repair().value();
+            rebuild(any_node());
         });
     }
 

@@ -125,6 +125,41 @@ TEST_CASE("maintenance purges the tombstones that a queue keeps stepping over") 
     CHECK(f.admin().maintain().purged_keys == 1'200);
 }
 
+TEST_CASE("health() reports a commit that only the leader has stored") {
+    Inside f;
+    const NodeId leader = f.leader();
+    f.links.after = [&](const Message&) {
+        for (const unsigned next : {1U, 2U}) f.cut_off(NodeId{(leader.number + next) % 3});
+    };
+    CHECK(f.write_all("1").error() == Errc::outcome_unknown);
+    f.links.after = {};
+    f.ring().network().heal_all();
+    REQUIRE(f.store.cluster().differences().value() != 0);
+    CHECK_FALSE(f.store.cluster().health().empty());
+    f.store.cluster().maintain({.anti_entropy_interval = never});
+    CHECK(f.store.cluster().health().empty());
+    CHECK(f.store.cluster().differences().value() == 0);
+}
+
+TEST_CASE("a replica that may hold part of a commit leads only with consent") {
+    Inside f;
+    auto cluster = f.store.cluster();
+    const NodeId torn{0}, stale{1}, lost{2};
+    cluster.stop(stale).value();
+    f.write_all("1").value();
+    auto& metadata = f.ring().node_slot(torn).member()->metadata();
+    std::string position = metadata.read_text("position/0").value();
+    position.back() = 1; // as a repair leaves it that has copied cells from a replica further ahead
+    metadata.write_own("position/0", position).value();
+    for (const NodeId node : {torn, lost}) cluster.faults().crash(node).value();
+    ring::lose_disk(f.world, "bank/node-2");
+    for (const NodeId node : {torn, stale}) cluster.start(node).value();
+    CHECK(cluster.rebuild(lost).error() == Errc::unavailable);
+    CHECK(cluster.health().back().kind == HealthProblem::Kind::node_needed);
+    CHECK(cluster.rebuild(lost, DataLoss::accept).value().shards_short == 1);
+    CHECK(f.read_all() == "1111");
+}
+
 TEST_CASE("closing a ring does not wait for the rest of a scan for tombstones, or of a purge") {
     for (const MessageKind last : {MessageKind::list_tombstones, MessageKind::confirm_tombstones}) {
         Inside f;
