@@ -3,7 +3,6 @@
 #pragma once
 
 #include <kvilt/core/stats.hpp>
-#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/ring/client/bulk_requests.hpp>
 #include <kvilt/detail/ring/client/cluster_scan.hpp>
 #include <kvilt/detail/ring/client/load_meter.hpp>
@@ -17,10 +16,8 @@
 #include <kvilt/detail/ring/repair/engine_calls.hpp>
 #include <kvilt/ring/request_options.hpp>
 
-#include <algorithm>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <type_traits>
@@ -108,17 +105,9 @@ public:
         const detail::SchemaCheck* const schema_checks[] = {&schema_check};
         if (value) return put(key, *value, all, front(), IgnoredCell(), schema_checks);
         upkeep().has_tombstones.store(true, std::memory_order_relaxed);
-        return write({key,
-                      RecordKind::tombstone,
-                      {},
-                      all.context,
-                      all.level,
-                      all.sync,
-                      no_deadline,
-                      nullptr,
-                      nullptr,
-                      schema_checks},
-                     front());
+        WriteRequest request{key, RecordKind::tombstone, {}, all.context, all.level, all.sync};
+        request.schema_checks = schema_checks;
+        return write(std::move(request), front());
     }
 
     template <class Options = PutOptions, std::same_as<detail::SchemaCheck>... SchemaChecks>
@@ -510,9 +499,10 @@ private:
         return scan;
     }
 
-    LeaderLeases<typename P::Threads>* leases() noexcept {
-        if constexpr (Ring::has_leader) return &*leases_;
-        return nullptr;
+    CoordinatorLinks<typename P::Threads> links() noexcept {
+        LeaderLeases<typename P::Threads>* leases = nullptr;
+        if constexpr (Ring::has_leader) leases = &*leases_;
+        return {&nodes_, &election_locks_, nodes_.lag_observer(), leases, &ttl_state()};
     }
 
     typename Ring::Placement initial_placement(std::size_t copies) const {
@@ -535,16 +525,12 @@ private:
         front_.emplace(front(), incarnation, nodes_.placement(), nodes_.network(), *environment().clock, *stamp_clock_,
                        options_.replication);
         front_->learn_fence_epoch(epoch);
-        front_->set_failure_detector(&nodes_);
-        front_->set_election_locks(&election_locks_);
-        front_->set_lag_observer(nodes_.lag_observer());
-        front_->set_ttl_state(&ttl_state());
-        front_->set_leases(leases());
+        front_->set_links(links());
     }
     Result<std::unique_ptr<Replica>> make_replica(NodeId node, std::unique_ptr<NodeEngine> storage) override {
         return Node::prepare(node, std::move(storage),
-                             {placement_, network(), environment(), options_.replication, options_.conflict, &nodes_,
-                              stamp_clock_.get(), &election_locks_, nodes_.lag_observer(), &ttl_state(), leases()});
+                             {placement_, network(), environment(), options_.replication, options_.conflict,
+                              stamp_clock_.get(), links()});
     }
     std::unique_ptr<ReplicaCopy> make_copy(NodeEngine& storage, NodeMetadata& metadata) override {
         return std::unique_ptr<ReplicaCopy>(new ReplicaCopyOf<P>(storage, metadata, placement_));
@@ -631,7 +617,7 @@ private:
         if (via == front()) return act(*front_);
         if (const ReplicaSlot* const slot = nodes_.find_slot(via))
             if (const auto replica = slot->enter()) return act(static_cast<Node&>(*replica).coordinator());
-        return failure(Errc::unavailable, "coordinate", "node " + std::to_string(via.number) + " is down");
+        return failure(Errc::unavailable, "coordinate", name_of(via) + " is down");
     }
     // Like coordinate(), but retries if the quorum has failed for a transient reason.
     template <class Act>
@@ -654,12 +640,8 @@ private:
     // Returns a function of an engine that calls act(engine, keys) with the stored keys that `range` has in each shard.
     template <class Act>
     auto in_each_shard(const Range& range, Act act) const {
-        std::size_t shards = 0;
-        {
-            const typename Gate::Pass pass(nodes_.gate());
-            shards = placement().shards();
-        }
-        return [&range, act, shards](NodeEngine& erased) -> Result<void> {
+        const typename Gate::Pass pass(nodes_.gate());
+        return [&range, act, shards = placement().shards()](NodeEngine& erased) -> Result<void> {
             Engine& engine = NodeEngineOf<typename P::Storage>::unwrap(erased);
             for (ShardId shard = 0; shard < shards; ++shard) {
                 const StoredKey end = range.to ? StoredKey::data(shard, *range.to) : StoredKey::shard(shard + 1);

@@ -127,7 +127,7 @@ private:
         options.log.sync = Sync::every_write;
         const Environment environment = node.world->environment();
         auto engine = detail::engine::EngineOf<EnginePolicies>::open(options, "node", environment).value();
-        const detail::ring::RingContext<Ring> context{*node.placement, *this, environment, {}, {}, nullptr, &clock_};
+        const detail::ring::RingContext<Ring> context{*node.placement, *this, environment, {}, {}, &clock_};
         node.member = Member::open(id_of(node), std::move(engine), context).value();
     }
     void crash(Node& node) {

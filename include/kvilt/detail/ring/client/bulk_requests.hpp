@@ -12,7 +12,6 @@
 #include <algorithm>
 #include <span>
 #include <string>
-#include <vector>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
@@ -171,9 +170,8 @@ private:
 
     bool all_are_alive() const {
         const typename Cluster::Gate::Pass pass(cluster_.nodes().gate());
-        for (NodeId node{0}; node.number < cluster_.placement().nodes(); ++node.number)
-            if (cluster_.placement().is_member(node) && cluster_.front_coordinator().liveness(node) != Liveness::alive)
-                return false;
+        for (const NodeId node : cluster_.nodes().members())
+            if (cluster_.front_coordinator().liveness(node) != Liveness::alive) return false;
         return !cluster_.placement().is_moving();
     }
 

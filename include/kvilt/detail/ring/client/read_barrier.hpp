@@ -83,15 +83,14 @@ private:
         const Supervisor::ScopedTimeout short_timeout(includes_suspects ? cluster_.nodes().supervisor() : nullptr);
         for (NodeState& node : nodes_) {
             if (node.slot == nullptr) continue;
-            if constexpr (isolates_disks<Ring>)
-                if (IsolatedNode* const isolated = node.slot->isolated())
-                    if (!isolated->drain(includes_suspects) || isolated->is_quarantined()) continue;
+            if (IsolatedNode* const isolated = node.slot->isolated())
+                if (!isolated->drain(includes_suspects) || isolated->is_quarantined()) continue;
             if (!includes_suspects && node.slot->is_failing()) continue;
             const Pass pass(cluster_.nodes().gate());
             node.is_present = node.slot->with([&](const Member<Ring>& member) {
                 if (node.slot->read_state().has_all(Writes::acknowledged))
                     node.complete_in = cluster_.placement().placement_version();
-                if constexpr (Ring::has_leader) node.groups_behind = member.groups_behind();
+                node.groups_behind = member.groups_behind();
                 if constexpr (members_can_change<Ring>) node.is_receiving = member.receives_shards();
             });
         }
@@ -104,10 +103,8 @@ private:
     bool has_all_writes(NodeId node, ShardId shard) const {
         if (!serves(node, shard)) return false;
         const NodeState& state = nodes_[node.number];
-        if constexpr (Ring::has_leader)
-            if (std::binary_search(state.groups_behind.begin(), state.groups_behind.end(),
-                                   cluster_.placement().group_of(shard)))
-                return false;
+        const GroupId group = cluster_.placement().group_of(shard);
+        if (std::binary_search(state.groups_behind.begin(), state.groups_behind.end(), group)) return false;
         return state.complete_in == cluster_.placement().placement_version();
     }
 
@@ -151,7 +148,7 @@ private:
 
     // Returns false.
     bool blame(NodeId node) {
-        obstacle_ = "node " + std::to_string(node.number);
+        obstacle_ = name_of(node);
         if (is_present(node) || !cluster_.known(node))
             obstacle_ += " has shards that are still moving: call continue_moves(), and try again";
         else if (cluster_.node_slot(node).is_running())

@@ -73,8 +73,6 @@ public:
             for (unsigned polls = 0; gate_.pins_.oldest(none) != none;) pause_between_polls(polls);
             if (gate_.observer_ != nullptr) gate_.observer_->after_closing();
         }
-        Closed(const Closed&) = delete;
-        Closed& operator=(const Closed&) = delete;
         ~Closed() {
             gate_.closed_.store(false, std::memory_order_release);
             if (gate_.observer_ != nullptr) gate_.observer_->after_opening();

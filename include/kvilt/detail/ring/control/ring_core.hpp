@@ -83,6 +83,11 @@ public:
             if (known(node) && node != except) nodes.push_back(node);
         return nodes;
     }
+    std::vector<NodeId> down_nodes() const {
+        std::vector<NodeId> nodes = members();
+        std::erase_if(nodes, [this](NodeId node) { return is_running(node); });
+        return nodes;
+    }
     ReplicaSlot& slot(NodeId node) const noexcept { return *slots_[node.number]; }
     std::size_t slot_count() const noexcept { return slots_.size(); }
     bool is_running(NodeId node) const noexcept { return slot(node).is_running(); }

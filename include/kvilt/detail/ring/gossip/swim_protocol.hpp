@@ -33,12 +33,11 @@ struct SwimOutput {
 // everyone considers dead finds out and refutes it.
 class SwimProtocol {
 public:
-    // `seed` should differ between nodes and between restarts.
+    // `seed` should differ between nodes and between restarts. Nodes that start together spread their packets.
     SwimProtocol(NodeId self, const SwimOptions& options, std::uint64_t seed, std::uint64_t now_us)
         : options_(options), self_(self), members_(self, options), random_(mix(seed, self.number)),
           number_(random_.below(std::size_t{1} << 20)),
-          next_probe_us_(now_us + random_.below(to_us(options.probe_interval) +
-                                                1)), // nodes that start together spread their packets
+          next_probe_us_(now_us + random_.below(to_us(options.probe_interval) + 1)),
           next_exchange_us_(now_us + random_.below(to_us(options.exchange_interval) + 1)) {}
 
     // Supplies seed nodes. Any seed that answers sends its full member list; until one does, the request is repeated.

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <kvilt/detail/ring/isolation/isolated_file_system.hpp>
-#include <kvilt/replication/concept.hpp>
 
 #include <map>
 
@@ -14,8 +13,6 @@ public:
     // Stuck calls keep `files` alive after the ring has closed.
     NodeDisks(std::shared_ptr<FileSystem> files, const replication::SlowDiskOptions& options)
         : files_(std::move(files)), options_(options) {}
-    NodeDisks(const NodeDisks&) = delete;
-    NodeDisks& operator=(const NodeDisks&) = delete;
     ~NodeDisks() {
         for (auto& [directory, delay_us] : delays_) delay_us->store(0);
     }

@@ -7,7 +7,6 @@
 #include <kvilt/detail/ring/leader/leader_operation.hpp>
 #include <kvilt/detail/ring/protocol/payload.hpp>
 
-#include <algorithm>
 #include <string>
 #include <utility>
 #include <vector>
@@ -108,6 +107,8 @@ protected:
     }
 
 private:
+    using Step = CatchUpChunk::Step;
+
     // Catches up one follower at a time, and suspects last, because a session blocks the sessions of other requests.
     void on_stalled() final {
         for (const bool is_suspect : {false, true})
@@ -121,10 +122,13 @@ private:
 
     static constexpr std::size_t tries_max = 1'000; // operations of other nodes may interrupt this one
 
+    static bool is_catch_up(const SentRequest& sent) noexcept {
+        return sent.purpose == Purpose::read_catch_up || sent.purpose == Purpose::apply_catch_up;
+    }
+
     void handle_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) final {
         if (this->is_election_message(sent)) return this->on_election_reply(sent, status);
-        if (sent.purpose != Purpose::read_catch_up && sent.purpose != Purpose::apply_catch_up)
-            return on_reply(sent, reply, status);
+        if (!is_catch_up(sent)) return on_reply(sent, reply, status);
         if (!is_current(sent)) return;
         this->observe_term(status);
         if (status.current_term > leader_.term) return on_deposed();
@@ -136,8 +140,7 @@ private:
             this->note_refusal(sent.node, code, why);
             return this->on_election_failure(sent);
         }
-        if (sent.purpose != Purpose::read_catch_up && sent.purpose != Purpose::apply_catch_up)
-            return on_refusal(sent, code, why);
+        if (!is_catch_up(sent)) return on_refusal(sent, code, why);
         if (!is_current(sent)) return;
         const std::size_t at = follower_index(sent);
         if (sent.purpose != Purpose::read_catch_up || !this->gives_up_leader(sent.node, code, why, followers_[at].node))
@@ -147,7 +150,7 @@ private:
     }
     void handle_loss(const SentRequest& sent) final {
         if (this->is_election_message(sent)) return this->on_election_failure(sent);
-        if (sent.purpose != Purpose::read_catch_up && sent.purpose != Purpose::apply_catch_up) return on_no_reply(sent);
+        if (!is_catch_up(sent)) return on_no_reply(sent);
         if (is_current(sent)) fail_follower(follower_index(sent));
     }
 
@@ -176,7 +179,7 @@ private:
         if (follower.status.current_term > leader_.term) return on_deposed();
         if (++follower.tries > tries_max) return on_catch_up_failed(follower.node);
         follower.is_catching_up = true;
-        follower.step = CatchUpChunk::Step::whole;
+        follower.step = Step::whole;
         ask_missing(at, follower.status);
     }
 
@@ -200,8 +203,8 @@ private:
         FollowerProgress& follower = followers_[at];
         const auto missing_writes = MissingWrites::decode(reply.payload);
         if (!status.done || !missing_writes) return status.done ? fail_follower(at) : on_deposed();
-        if (follower.step == CatchUpChunk::Step::page) {
-            const CatchUpChunk page{.step = CatchUpChunk::Step::page,
+        if (follower.step == Step::page) {
+            const CatchUpChunk page{.step = Step::page,
                                     .replaces = follower.replaces,
                                     .session = follower.session,
                                     .first = follower.cursor,
@@ -209,10 +212,10 @@ private:
             follower.cursor = missing_writes->next;
             return send_chunk(at, page, missing_writes->cells);
         }
-        const bool at_end = follower.step == CatchUpChunk::Step::end;
+        const bool at_end = follower.step == Step::end;
         if (missing_writes->whole)
             return send_chunk(at,
-                              {.step = at_end ? CatchUpChunk::Step::end : CatchUpChunk::Step::whole,
+                              {.step = at_end ? Step::end : Step::whole,
                                .session = follower.session,
                                .from = follower.status.position,
                                .to = missing_writes->to,
@@ -235,7 +238,7 @@ private:
         follower.to = missing_writes.to;
         follower.cursor = {};
         send_chunk(at,
-                   {.step = CatchUpChunk::Step::begin,
+                   {.step = Step::begin,
                     .replaces = follower.replaces,
                     .incomplete = follower.status.incomplete,
                     .session = follower.session,
@@ -248,19 +251,16 @@ private:
 
     void on_chunk_reply(std::size_t at, const GroupStatus& status) {
         FollowerProgress& follower = followers_[at];
-        const CatchUpChunk::Step given = follower.step;
-        if (given == CatchUpChunk::Step::whole || given == CatchUpChunk::Step::end || !status.done) {
-            follower.status = status;
-            return check_progress(at);
-        }
+        const Step given = follower.step;
         follower.status = status;
+        if (given == Step::whole || given == Step::end || !status.done) return check_progress(at);
         if (follower.cursor.shard < this->coordinator().placement().shards_of(this->group()).size()) {
-            follower.step = CatchUpChunk::Step::page;
+            follower.step = Step::page;
             std::string page;
             follower.cursor.append_to(page);
             return ask_missing(at, {.position = follower.base}, std::move(page));
         }
-        follower.step = CatchUpChunk::Step::end;
+        follower.step = Step::end;
         ask_missing(at, {.position = follower.to});
     }
 

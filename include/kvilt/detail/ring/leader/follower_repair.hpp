@@ -87,9 +87,7 @@ private:
         local_handler_ ? this->poll_voters() : this->find_leader();
     }
     // Returns whether this replica may have data that the node needs.
-    bool may_have_data(NodeId replica) const {
-        return (!local_handler_ || replica != node_) && !this->among(lost_, replica);
-    }
+    bool may_have_data(NodeId replica) const { return (!local_handler_ || replica != node_) && !among(lost_, replica); }
     std::size_t remaining_replicas() const {
         return static_cast<std::size_t>(std::count_if(this->replicas().begin(), this->replicas().end(),
                                                       [this](NodeId replica) { return may_have_data(replica); }));
@@ -114,7 +112,7 @@ private:
     void restore_vote(const Leader& leader) {
         recovered_vote_ = leader;
         this->ask(node_, Purpose::restore_vote, round_, this->group_message(MessageKind::request_vote, recovered_vote_),
-                  {first_position(), {}});
+                  {Position().encode(), {}});
     }
     void on_recovered_vote(NodeId replica, const GroupStatus& status) {
         if (status.current_term > recovered_vote_.term) recovered_vote_ = {status.current_term, no_node};
@@ -122,18 +120,14 @@ private:
         if (--waiting_ != 0) return;
         recovered_vote_.term == 0 ? next_group() : restore_vote(recovered_vote_);
     }
-    void fail_vote_recovery(NodeId node) {
+    // Moves on to the next group. The operation ends with the first error.
+    void skip_group(const char* operation, const std::string& why) {
         ++round_;
-        if (result_)
-            result_ =
-                failure(Errc::unavailable, "rebuild node",
-                        "node " + std::to_string(node.number) + " did not report which leader the lost node voted for");
+        if (result_) result_ = failure(Errc::unavailable, operation, why);
         next_group();
     }
-    static std::string first_position() {
-        std::string encoded;
-        Position{}.append_to(encoded);
-        return encoded;
+    void fail_vote_recovery(NodeId node) {
+        skip_group("rebuild node", name_of(node) + " did not report which leader the lost node voted for");
     }
 
     void on_leader_found(const Leader& leader) override {
@@ -142,10 +136,7 @@ private:
         this->ask(leader.node, Purpose::request, round_, this->group_message(MessageKind::group_status));
     }
     void on_no_leader(const std::string& why) override {
-        if (this->done()) return;
-        ++round_;
-        if (result_) result_ = failure(Errc::unavailable, "catch up", why);
-        next_group();
+        if (!this->done()) skip_group("catch up", why);
     }
 
     void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) override {
@@ -197,8 +188,8 @@ private:
 
     void on_caught_up(NodeId node) override {
         ++repaired_followers_;
-        if (local_handler_ || only_catches_up_node_)
-            return conclude(); // a rebuilt node has exactly what its leader has
+        // A rebuilt node has exactly what its leader has.
+        if (local_handler_ || only_catches_up_node_) return conclude();
         sweeps_.push_back({node, 0, {}, {}});
         sweep(sweeps_.size() - 1);
     }
@@ -277,8 +268,7 @@ private:
     }
     void on_catch_up_failed(NodeId node) override {
         if (result_)
-            result_ = failure(Errc::unavailable, "catch up",
-                              "node " + std::to_string(node.number) + " could not catch up with its leader");
+            result_ = failure(Errc::unavailable, "catch up", name_of(node) + " could not catch up with its leader");
         conclude();
     }
     void on_deposed() override {

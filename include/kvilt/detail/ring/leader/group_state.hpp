@@ -52,9 +52,7 @@ public:
         EngineBatch records;
         std::optional<Fallback> fallback = fallback_;
         if (!incomplete_) {
-            std::string encoded;
-            position_.append_to(encoded);
-            records.put_metadata(StoredKey::own(fallback_record(group_)), encoded + history_.encode());
+            records.put_metadata(StoredKey::own(fallback_record(group_)), position_.encode() + history_.encode());
             fallback = {position_, history_};
         }
         KVILT_TRY(write(records, common, true, &history));
@@ -97,8 +95,7 @@ public:
 
 private:
     Result<void> write(EngineBatch& records, Position to, bool incomplete, const TermHistory* history) {
-        std::string encoded;
-        to.append_to(encoded);
+        std::string encoded = to.encode();
         encoded.push_back(incomplete ? '\1' : '\0');
         records.put_metadata(StoredKey::own(position_name_), encoded);
         const std::string terms = history == nullptr ? std::string() : history->encode();
@@ -115,15 +112,6 @@ private:
         return {};
     }
 
-    // Calls use(Bytes) with the record, unless it is empty.
-    template <class Use>
-    Result<void> read(const std::string& name, Use use) const {
-        KVILT_TRY(detail::view_value(replica_store_.engine(), StoredKey::own(name), {}, [&](Bytes value) {
-            if (!value.empty()) use(value);
-        }));
-        return {};
-    }
-
     Result<void> load() {
         bool valid = true;
         voted_for_ = {0, NodeId{0}};
@@ -131,24 +119,24 @@ private:
         incomplete_ = false;
         history_ = {};
         fallback_.reset();
-        KVILT_TRY(read(vote_record(group_), [&](Bytes value) {
-            coding::Reader reader(value);
+        KVILT_TRY_ASSIGN(vote, metadata_.read_text(vote_record(group_)));
+        if (coding::Reader reader(vote); !vote.empty()) {
             voted_for_ = unpack(reader.fixed<std::uint64_t>());
             valid = reader.done();
-        }));
-        KVILT_TRY(read(position_name_, [&](Bytes value) {
-            coding::Reader reader(value);
+        }
+        KVILT_TRY_ASSIGN(reached, metadata_.read_text(position_name_));
+        if (coding::Reader reader(reached); !reached.empty()) {
             position_ = Position::decode(reader);
             incomplete_ = reader.fixed<std::uint8_t>() != 0;
             valid = valid && reader.done();
-        }));
-        KVILT_TRY(read(terms_name_, [&](Bytes value) { valid = history_.decode(value) && valid; }));
-        if (incomplete_)
-            KVILT_TRY(read(fallback_record(group_), [&](Bytes value) {
-                coding::Reader reader(value);
-                fallback_ = {Position::decode(reader), {}};
-                valid = reader.ok() && fallback_->history.decode(reader.rest()) && valid;
-            }));
+        }
+        KVILT_TRY_ASSIGN(terms, metadata_.read_text(terms_name_));
+        valid = history_.decode(terms) && valid;
+        KVILT_TRY_ASSIGN(saved, incomplete_ ? metadata_.read_text(fallback_record(group_)) : std::string());
+        if (coding::Reader reader(saved); !saved.empty()) {
+            fallback_ = {Position::decode(reader), {}};
+            valid = reader.ok() && fallback_->history.decode(reader.rest()) && valid;
+        }
         if (!valid)
             return failure(Errc::corruption, "open node", "the stored vote, log position or term history is malformed");
         loaded_ = true;

@@ -93,7 +93,7 @@ protected:
             this->ask(voter, Purpose::poll_voters, round_, group_message(MessageKind::group_status));
             ++asked;
         }
-        if (asked < majority()) give_up();
+        if (asked < needed_) give_up();
     }
 
     void take_turn_in_group() {
@@ -106,7 +106,7 @@ protected:
         failed_.push_back(node);
         excluded_.push_back(node);
         failure_code_ = code;
-        failure_reason_ = "; node " + std::to_string(node.number) + " has failed: " + std::string(why);
+        failure_reason_ = "; " + name_of(node) + " has failed: " + std::string(why);
     }
     // Call when the leader has refused a request. Returns true if the caller should find another leader, because a
     // replica other than `besides` may do better. If all disks are full, the leader stays and continues to serve reads.
@@ -132,7 +132,7 @@ protected:
             return !among(non_voters_, voter) && !among(failed_, voter) &&
                    this->coordinator().liveness(voter) == Liveness::alive;
         };
-        return static_cast<std::size_t>(std::count_if(voters_.begin(), voters_.end(), is_healthy)) >= majority() &&
+        return static_cast<std::size_t>(std::count_if(voters_.begin(), voters_.end(), is_healthy)) >= needed_ &&
                std::any_of(replicas_.begin(), replicas_.end(),
                            [&](NodeId replica) { return is_healthy(replica) && can_answer(replica); });
     }
@@ -154,9 +154,6 @@ protected:
                 .shard = this->coordinator().placement().first_shard(group_)};
     }
 
-    static bool among(const std::vector<NodeId>& nodes, NodeId node) {
-        return std::find(nodes.begin(), nodes.end(), node) != nodes.end();
-    }
     // Returns a term above any that only lost disks know of, since such a disk may come back.
     std::uint64_t term_after_loss() const noexcept { return this->coordinator().fence_epoch() << 20; }
 
@@ -207,12 +204,15 @@ protected:
 private:
     static constexpr std::size_t attempts_max = 6;
 
-    std::size_t majority() const noexcept { return needed_; }
-    bool is_replica(NodeId node) const noexcept {
-        return std::find(replicas_.begin(), replicas_.end(), node) != replicas_.end();
+    bool is_replica(NodeId node) const noexcept { return among(replicas_, node); }
+    // Null unless the node has answered the current poll, which asks each voter once.
+    const GroupStatus* polled_status(NodeId node) const noexcept {
+        for (const PollReply& reply : poll_replies_)
+            if (reply.node == node) return &reply.status;
+        return nullptr;
     }
     bool is_poll_valid() const {
-        return poll_replies_.size() >= majority() &&
+        return poll_replies_.size() >= needed_ &&
                std::any_of(poll_replies_.begin(), poll_replies_.end(),
                            [this](const PollReply& poll_reply) { return is_replica(poll_reply.node); });
     }
@@ -235,7 +235,7 @@ private:
     void give_up() {
         this->end_turn();
         ++round_;
-        on_no_leader("the replica group has no leader, and " + std::to_string(majority()) + " of " +
+        on_no_leader("the replica group has no leader, and " + std::to_string(needed_) + " of " +
                      std::to_string(voters_.size()) + " nodes must be reachable to elect one" +
                      (failed_.empty() ? "" : failure_reason_));
     }
@@ -248,27 +248,21 @@ private:
         for (const auto& [node, status] : poll_replies_)
             if (status.current_term > last.term || (status.current_term == last.term && status.is_leader))
                 last = {status.current_term, status.is_leader ? node : NodeId{status.leader}};
-        const bool is_leader =
-            std::any_of(poll_replies_.begin(), poll_replies_.end(), [&](const PollReply& poll_reply) {
-                return poll_reply.node == last.node && poll_reply.status.is_leader &&
-                       poll_reply.status.current_term == last.term;
-            });
-        const bool was_polled = std::any_of(poll_replies_.begin(), poll_replies_.end(),
-                                            [&](const PollReply& poll_reply) { return poll_reply.node == last.node; });
+        const GroupStatus* const polled = polled_status(last.node);
+        const bool is_leader = polled != nullptr && polled->is_leader && polled->current_term == last.term;
         auto& leader_cache = this->coordinator().leader_cache();
         if (const std::uint64_t term = leader_cache.term(group_); last.term < term) {
             if (waits_for_poll()) return;
             return std::exchange(polled_for_term_, term) == term ? elect(term + 1) : poll_voters();
         }
-        const bool may_still_lead = !was_polled && !tried(last) && !leader_cache.is_suspected(group_, last);
+        const bool may_still_lead = polled == nullptr && !tried(last) && !leader_cache.is_suspected(group_, last);
         if (last.term != 0 && may_lead(last) && (is_leader || may_still_lead)) {
             is_leader ? leader_cache.confirm_leader(group_, last) : leader_cache.set_leader(group_, last);
             ++round_;
             return use_leader(last);
         }
         if (waits_for_poll()) return;
-        for (const auto& [node, status] : poll_replies_)
-            if (node == last.node && may_begin(status, last)) return propose(last, status.position);
+        if (polled != nullptr && may_begin(*polled, last)) return propose(last, polled->position);
         elect(last.term + 1);
     }
 
@@ -299,9 +293,7 @@ private:
     // Disregards those that have lost their disks.
     bool has_heard_from_all_replicas() const {
         return std::all_of(replicas_.begin(), replicas_.end(), [&](NodeId replica) {
-            const auto is_its = [&](const PollReply& poll_reply) { return poll_reply.node == replica; };
-            return among(non_voters_, replica) ||
-                   (!among(excluded_, replica) && std::any_of(poll_replies_.begin(), poll_replies_.end(), is_its));
+            return among(non_voters_, replica) || (!among(excluded_, replica) && polled_status(replica) != nullptr);
         });
     }
 
@@ -309,14 +301,12 @@ private:
         candidate_ = candidate;
         ++round_;
         granted_.clear();
-        std::string at;
-        position.append_to(at);
         // A leader that merely cannot read must step down too, or other coordinators would keep sending it writes.
         for (const NodeId voter : voters_)
             if (may_vote(voter) ||
                 (among(failed_, voter) && !among(non_voters_, voter) && !this->coordinator().suspects(voter)))
                 this->ask(voter, Purpose::request_vote, round_, group_message(MessageKind::request_vote, candidate_),
-                          {at, {}});
+                          {position.encode(), {}});
     }
 
     void exclude(NodeId node) {
@@ -324,7 +314,7 @@ private:
     }
 
     void conclude_votes() {
-        if (granted_.size() >= majority() && among(granted_, candidate_.node)) {
+        if (granted_.size() >= needed_ && among(granted_, candidate_.node)) {
             ++round_;
             this->ask(candidate_.node, Purpose::begin_term, round_, group_message(MessageKind::begin_term, candidate_));
         } else if (!this->waits_for(Purpose::request_vote, round_)) {

@@ -8,7 +8,6 @@
 #include <kvilt/detail/ring/quorum/page_operation.hpp>
 #include <kvilt/detail/ring/quorum/read_operation.hpp>
 
-#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -68,8 +67,7 @@ private:
     void ask_any() {
         NodeId chosen = no_node;
         for (const NodeId replica : this->replicas()) {
-            if (!this->coordinator().alive(replica) || std::find(asked_.begin(), asked_.end(), replica) != asked_.end())
-                continue;
+            if (!this->coordinator().alive(replica) || among(asked_, replica)) continue;
             const bool is_better =
                 replica == this->coordinator().self() || (chosen != no_node && this->coordinator().suspects(chosen));
             if (chosen == no_node || (is_better && !this->coordinator().suspects(replica))) chosen = replica;
@@ -184,8 +182,7 @@ private:
     Leader asked_leader_{};
     bool answered_ = false;
     bool found_expired_ = false; // if so, followers are brought up to date even after the read has finished
-    std::vector<std::pair<NodeId, GroupStatus>>
-        early_confirmations_{}; // confirmations that arrived before the leader's reply
+    std::vector<std::pair<NodeId, GroupStatus>> early_confirmations_{}; // those that preceded the leader's reply
     std::vector<NodeId> asked_{};
     ReadSummary summary_{};
 };

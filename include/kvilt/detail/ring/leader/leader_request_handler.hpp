@@ -5,7 +5,6 @@
 #include <kvilt/detail/ring/node/request_handler.hpp>
 
 #include <memory>
-#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -105,16 +104,9 @@ public:
 
 private:
     static bool targets_shard(const Message& request) noexcept {
-        switch (request.kind) {
-        case MessageKind::digests:
-        case MessageKind::keys:
-        case MessageKind::fence:
-        case MessageKind::read_members:
-        case MessageKind::adopt_members:
-            return false;
-        default:
-            return true;
-        }
+        const MessageKind kind = request.kind;
+        return kind != MessageKind::digests && kind != MessageKind::keys && kind != MessageKind::fence &&
+               kind != MessageKind::read_members && kind != MessageKind::adopt_members;
     }
 
     // Joins the groups that this node replicates or votes in, and leaves the others. Groups that it was already in keep

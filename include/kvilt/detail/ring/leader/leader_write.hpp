@@ -5,7 +5,6 @@
 #include <kvilt/detail/ring/leader/follower_catch_up.hpp>
 #include <kvilt/detail/ring/leader/leader_order.hpp>
 #include <kvilt/detail/ring/protocol/cell_buffer.hpp>
-#include <kvilt/detail/ring/protocol/payload.hpp>
 #include <kvilt/detail/ring/quorum/write_operation.hpp>
 
 #include <optional>
@@ -128,8 +127,7 @@ private:
     }
 
     void send_to_followers(Position before) {
-        std::string context;
-        before.append_to(context);
+        const std::string context = before.encode();
         for (const NodeId replica : this->replicas()) {
             if (replica == this->leader().node || !this->coordinator().alive(replica)) continue;
             Message append = this->group_message(MessageKind::append_write, this->leader());

@@ -25,6 +25,11 @@ struct Position {
         coding::append(to, term);
         coding::append(to, sequence);
     }
+    std::string encode() const {
+        std::string encoded;
+        append_to(encoded);
+        return encoded;
+    }
     static Position decode(coding::Reader& from) noexcept {
         const auto term = from.fixed<std::uint64_t>();
         return {term, from.fixed<std::uint64_t>()};
@@ -46,7 +51,7 @@ public:
     bool contains(Position at, Position end) const noexcept {
         if (at == Position{}) return true;
         for (std::size_t n = 0; n < terms_.size(); ++n)
-            if (terms_[n].term == at.term) return terms_[n].first <= at.sequence && at.sequence <= last(n, end);
+            if (terms_[n].term == at.term) return terms_[n].sequence <= at.sequence && at.sequence <= last(n, end);
         return false;
     }
 
@@ -63,18 +68,18 @@ public:
 
     // Returns the sequence number of `end`, less the trailing terms that consist only of their start.
     std::uint64_t last_write(Position end) const noexcept {
-        for (std::size_t n = terms_.size(); n-- != 0 && terms_[n].first == end.sequence;) --end.sequence;
+        for (std::size_t n = terms_.size(); n-- != 0 && terms_[n].sequence == end.sequence;) --end.sequence;
         return end.sequence;
     }
 
     // Removes the terms that began after `end`.
     void truncate(Position end) {
-        while (!terms_.empty() && terms_.back().first > end.sequence) terms_.pop_back();
+        while (!terms_.empty() && terms_.back().sequence > end.sequence) terms_.pop_back();
     }
 
     std::string encode() const {
         std::string encoded;
-        for (const Term& term : terms_) Position{term.term, term.first}.append_to(encoded);
+        for (const Position& start : terms_) start.append_to(encoded);
         return encoded;
     }
     // Returns false if `encoded` is malformed.
@@ -84,24 +89,20 @@ public:
         while (!reader.rest().empty()) {
             const Position read = Position::decode(reader);
             if (!reader.ok() || (!terms_.empty() && terms_.back().term >= read.term)) return false;
-            terms_.push_back({read.term, read.sequence});
+            terms_.push_back(read);
         }
         return true;
     }
 
 private:
-    struct Term {
-        std::uint64_t term;
-        std::uint64_t first;
-    };
     static constexpr std::size_t terms_max = 1024; // a follower that missed more terms gets a full copy
 
     std::uint64_t last(std::size_t n, Position end) const noexcept {
-        return n + 1 < terms_.size() ? terms_[n + 1].first - 1 : end.sequence;
+        return n + 1 < terms_.size() ? terms_[n + 1].sequence - 1 : end.sequence;
     }
-    bool from_the_beginning() const noexcept { return terms_.empty() || terms_.front().first == 1; }
+    bool from_the_beginning() const noexcept { return terms_.empty() || terms_.front().sequence == 1; }
 
-    std::vector<Term> terms_{};
+    std::vector<Position> terms_{}; // the first position of each
 };
 
 // A node's status in a group. Included in every reply that concerns the group.

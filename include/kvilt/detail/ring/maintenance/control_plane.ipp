@@ -140,9 +140,10 @@ struct ControlPlane::Parts {
     RingProtocol& protocol;
     NodeOpener& opener;
     NodeLifecycle lifecycle{ring, protocol, opener};
-    ReplicaRepairer repairer{ring, protocol, lifecycle};
-    MemberChanges changes{ring, protocol, opener, lifecycle};
-    RepairScheduler scheduler{ring, protocol, opener, lifecycle, changes};
+    ControlContext context{ring, protocol, opener, lifecycle};
+    ReplicaRepairer repairer{context};
+    MemberChanges changes{context};
+    RepairScheduler scheduler{context, changes};
     std::atomic<std::uint32_t> prunings{0};
 };
 
@@ -189,8 +190,8 @@ KVILT_DECL void ControlPlane::enable_ttls() {
     if (opener_->root() != nullptr) (void)opener_->root()->add_ttl_marker(); // no single disk may fail the write
     ring_->ttl_state().set_in_use();
     lock.unlock();
-    if (ring_->supervisor() == nullptr)
-        parts_->lifecycle.share_ttl_marker(); // otherwise maintenance waits for the disks
+    // With isolated disks, maintenance does this, because it may have to wait for them.
+    if (ring_->supervisor() == nullptr) parts_->lifecycle.share_ttl_marker();
 }
 
 KVILT_DECL bool ControlPlane::prune() {
@@ -282,8 +283,8 @@ KVILT_DECL Result<void> ControlPlane::stop(NodeId node) {
     KVILT_TRY(parts_->lifecycle.check_stoppable(node));
     ring_->drain();
     const auto reserve = opener_->use_reserve();
-    if (ring_->is_running(node))
-        (void)parts_->lifecycle.begin_generation(/*skips_bad_disks=*/true); // on failure, closing reports the error
+    // If this fails, closing reports the error.
+    if (ring_->is_running(node)) (void)parts_->lifecycle.begin_generation(/*skips_bad_disks=*/true);
     Result<void> closed = parts_->lifecycle.shut_down({node}, /*closes=*/true);
     ring_->slot(node).report()->on_hold();
     return closed;
@@ -316,8 +317,7 @@ KVILT_DECL Result<RepairReport> ControlPlane::repair() {
     KVILT_TRY(ring_->check_none_congested());
     ring_->drain();
     RepairReport report;
-    for (const NodeId node : ring_->members())
-        if (!ring_->is_running(node)) report.skipped.push_back(node);
+    report.skipped = ring_->down_nodes();
     if (report.skipped == ring_->members())
         return failure(Errc::unavailable, "repair", "no node is running: start or rebuild one first");
     for (const NodeId node : ring_->members())

@@ -9,17 +9,14 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Drives MemberTableOperation for a ring in one process. Client requests do not fail during a change: they wait at the
 // gate while a fence is in progress, and a read that needs a replica waits until its shard has arrived.
-class MemberChanges {
+class MemberChanges : ControlContext {
 public:
-    MemberChanges(RingCore& ring, RingProtocol& protocol, NodeOpener& opener, NodeLifecycle& lifecycle)
-        : ring_(ring), protocol_(protocol), opener_(opener), lifecycle_(lifecycle) {}
+    explicit MemberChanges(const ControlContext& context) : ControlContext(context) {}
 
     // Whether a caller is making a change. Maintenance then leaves the moves to it.
     bool is_active() const noexcept { return active_.load() != 0; }
     MemberTableUpdater& tables() noexcept { return tables_; }
-    NodeRestorer restorer(DataLoss loss = DataLoss::refuse) {
-        return {ring_, protocol_, opener_, lifecycle_, tables_, loss};
-    }
+    NodeRestorer restorer(DataLoss loss = DataLoss::refuse) { return {*this, tables_, loss}; }
 
     Result<MoveReport> join(NodeSpec spec, const MoveProgress& progress) {
         NodeId node;
@@ -195,10 +192,10 @@ private:
     // Stops the nodes that have finished leaving, and deletes their files.
     void remove_departed() {
         const MemberTable table = placement().members();
-        for (std::uint32_t number = 0; number < table.members.size(); ++number)
-            if (table.members[number].state == MemberState::gone && ring_.slot(NodeId{number}).is_running()) {
-                stop(NodeId{number});
-                (void)opener_.remove_files(NodeId{number}, /*has_left=*/true); // leftover files are never read
+        for (NodeId node{0}; node.number < table.members.size(); ++node.number)
+            if (table.members[node.number].state == MemberState::gone && ring_.slot(node).is_running()) {
+                stop(node);
+                (void)opener_.remove_files(node, /*has_left=*/true); // leftover files are never read
             }
     }
 
@@ -325,12 +322,8 @@ private:
         });
     }
 
-    RingCore& ring_;
-    RingProtocol& protocol_;
-    NodeOpener& opener_;
-    NodeLifecycle& lifecycle_;
-    ReplicaRepairer repairer_{ring_, protocol_, lifecycle_};
-    MemberTableUpdater tables_{ring_, protocol_, opener_, lifecycle_};
+    ReplicaRepairer repairer_{*this};
+    MemberTableUpdater tables_{*this};
     std::atomic<std::uint32_t> active_{0};
 };
 

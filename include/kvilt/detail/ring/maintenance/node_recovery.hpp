@@ -20,12 +20,11 @@ inline bool is_overdue(const RingCore& ring, NodeId node, const char* name, Dura
 }
 
 // A task returns false if nothing was due. The caller holds members_mutex().
-class NodeRecovery {
+class NodeRecovery : ControlContext {
 public:
-    NodeRecovery(RingCore& ring, NodeOpener& opener, NodeLifecycle& lifecycle, const ReplicaRepairer& repairer,
-                 MemberChanges& changes, const MaintainOptions& options, MaintainReport& report)
-        : ring_(ring), opener_(opener), lifecycle_(lifecycle), repairer_(repairer), changes_(changes),
-          options_(options), report_(report) {}
+    NodeRecovery(const ControlContext& context, MemberChanges& changes, const MaintainOptions& options,
+                 MaintainReport& report)
+        : ControlContext(context), changes_(changes), options_(options), report_(report) {}
 
     // A quarantined engine cannot do any more I/O, so its node is restarted as after a crash, once its disk responds
     // again.
@@ -205,10 +204,7 @@ private:
         });
     }
 
-    RingCore& ring_;
-    NodeOpener& opener_;
-    NodeLifecycle& lifecycle_;
-    const ReplicaRepairer& repairer_;
+    ReplicaRepairer repairer_{*this};
     MemberChanges& changes_;
     const MaintainOptions& options_; // both belong to the current call of maintain()
     MaintainReport& report_;

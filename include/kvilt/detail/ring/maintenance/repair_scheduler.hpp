@@ -17,14 +17,10 @@
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Thread-safe under threads::Many.
-class RepairScheduler {
+class RepairScheduler : ControlContext {
 public:
-    RepairScheduler(RingCore& ring, RingProtocol& protocol, NodeOpener& opener, NodeLifecycle& lifecycle,
-                    MemberChanges& changes)
-        : ring_(ring), root_(opener.root()), lifecycle_(lifecycle), changes_(changes),
-          repairer_(ring, protocol, lifecycle),
-          recovery_(ring, opener, lifecycle, repairer_, changes, options_, report_), expiry_reclaimer_(ring, protocol) {
-    }
+    RepairScheduler(const ControlContext& context, MemberChanges& changes)
+        : ControlContext(context), changes_(changes) {}
 
     // Cancels long-running work and joins the background thread. Call it before the nodes are closed.
     void stop() {
@@ -112,15 +108,22 @@ private:
             *next_us = std::min(*next_us, now_us() + second_us / 2);
     }
 
-    void run_in_background(MaintainOptions options, std::uint64_t scheduled_for_us) {
-        for (Duration* const every : {&options.anti_entropy_interval, &options.scrub_interval})
-            if (scheduled_for_us < std::min(to_us(*every), 60 * second_us)) *every = never;
+    // For the background thread, which skips its turn while maintain() is running.
+    void try_run_tasks(const MaintainOptions& options, detail::FunctionRef<bool()> do_task) {
         const std::unique_lock lock(mutex_, std::try_to_lock);
         if (!lock) return;
         const auto short_timeout = ring_.scoped_timeout();
-        share_ttl_marker();
+        if (ring_.traits().marks_first_ttl && ring_.ttl_state().in_use() &&
+            !std::exchange(has_shared_ttl_marker_, true))
+            lifecycle_.share_ttl_marker();
+        run_tasks(options, do_task);
+    }
+
+    void run_in_background(MaintainOptions options, std::uint64_t scheduled_for_us) {
+        for (Duration* const every : {&options.anti_entropy_interval, &options.scrub_interval})
+            if (scheduled_for_us < std::min(to_us(*every), 60 * second_us)) *every = never;
         const std::uint64_t drill_us = std::min(5 * second_us, to_us(options.rebuild_after));
-        run_tasks(options, [&] { return run_next_task(drill_us); });
+        try_run_tasks(options, [&] { return run_next_task(drill_us); });
     }
 
     bool run_next_task(std::uint64_t drill_us = 0) {
@@ -145,18 +148,8 @@ private:
 
     // Repairs only what slow disks have caused, so a node that the operator has crashed or cut off stays as it is.
     void heal() {
-        const std::unique_lock lock(mutex_, std::try_to_lock);
-        if (!lock) return;
-        const auto short_timeout = ring_.scoped_timeout();
-        share_ttl_marker();
-        run_tasks({.bytes_max = 16_MiB, .anti_entropy_interval = never},
-                  [this] { return restart_stalled_nodes() || catch_up_followers() || repair_missed_writes(); });
-    }
-
-    void share_ttl_marker() {
-        if (ring_.traits().marks_first_ttl && ring_.ttl_state().in_use() &&
-            !std::exchange(has_shared_ttl_marker_, true))
-            lifecycle_.share_ttl_marker();
+        try_run_tasks({.bytes_max = 16_MiB, .anti_entropy_interval = never},
+                      [this] { return restart_stalled_nodes() || catch_up_followers() || repair_missed_writes(); });
     }
 
     bool repair_missed_writes() {
@@ -290,18 +283,16 @@ private:
         return expiry_reclaimer_.step(report_, [this] { purge_from_ = 0; });
     }
 
-    RingCore& ring_;
-    RingDirectory* root_;
-    NodeLifecycle& lifecycle_;
+    RingDirectory* root_ = opener_.root();
     MemberChanges& changes_;
-    ReplicaRepairer repairer_;
+    ReplicaRepairer repairer_{*this};
     RingMutex mutex_{ring_.traits().has_threads};
     mutable std::mutex worker_mutex_{}, outcomes_mutex_{};
     Result<void> outcomes_[3]{};
     MaintainOptions options_{};
     MaintainReport report_{};
-    NodeRecovery recovery_;
-    ExpiryReclaimer expiry_reclaimer_;
+    NodeRecovery recovery_{*this, changes_, options_, report_};
+    ExpiryReclaimer expiry_reclaimer_{ring_, protocol_};
     std::map<NodeId, std::uint64_t> next_catch_up_us_{}; // backoff after a failure
     std::uint64_t next_root_retry_us_ = 0;               // when to check whether the store's directory is back
     std::uint32_t sender_ = 0;                           // the node whose hints are delivered next

@@ -17,7 +17,6 @@
 
 #include <map>
 #include <memory>
-#include <string>
 #include <type_traits>
 #include <utility>
 #include <vector>
@@ -66,12 +65,8 @@ struct RingContext {
     Environment environment;
     typename Ring::Replication::Options replication{};
     typename Ring::Conflict::Options conflict{};
-    const FailureDetector* failure_detector = nullptr;
     typename Ring::StampClock* shared_clock = nullptr; // shared by all nodes of a process; null if each has its own
-    ElectionLocks<typename Ring::Threads>* election_locks = nullptr;
-    LagObserver* lag_observer = nullptr;
-    const TtlState* ttl_state = nullptr; // null if no value ever has a TTL
-    LeaderLeases<typename Ring::Threads>* leases = nullptr;
+    CoordinatorLinks<typename Ring::Threads> links{};
 };
 
 // Returns null in a ring without leaders. See FollowerRepair.
@@ -122,10 +117,11 @@ public:
         return {};
     }
 
-    // If there is no space to record the clean close, the next run
-    // gets a new incarnation and recomputes its digests, but no data is lost.
+    // If there is no space to record the clean close, the next run gets a new incarnation and recomputes its digests,
+    // but no data is lost.
     Result<void> close() override {
-        (void)record_close();
+        if (!P::on_disk || metadata_.write_text("digests", replica_store_.tree().encode()))
+            (void)metadata_.mark_closed();
         return engine_->close();
     }
 
@@ -314,19 +310,10 @@ private:
             return Members(placement);
     }
 
-    Result<void> record_close() {
-        if constexpr (P::on_disk) KVILT_TRY(metadata_.write_text("digests", replica_store_.tree().encode()));
-        return metadata_.mark_closed();
-    }
-
     Result<void> begin(const RingContext<Ring>& context) {
         KVILT_TRY(records_read_);
         coordinator_.adopt(metadata_.time());
-        coordinator_.set_failure_detector(context.failure_detector);
-        coordinator_.set_election_locks(context.election_locks);
-        coordinator_.set_lag_observer(context.lag_observer);
-        coordinator_.set_ttl_state(context.ttl_state);
-        coordinator_.set_leases(context.leases);
+        coordinator_.set_links(context.links);
         coordinator_.learn_fence_epoch(metadata_.fence_epoch());
         replica_store_.follow(context.placement.splits());
         if (metadata_.closed_cleanly()) {
@@ -342,10 +329,8 @@ private:
     }
 
     static std::size_t hint_bytes_max(const typename Ring::Replication::Options& options) {
-        if constexpr (requires { options.hint_bytes_max; })
-            return options.hint_bytes_max;
-        else
-            return Ring::has_leader ? 0 : 64_MiB; // as in replication::Quorum
+        if constexpr (requires { options.hint_bytes_max; }) return options.hint_bytes_max;
+        return Ring::has_leader ? 0 : 64_MiB; // as in replication::Quorum
     }
 
     Engine* engine_;

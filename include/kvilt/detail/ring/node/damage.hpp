@@ -1,14 +1,10 @@
 // Distinguishes failures of a node's own disk from other errors.
 #pragma once
 
-#include <kvilt/core/node_id.hpp>
 #include <kvilt/core/result.hpp>
-#include <kvilt/detail/core/platform.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
-
-inline std::string name_of(NodeId node) { return "node " + std::to_string(node.number); }
 
 // A file is corrupt, or the device reported an I/O error.
 inline bool is_damage(const Error& error) noexcept {

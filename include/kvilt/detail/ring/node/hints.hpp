@@ -47,8 +47,7 @@ template <class P>
 class Hints {
 public:
     using C = typename P::Conflict;
-    template <class T>
-    using Atomic = typename P::Threads::template Atomic<T>;
+    using Counter = typename P::Threads::template Atomic<std::uint64_t>;
 
     Hints(engine::EngineOf<P>& engine, NodeMetadata& metadata, std::size_t bytes_max)
         : engine_(engine), updater_(engine), metadata_(metadata), bytes_max_(bytes_max) {}
@@ -242,9 +241,9 @@ private:
     NodeMetadata& metadata_;
     std::size_t bytes_max_;
     bool has_long_stamps_ = false;
-    Atomic<std::uint64_t> bytes_{0};
-    Atomic<std::uint64_t> count_{0};
-    Atomic<std::uint64_t> dropped_{0};
+    Counter bytes_{0};
+    Counter count_{0};
+    Counter dropped_{0};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

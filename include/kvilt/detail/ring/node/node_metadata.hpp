@@ -7,7 +7,6 @@
 #include <kvilt/env/environment.hpp>
 
 #include <mutex>
-#include <optional>
 #include <string>
 #include <vector>
 

@@ -15,6 +15,13 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 
 inline Result<void> malformed_message() { return failure(Errc::corruption, "exchange", "the message is malformed"); }
 
+// Ends a request that has succeeded.
+inline Result<void> send_reply(Message& reply, Bytes payload, ReplySink& sink) {
+    reply.payload = payload;
+    sink.reply(reply);
+    return {};
+}
+
 template <class Conflict>
 Result<void> check_stamp(const Cell& cell) {
     if (Conflict::well_formed(cell)) return {};
@@ -49,8 +56,7 @@ public:
             return fence(request, reply, sink);
         case MessageKind::drop_tombstones:
             KVILT_TRY(drop_tombstones(request));
-            sink.reply(reply);
-            return {};
+            return send_reply(reply, {}, sink);
         default:
             return failure(Errc::invalid_argument, "serve", std::string(name_of(request.kind)));
         }
@@ -77,9 +83,7 @@ private:
                          request.kind == MessageKind::digests
                              ? comparer_.digests(common, request.tree_level, request.payload)
                              : comparer_.key_digests(common, payload::decode_numbers<std::uint32_t>(request.payload)));
-        reply.payload = encoded;
-        sink.reply(reply);
-        return {};
+        return send_reply(reply, encoded, sink);
     }
 
     // Stores cells from other replicas, with a single sync for all of them, and returns the cells that the sender asked
@@ -93,9 +97,7 @@ private:
         });
         KVILT_TRY(found);
         if (!asked) return malformed_message();
-        reply.payload = cells;
-        sink.reply(reply);
-        return {};
+        return send_reply(reply, cells, sink);
     }
 
     // Stores the cells that another node sends during anti-entropy or hinted handoff, as encoded by
@@ -150,9 +152,7 @@ private:
             return true;
         }));
         if constexpr (ExpiresWithoutLeader<C>) KVILT_TRY(store_cells(expired, false, request.fence_epoch));
-        reply.payload = key_digests;
-        sink.reply(reply);
-        return {};
+        return send_reply(reply, key_digests, sink);
     }
 
     // Confirms the listed cells that this node also has. If it still has the value from which an expiry tombstone was
@@ -176,9 +176,7 @@ private:
         KVILT_TRY(found);
         if constexpr (ExpiresWithoutLeader<C>) KVILT_TRY(store_cells(expired, false, request.fence_epoch));
         KVILT_TRY(metadata_.make_durable());
-        reply.payload = same;
-        sink.reply(reply);
-        return {};
+        return send_reply(reply, same, sink);
     }
 
     // From now on, even after a restart, this node issues only stamps later than the purged tombstones. Otherwise a new
@@ -194,8 +192,7 @@ private:
         const std::string time = coordinator_.encode_latest_time();
         reply.has_hints = hints_.count() != 0;
         reply.context = time; // later than everything purged earlier
-        sink.reply(reply);
-        return {};
+        return send_reply(reply, {}, sink);
     }
 
     Result<void> drop_tombstones(const Message& request) {

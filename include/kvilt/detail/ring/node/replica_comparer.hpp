@@ -42,21 +42,17 @@ public:
             std::vector<std::size_t> wanted;
             for (end = begin; end < leaves.size() && leaves[end] / per_shard == index; ++end)
                 wanted.push_back(common[index] * per_shard + leaves[end] % per_shard);
-            KVILT_TRY(append_key_digests(common[index], wanted, key_digests));
+            const ShardId shard = common[index];
+            KVILT_TRY(replica_store_.walk(shard, {}, false, [&](Bytes key, const Cell& cell) {
+                if (std::binary_search(wanted.begin(), wanted.end(), replica_store_.tree().leaf_of(shard, key)))
+                    payload::append_key_digest(key_digests, shard, key, digest_of(cell));
+                return true;
+            }));
         }
         return key_digests;
     }
 
 private:
-    Result<void> append_key_digests(ShardId shard, const std::vector<std::size_t>& leaves,
-                                    std::string& key_digests) const {
-        return replica_store_.walk(shard, {}, false, [&](Bytes key, const Cell& cell) {
-            if (std::binary_search(leaves.begin(), leaves.end(), replica_store_.tree().leaf_of(shard, key)))
-                payload::append_key_digest(key_digests, shard, key, digest_of(cell));
-            return true;
-        });
-    }
-
     ReplicaStore<P>& replica_store_;
     [[KVILT_NO_UNIQUE_ADDRESS]] typename P::Threads::Mutex mutex_{};
 };

@@ -166,11 +166,8 @@ public:
     // Returns whether `cell` is a tombstone that can be purged, or has a stamp that can be pruned, once all replicas
     // have the same cell.
     static bool is_purgeable(const Cell& cell) {
-        if (C::values(cell) == 0) return true;
-        if constexpr (Prunes<C>)
-            return C::needs_pruning(cell);
-        else
-            return false;
+        if constexpr (Prunes<C>) return C::values(cell) == 0 || C::needs_pruning(cell);
+        return C::values(cell) == 0;
     }
 
     // Removes a tombstone, or prunes the stamp of a cell with values, if the cell still has this digest. All replicas

@@ -251,9 +251,7 @@ private:
             more, replica_store_.read_page(request.shard, request.key, request.reverse, request.page_bytes, cells));
         reply.has_more = more;
         if (request.sync) KVILT_TRY(replica_store_.sync_before_read());
-        reply.payload = cells;
-        sink.reply(reply);
-        return {};
+        return send_reply(reply, cells, sink);
     }
 
     // These requests are served regardless of the sender's placement version and fence epoch.
@@ -290,10 +288,8 @@ private:
         members_changed_by_ = again;
         coordinator_.learn_fence_epoch(request.new_fence_epoch);
         const std::string time = coordinator_.encode_latest_time();
-        reply.payload = encoded;
         reply.context = time;
-        sink.reply(reply);
-        return {};
+        return send_reply(reply, encoded, sink);
     }
 
     NodeMetadata& metadata_;

@@ -56,8 +56,7 @@ public:
     // Call before the first request, which the nodes that are still down will miss.
     void begin_service() {
         is_serving_ = true;
-        for (const NodeId node : ring_.members())
-            if (!ring_.is_running(node)) ring_.slot(node).report()->on_missed_write();
+        for (const NodeId node : ring_.down_nodes()) ring_.slot(node).report()->on_missed_write();
     }
     bool is_serving() const noexcept { return is_serving_; }
 
@@ -376,6 +375,14 @@ private:
     std::set<NodeId> witnesses_{};
     std::vector<NodeId> generation_nodes_{};
     bool is_serving_ = false;
+};
+
+// The private base of the classes that repair, restore and maintain a ring: the parts that they all work with.
+struct ControlContext {
+    RingCore& ring_;
+    RingProtocol& protocol_;
+    NodeOpener& opener_;
+    NodeLifecycle& lifecycle_;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -97,9 +97,9 @@ public:
         formats.emplace_back(engine::node_format, std::to_string(ring_identity_->ring_id()) + "/nodes/" +
                                                       std::to_string(directories_.all().size()));
         KVILT_TRY(root_->create_manifest(std::move(formats), ring_identity_->ring_id(), all_nodes_opened_));
+        // If this fails, the next open finds the table in the nodes again.
         if (placement_->members_version() > (root_->members() ? root_->members()->version : 0))
-            (void)root_->save_members(
-                placement_->members()); // on failure, the next open finds the table in the nodes again
+            (void)root_->save_members(placement_->members());
         if (root_->is_restored()) directories_.disown_original_nodes();
         ring_exists_ = true;
         return {};
@@ -284,7 +284,7 @@ private:
     Result<void> check_free(NodeId node, const NodeSpec& spec) const {
         if (const NodeId other = directories_.neighbour(node, *placement_); other != no_node)
             return failure(Errc::exists, "prepare node",
-                           directory_of(node) + " and the directory of node " + std::to_string(other.number) +
+                           directory_of(node) + " and the directory of " + name_of(other) +
                                " overlap: choose another directory");
         KVILT_TRY(directories_.check_parent(node));
         KVILT_TRY_ASSIGN(free, directories_.is_free(node));
@@ -466,17 +466,6 @@ private:
         return check_foreign_outvoted();
     }
 
-    // Closes engines whose generation is older than the other nodes have recorded, and starts a new generation on the
-    // rest.
-    Result<void> begin_generations() {
-        KVILT_TRY(keep_if(opened(), [&](NodeId node) { return ring_identity_->check_current(node); }));
-        return keep_if(opened(), [&](NodeId node) -> Result<void> {
-            ring_identity_->assign_ring_id(*environment_.random); // if no node is open, a damaged one may yet have it
-            KVILT_TRY(directories_.claim(node));
-            return ring_identity_->write_generation(node, *engines_[node.number], opened());
-        });
-    }
-
     Result<void> adopt(const MemberTable& table) const {
         if (!traits_.nodes_of && table.copies != placement_->copies())
             return RingIdentity::refuse_copies(root_->path(), table.copies, placement_->copies());
@@ -522,9 +511,8 @@ private:
 
     // The members file may be missing, or older than the tables that the nodes have recorded.
     Result<void> find_latest_members() {
-        for (std::size_t checked = 0; checked < engines_.size();) {
-            const std::size_t node = checked++;
-            KVILT_TRY_ASSIGN(table, table_at(NodeId{static_cast<std::uint32_t>(node)}));
+        for (std::uint32_t checked = 0; checked < engines_.size();) {
+            KVILT_TRY_ASSIGN(table, table_at(NodeId{checked++}));
             if (!table || table->version <= placement_->members_version()) continue;
             if (!root_->members() && !root_->is_dispensable()) directories_.prefer_nodes_below(*table);
             KVILT_TRY(adopt(*table));
@@ -552,7 +540,12 @@ private:
         const std::size_t written = traits_.has_leader ? traits_.copies : traits_.write.needed;
         if (!traits_.nodes_of || placement_->copies() == traits_.copies) // otherwise it cannot write yet
             ring_identity_->set_written(std::min(ring_identity_->written(), written));
-        return begin_generations();
+        KVILT_TRY(keep_if(opened(), [&](NodeId node) { return ring_identity_->check_current(node); }));
+        return keep_if(opened(), [&](NodeId node) -> Result<void> {
+            ring_identity_->assign_ring_id(*environment_.random); // if no node is open, a damaged one may yet have it
+            KVILT_TRY(directories_.claim(node));
+            return ring_identity_->write_generation(node, *engines_[node.number], opened());
+        });
     }
 
     Error no_data_error(NodeId node, FileSystem& files) const {
@@ -562,7 +555,7 @@ private:
         // Until the membership changes, only the options say where the nodes are.
         const bool may_be_elsewhere = !root_->members() && !root_->is_restored() && is_in(node, {});
         return {Errc::not_found, 0, "open node",
-                directory_of(node) + " contains no data for node " + std::to_string(node.number) + ": " +
+                directory_of(node) + " contains no data for " + name_of(node) + ": " +
                     (may_be_elsewhere
                          ? "if the ring was created with directories in partition.nodes, list them again; otherwise "
                          : "") +

@@ -3,7 +3,6 @@
 
 #include <kvilt/detail/ring/operations/sequential_operation.hpp>
 
-#include <algorithm>
 #include <utility>
 #include <vector>
 
@@ -26,27 +25,26 @@ public:
 
 private:
     Result<void> send_next() override {
-        const auto is_asked = [this](NodeId node) {
-            return node != this->coordinator().self() && this->coordinator().placement().is_member(node) &&
-                   std::find(lost_.begin(), lost_.end(), node) == lost_.end();
-        };
-        while (node_ < this->coordinator().placement().nodes() && !is_asked(NodeId{node_})) ++node_;
-        if (node_ >= this->coordinator().placement().nodes())
+        const auto& placement = this->coordinator().placement();
+        while (node_.number < placement.nodes() &&
+               (node_ == this->coordinator().self() || !placement.is_member(node_) || among(lost_, node_)))
+            ++node_.number;
+        if (node_.number >= placement.nodes())
             this->finish();
         else
-            this->ask(NodeId{node_}, {.kind = MessageKind::fence, .new_fence_epoch = new_fence_epoch()});
+            this->ask(node_, {.kind = MessageKind::fence, .new_fence_epoch = new_fence_epoch()});
         return {};
     }
 
     // This node's clock may be new, and behind tombstones that some replicas have already purged.
     Result<void> handle_reply(const Message& reply) override {
         this->coordinator().adopt_times(reply.context);
-        ++node_;
+        ++node_.number;
         return {};
     }
 
     std::vector<NodeId> lost_;
-    std::uint32_t node_ = 0;
+    NodeId node_{0};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

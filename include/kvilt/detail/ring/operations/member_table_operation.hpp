@@ -47,7 +47,7 @@ private:
     Result<void> send_next() override {
         if (!is_adopt_phase_) {
             for (std::uint32_t node = 0; node < table_.members.size(); ++node)
-                if (must_learn(table_, NodeId{node}) && !contains(asked_, NodeId{node})) {
+                if (must_learn(table_, NodeId{node}) && !among(asked_, NodeId{node})) {
                     asking_ = NodeId{node};
                     times_ = this->coordinator().encode_latest_time();
                     this->ask(
@@ -74,8 +74,8 @@ private:
     // A node that receives shards may have a new clock, which must not be behind purged tombstones.
     Result<void> handle_reply(const Message& reply) override {
         this->coordinator().adopt_times(reply.context);
-        this->coordinator().learn_fence_epoch(is_adopt_phase_ ? table_.version
-                                                              : promised_epoch_); // that node now rejects older epochs
+        // That node now rejects older epochs.
+        this->coordinator().learn_fence_epoch(is_adopt_phase_ ? table_.version : promised_epoch_);
         if (is_adopt_phase_) {
             std::erase(yet_to_adopt_, asking_);
             return {};
@@ -99,15 +99,12 @@ private:
     }
 
     bool must_learn(const MemberTable& table, NodeId node) const noexcept {
-        return table.is_member(node) && !(is_urgent() && change_.node == node) && !contains(lost_, node);
+        return table.is_member(node) && !(is_urgent() && change_.node == node) && !among(lost_, node);
     }
     // Returns whether the change concerns a node that is down. That node cannot finish receiving shards, so the change
     // does not wait for it.
     bool is_urgent() const noexcept {
         return change_.kind == MemberChange::Kind::remove || change_.kind == MemberChange::Kind::replace;
-    }
-    static bool contains(const std::vector<NodeId>& nodes, NodeId node) noexcept {
-        return std::find(nodes.begin(), nodes.end(), node) != nodes.end();
     }
 
     Result<void> make_next_table() {
@@ -142,9 +139,8 @@ private:
         }
         next.version = promised_epoch_ + 1;
         if (next.moves != table_.moves) next.moves_version = next.version;
-        for (std::uint32_t node = 0; node < next.members.size(); ++node)
-            if (must_learn(next, NodeId{node}) || must_learn(table_, NodeId{node}))
-                yet_to_adopt_.push_back(NodeId{node});
+        for (NodeId node{0}; node.number < next.members.size(); ++node.number)
+            if (must_learn(next, node) || must_learn(table_, node)) yet_to_adopt_.push_back(node);
         table_ = std::move(next);
         encoded_table_ = table_.encode();
         is_adopt_phase_ = true;
@@ -185,7 +181,7 @@ private:
         for (std::uint32_t node = 0; node < table_.members.size(); ++node) {
             const bool goes =
                 table_.members[node].state == MemberState::leaving && next.members[node].state == MemberState::gone;
-            if (goes && (!table_known_by_all_ || contains(with_hints_, NodeId{node})))
+            if (goes && (!table_known_by_all_ || among(with_hints_, NodeId{node})))
                 next.members[node].state = MemberState::leaving;
         }
     }
@@ -197,7 +193,7 @@ private:
             for (const NodeId node : yet_to_adopt_) {
                 if (table_.is_member(node) != member) continue;
                 const bool waits = std::any_of(table_.moves.begin(), table_.moves.end(), [&](const ShardMove& move) {
-                    return move.to == node && contains(yet_to_adopt_, move.from);
+                    return move.to == node && among(yet_to_adopt_, move.from);
                 });
                 if (!waits) return node;
             }

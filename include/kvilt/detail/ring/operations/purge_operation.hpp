@@ -86,7 +86,7 @@ private:
         case Phase::fence:
             if (reply.has_hints)
                 return failure(Errc::unavailable, "purge tombstones",
-                               "node " + std::to_string(node_) + " has hints that must be delivered first");
+                               name_of(NodeId{node_}) + " has hints that must be delivered first");
             ++node_;
             this->coordinator().adopt(time_);
             this->coordinator().learn_fence_epoch(this->fence_epoch() + 1); // that node now rejects older epochs

@@ -21,10 +21,7 @@ struct RepairLeg {
 };
 
 // A key whose cell a repair still has to send or request.
-struct RepairKey {
-    ShardId shard = 0;
-    std::string key{};
-};
+using RepairKey = std::pair<ShardId, std::string>;
 
 // Descends both nodes' Merkle trees where the digests differ, compares the keys in the leaves that it reaches, and
 // exchanges the cells that differ, so traffic is proportional to the divergence. Afterwards both nodes have the join of
@@ -46,7 +43,7 @@ public:
           comparer_(comparer), compares_only_(false), legs_(std::move(legs)), moves_version_(moves_version) {}
     std::uint64_t moves_version() const noexcept { return moves_version_; }
 
-    RepairTotals totals() const noexcept override { return {this->bytes(), received_ + sent_, differing_}; }
+    RepairTotals totals() const noexcept override { return {this->bytes(), cells_, differing_}; }
 
 private:
     static constexpr std::size_t leaves_per_message = 64;
@@ -158,10 +155,9 @@ private:
                 to_request_.push_back({key_digest.shard, std::string(key_digest.key)});
         });
         if (!read) return malformed();
-        std::set<std::pair<ShardId, Bytes>> differing;
-        for (const RepairKey& repair_key : to_request_) differing.insert({repair_key.shard, repair_key.key});
+        std::set<std::pair<ShardId, Bytes>> differing(to_request_.begin(), to_request_.end());
         for (const auto& [repair_key, digest] : here) {
-            if (!leg_.only_receives) to_send_.push_back({repair_key.first, std::string(repair_key.second)});
+            if (!leg_.only_receives) to_send_.emplace_back(repair_key);
             differing.insert(repair_key);
         }
         differing_ += differing.size();
@@ -183,14 +179,14 @@ private:
         std::string cells;
         for (std::size_t count = 0; !to_send_.empty() && count < cells_per_message && cells.size() < bytes_per_message;
              ++count) {
-            const RepairKey repair_key = std::move(to_send_.back());
+            const auto [shard, key] = std::move(to_send_.back());
             to_send_.pop_back();
-            KVILT_TRY_ASSIGN(found, replica_store_.append_cell(cells, repair_key.shard, repair_key.key));
-            sent_ += found;
+            KVILT_TRY_ASSIGN(found, replica_store_.append_cell(cells, shard, key));
+            cells_ += found;
         }
         std::string wanted;
         for (std::size_t count = 0; !to_request_.empty() && count < cells_per_message; ++count) {
-            payload::append_key_digest(wanted, to_request_.back().shard, to_request_.back().key, 0);
+            payload::append_key_digest(wanted, to_request_.back().first, to_request_.back().second, 0);
             to_request_.pop_back();
         }
         this->ask(leg_.peer, {.kind = MessageKind::exchange, .context = wanted, .payload = cells});
@@ -207,7 +203,7 @@ private:
                 this->coordinator().adopt(P::Conflict::time(entry.cell));
                 written = replica_store_.write_cold(entry.shard, entry.key, entry.cell, this->fence_epoch(),
                                                     engine::SyncBy::caller);
-                received_ += written.ok() && *written;
+                cells_ += written.ok() && *written;
             });
             if (!read) return malformed();
             if (!written.ok()) return std::unexpected(std::move(written).error());
@@ -233,8 +229,7 @@ private:
     std::size_t listed_ = 0;
     std::vector<RepairKey> to_request_{};
     std::vector<RepairKey> to_send_{};
-    std::uint64_t received_ = 0;
-    std::uint64_t sent_ = 0;
+    std::uint64_t cells_ = 0; // sent or received
     std::uint64_t differing_ = 0;
 };
 

@@ -33,9 +33,7 @@ public:
         if (!advancing_) advance();
     }
 
-    void expire() final {
-        fail(Errc::unavailable, name_, "node " + std::to_string(asked_.number) + " is not responding");
-    }
+    void expire() final { fail(Errc::unavailable, name_, name_of(asked_) + " is not responding"); }
 
     void run_part(std::uint64_t bytes) final {
         pause_at_ = bytes_ + std::max<std::uint64_t>(bytes, 1);
@@ -43,8 +41,7 @@ public:
         if (awaits_reply_) expire();
     }
 
-    std::uint64_t bytes() const noexcept { return bytes_; }       // message bytes, sent and received
-    std::uint64_t requests() const noexcept { return requests_; } // requests sent
+    std::uint64_t bytes() const noexcept { return bytes_; } // message bytes, sent and received
 
 protected:
     // Calls ask() or finish(). If it calls neither, it is called again.
@@ -52,7 +49,6 @@ protected:
     virtual Result<void> handle_reply(const Message& reply) = 0;
 
     void ask(NodeId node, Message message) {
-        ++requests_;
         step_ = (step_ + 1) % phases;
         message.operation = tag(step_);
         message.placement_version = placement_version_;
@@ -89,7 +85,6 @@ private:
     bool advancing_ = false;
     std::uint64_t bytes_ = 0;
     std::uint64_t pause_at_ = ~std::uint64_t{0}; // threshold for bytes_
-    std::uint64_t requests_ = 0;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

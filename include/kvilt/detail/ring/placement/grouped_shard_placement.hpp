@@ -7,7 +7,6 @@
 #include <algorithm>
 #include <map>
 #include <span>
-#include <string>
 #include <utility>
 #include <vector>
 
@@ -153,10 +152,8 @@ private:
     // More groups let a joining node get closer to its exact share, but each group needs an election after a restart.
     // Tests, which have few shards, ask for fewer groups.
     static std::size_t units_wanted() noexcept {
-        if constexpr (requires { Partition::units; })
-            return Partition::units;
-        else
-            return 256;
+        if constexpr (requires { Partition::units; }) return Partition::units;
+        return 256;
     }
 
     struct Group {

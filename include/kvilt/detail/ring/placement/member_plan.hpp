@@ -84,15 +84,11 @@ private:
     KVILT_DECL bool plan(ShardId shard, Fit fit);
 
     KVILT_DECL bool is_more_urgent(NodeId a, NodeId b) const noexcept;
-    KVILT_DECL int urgency(NodeId replica) const noexcept;
 
     // Returns the node that should take the replica of `from`, or no_node.
     KVILT_DECL NodeId receiver(ShardId shard, NodeId from, Fit fit) const;
     // Returns whether a move from a node that stays, and is above its target, is worthwhile.
     KVILT_DECL bool improves_balance(ShardId shard, NodeId from, NodeId to, Fit fit) const noexcept;
-
-    KVILT_DECL bool is_better(ShardId shard, NodeId from, NodeId a, NodeId b) const;
-    KVILT_DECL Neighbours neighbours(ShardId shard, NodeId from, NodeId node) const;
 
     const MemberTable& table_;
     std::vector<std::size_t> weights_{}; // by shard; empty if the shards are equal

@@ -98,24 +98,26 @@ KVILT_DECL bool MovePlan::plan(ShardId shard, Fit fit) {
 }
 
 KVILT_DECL bool MovePlan::is_more_urgent(NodeId a, NodeId b) const noexcept {
-    const int urgency_a = urgency(a), urgency_b = urgency(b);
-    return urgency_a == urgency_b ? surplus(a.number) > surplus(b.number) : urgency_a > urgency_b;
-}
-
-KVILT_DECL int MovePlan::urgency(NodeId replica) const noexcept {
-    const MemberState state = table_.members[replica.number].state;
-    return state == MemberState::present ? 0 : state == MemberState::leaving ? 1 : 2;
+    const auto urgency = [this](NodeId node) {
+        const MemberState state = table_.members[node.number].state;
+        return std::pair(state == MemberState::present   ? 0
+                         : state == MemberState::leaving ? 1
+                                                         : 2,
+                         surplus(node.number));
+    };
+    return urgency(a) > urgency(b);
 }
 
 KVILT_DECL NodeId MovePlan::receiver(ShardId shard, NodeId from, Fit fit) const {
     const bool must_move = !present(from.number);
+    const auto crowd = [&](NodeId node) { return neighbours(table_, table_.replicas_of(shard), from, node); };
+    const auto cost = [&](NodeId node) { return std::pair(crowd(node), surplus(node.number)); };
     NodeId to = no_node;
-    for (std::uint32_t number = 0; number < load_.size(); ++number) {
-        const NodeId node{number};
-        if (!present(number) || table_.is_replica(shard, node)) continue;
+    for (NodeId node{0}; node.number < load_.size(); ++node.number) {
+        if (!present(node.number) || table_.is_replica(shard, node)) continue;
         if (!must_move && !improves_balance(shard, from, node, fit)) continue;
-        if (!must_move && neighbours(shard, from, node) > neighbours(shard, from, from)) continue;
-        if (to == no_node || is_better(shard, from, node, to)) to = node;
+        if (!must_move && crowd(node) > crowd(from)) continue;
+        if (to == no_node || cost(node) < cost(to)) to = node;
     }
     return to;
 }
@@ -130,21 +132,16 @@ KVILT_DECL bool MovePlan::improves_balance(ShardId shard, NodeId from, NodeId to
     return size <= (shrinks ? excess : room);
 }
 
-KVILT_DECL bool MovePlan::is_better(ShardId shard, NodeId from, NodeId a, NodeId b) const {
-    const auto of_a = neighbours(shard, from, a), of_b = neighbours(shard, from, b);
-    return of_a == of_b ? surplus(a.number) < surplus(b.number) : of_a < of_b;
-}
-
-KVILT_DECL Neighbours MovePlan::neighbours(ShardId shard, NodeId from, NodeId node) const {
-    return ring::neighbours(table_, table_.replicas_of(shard), from, node);
+inline void replace_replica(MemberTable& table, ShardId shard, NodeId from, NodeId to) {
+    NodeId* const replicas = &table.replicas[shard * table.copies];
+    *std::find(replicas, replicas + table.copies, from) = to;
 }
 
 KVILT_DECL void list_move(MemberTable& table, const ShardMove& move) {
     const auto at = std::find_if(table.moves.begin(), table.moves.end(),
                                  [&](const ShardMove& other) { return other.shard > move.shard; });
     table.moves.insert(at, move);
-    const auto replicas = table.replicas.begin() + static_cast<std::ptrdiff_t>(move.shard * table.copies);
-    *std::find(replicas, replicas + static_cast<std::ptrdiff_t>(table.copies), move.from) = move.to;
+    replace_replica(table, move.shard, move.from, move.to);
 }
 
 KVILT_DECL void begin_moves(MemberTable& table, std::size_t moves_max, std::span<const double> sizes) {
@@ -173,8 +170,7 @@ KVILT_DECL void end_moves(MemberTable& table) {
 KVILT_DECL void undo_moves(MemberTable& table, NodeId node) {
     std::erase_if(table.moves, [&](const ShardMove& move) {
         if (move.from != node && !table.is_replica(move.shard, node)) return false;
-        const auto first = table.replicas.begin() + static_cast<std::ptrdiff_t>(move.shard * table.copies);
-        *std::find(first, first + static_cast<std::ptrdiff_t>(table.copies), move.to) = move.from;
+        replace_replica(table, move.shard, move.to, move.from);
         return true;
     });
 }
@@ -187,11 +183,7 @@ KVILT_DECL void reverse_moves_to(MemberTable& table, NodeId dead) {
     std::erase_if(table.moves, [&](ShardMove& move) {
         if (move.to != dead) return false;
         if (!table.is_member(move.from)) return true; // the source is dead too: the shard moves again later
-        for (std::size_t at = move.shard * table.copies;; ++at)
-            if (table.replicas[at] == dead) {
-                table.replicas[at] = move.from;
-                break;
-            }
+        replace_replica(table, move.shard, dead, move.from);
         std::swap(move.from, move.to);
         return false;
     });
@@ -299,7 +291,7 @@ KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table, bo
         return {};
     }
     const std::uint32_t number = change.node.number;
-    const std::string name = "node " + std::to_string(number);
+    const std::string name = name_of(change.node);
     if (change.kind == Kind::join) {
         if (number < table.members.size())
             return table.is_member(change.node)

@@ -17,6 +17,12 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
+inline std::string name_of(NodeId node) { return "node " + std::to_string(node.number); }
+
+inline bool among(const std::vector<NodeId>& nodes, NodeId node) noexcept {
+    return std::find(nodes.begin(), nodes.end(), node) != nodes.end();
+}
+
 enum class MemberState : std::uint8_t {
     present,
     leaving, // serves its shards until they have moved to other nodes

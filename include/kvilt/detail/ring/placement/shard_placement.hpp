@@ -169,19 +169,16 @@ public:
 
     // A shard's place is its zero-based index in key order. A shard that is split keeps its first key and its id.
     ShardId shard_at(std::size_t place) const noexcept {
-        if constexpr (SplittingMap<Map>)
-            return map_.shard_at(place);
-        else
-            return static_cast<ShardId>(place);
+        if constexpr (SplittingMap<Map>) return map_.shard_at(place);
+        return static_cast<ShardId>(place);
     }
     std::size_t place_of(ShardId shard) const noexcept {
         if constexpr (SplittingMap<Map>) {
             std::size_t place = 0;
             while (map_.shard_at(place) != shard) ++place;
             return place;
-        } else {
-            return shard;
         }
+        return shard;
     }
     // Return the first and the last place that can hold keys in [from, to). An empty `to` means no upper bound.
     std::size_t first_place(Bytes from) const noexcept {
@@ -192,9 +189,8 @@ public:
             while (map_.first_key_at(place).starts_with(table_marker) && map_.is_of_options(map_.shard_at(place)))
                 --place;
             return place;
-        } else {
-            return 0;
         }
+        return 0;
     }
     std::size_t last_place(Bytes to) const noexcept {
         std::size_t place = shards() - 1;

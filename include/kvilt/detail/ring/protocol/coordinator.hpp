@@ -16,7 +16,6 @@
 #include <kvilt/env/network.hpp>
 #include <kvilt/replication/concept.hpp>
 
-#include <algorithm>
 #include <atomic>
 #include <string>
 #include <type_traits>
@@ -51,10 +50,8 @@ struct ClockOf {
     using type = typename NamedClock<C>::type;
 
     static clocks::Options options(const typename C::Options& options) {
-        if constexpr (std::is_convertible_v<const typename C::Options&, clocks::Options>)
-            return options;
-        else
-            return {};
+        if constexpr (std::is_convertible_v<const typename C::Options&, clocks::Options>) return options;
+        return {};
     }
 };
 
@@ -66,6 +63,16 @@ struct PlacementOf {
         "kvilt: a store with several sites needs an additional header: #include <kvilt/ring/multi_leader.hpp>");
     using type = std::conditional_t<Replication::kind == ReplicationKind::leader, GroupedShardPlacement<Partition>,
                                     ShardPlacement<Partition>>;
+};
+
+// The optional services of a coordinator. Its accessors say when each is null.
+template <ThreadsTag Threads>
+struct CoordinatorLinks {
+    const FailureDetector* failure_detector = nullptr;
+    ElectionLocks<Threads>* election_locks = nullptr;
+    LagObserver* lag_observer = nullptr;
+    LeaderLeases<Threads>* leases = nullptr;
+    const TtlState* ttl_state = nullptr; // null if no value ever has a TTL
 };
 
 // The part of a Coordinator that does not depend on the partition and replication policies. Request handlers and repair
@@ -82,39 +89,33 @@ public:
     const PlacementBase& placement() const noexcept { return placement_; }
     std::size_t replication_factor() const noexcept { return replication_factor_; }
 
-    void set_failure_detector(const FailureDetector* failure_detector) noexcept {
-        failure_detector_ = failure_detector;
-    }
+    void set_links(const CoordinatorLinks<Threads>& links) noexcept { links_ = links; }
 
     // Null if no other thread runs operations on the ring, as in simulations.
-    ElectionLocks<Threads>* election_locks() const noexcept { return election_locks_; }
-    void set_election_locks(ElectionLocks<Threads>* locks) noexcept { election_locks_ = locks; }
+    ElectionLocks<Threads>* election_locks() const noexcept { return links_.election_locks; }
 
     // False as long as no cell in the ring has ever had a deadline.
-    bool uses_ttls() const noexcept { return ttl_state_ != nullptr && ttl_state_->in_use(); }
-    void set_ttl_state(const TtlState* ttl_state) noexcept { ttl_state_ = ttl_state; }
+    bool uses_ttls() const noexcept { return links_.ttl_state != nullptr && links_.ttl_state->in_use(); }
 
     // Null unless the ring has leaders and all its nodes share memory, which they do not in simulations.
-    LeaderLeases<Threads>* leases() const noexcept { return leases_; }
-    void set_leases(LeaderLeases<Threads>* leases) noexcept { leases_ = leases; }
+    LeaderLeases<Threads>* leases() const noexcept { return links_.leases; }
 
     [[KVILT_ALWAYS_INLINE]] Liveness liveness(NodeId node) const {
         if (node != self_ && !network_.connected(self_, node)) return Liveness::dead;
-        const Liveness believed = failure_detector_ == nullptr ? Liveness::alive : failure_detector_->liveness(node);
+        const Liveness believed = links_.failure_detector ? links_.failure_detector->liveness(node) : Liveness::alive;
         return node == self_ && believed == Liveness::dead ? Liveness::alive : believed;
     }
     bool alive(NodeId node) const { return liveness(node) != Liveness::dead; } // includes suspects
     bool suspects(NodeId node) const { return liveness(node) == Liveness::suspect; }
     void note_storage_failure() const {
-        if (failure_detector_ != nullptr) failure_detector_->note_storage_failure(self_);
+        if (links_.failure_detector != nullptr) links_.failure_detector->note_storage_failure(self_);
     }
 
     // See Network::is_concurrent().
     bool is_concurrent() const { return network_.is_concurrent(); }
 
     // Null unless the ring catches up lagging followers in the background.
-    LagObserver* lag_observer() const noexcept { return lag_observer_; }
-    void set_lag_observer(LagObserver* observer) noexcept { lag_observer_ = observer; }
+    LagObserver* lag_observer() const noexcept { return links_.lag_observer; }
 
     WriteStamp stamp() { return {self_, incarnation_, clock_.now(wall_us())}; } // never returns the same stamp twice
 
@@ -122,8 +123,8 @@ public:
     // Errc::clock_ahead if that node's clock is too far ahead.
     [[KVILT_ALWAYS_INLINE]] Result<void> observe(std::uint64_t time) {
         if (time <= clock_.last()) return {};
-        if (clock_.observe(time, wall_seen_us_.load(std::memory_order_relaxed)))
-            return {}; // the wall clock can only have advanced since it was last read
+        // The wall clock can only have advanced since it was last read.
+        if (clock_.observe(time, wall_seen_us_.load(std::memory_order_relaxed))) return {};
         return clock_.observe(time, wall_us());
     }
 
@@ -190,11 +191,7 @@ private:
     StampClock& clock_;
     std::size_t replication_factor_;
     bool stamps_have_times_;
-    const FailureDetector* failure_detector_ = nullptr;
-    ElectionLocks<Threads>* election_locks_ = nullptr;
-    LagObserver* lag_observer_ = nullptr;
-    LeaderLeases<Threads>* leases_ = nullptr;
-    const TtlState* ttl_state_ = nullptr;
+    CoordinatorLinks<Threads> links_{};
     typename Threads::template Atomic<std::uint64_t> wall_seen_us_{0};
     typename Threads::template Atomic<std::uint64_t> fence_epoch_{0};
     typename Threads::template Atomic<std::uint64_t> operations_; // below 2^48: see Operation::phases

@@ -5,7 +5,6 @@
 
 #include <array>
 #include <cstddef>
-#include <mutex>
 #include <type_traits>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {

@@ -4,7 +4,6 @@
 #include <kvilt/core/result.hpp>
 #include <kvilt/env/message.hpp>
 
-#include <optional>
 #include <utility>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {

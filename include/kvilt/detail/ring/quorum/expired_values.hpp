@@ -7,7 +7,6 @@
 #include <kvilt/detail/ring/protocol/payload.hpp>
 #include <kvilt/replication/concept.hpp>
 
-#include <algorithm>
 #include <map>
 #include <string>
 

@@ -8,7 +8,6 @@
 #include <kvilt/detail/ring/quorum/expired_values.hpp>
 #include <kvilt/detail/ring/quorum/replica_set.hpp>
 
-#include <algorithm>
 #include <array>
 #include <string>
 

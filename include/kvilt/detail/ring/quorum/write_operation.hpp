@@ -166,9 +166,7 @@ private:
         if (!refusal_) refusal_ = message.error;
         if (is_fault_of_node(message)) failed_.push_back(message.from);
     }
-    bool has_failed(NodeId node) const noexcept {
-        return !failed_.empty() && std::find(failed_.begin(), failed_.end(), node) != failed_.end();
-    }
+    bool has_failed(NodeId node) const noexcept { return !failed_.empty() && among(failed_, node); }
 
     void refuse(std::size_t alive, std::size_t needed) {
         KVILT_ASSERT(!sent_); // invariant 3
@@ -303,7 +301,7 @@ private:
             sent_ = false;
             return begin_update();
         }
-        if (message.error) return finish_with(message, "write");
+        if (message.error) return fail(*message.error, "write", std::string(message.payload));
         if (!message.cell)
             return fail(Errc::corruption, "write", "a replica's response to an update contains no value");
         answered_.assign(*message.cell);
@@ -432,10 +430,6 @@ private:
     void conclude() {
         KVILT_ASSERT(written_.replicas == replicas_.count(State::answered)); // invariant 2
         if (replicas_.counted(written_.replicas) >= plan_->needed) finish();
-    }
-
-    void finish_with(const Message& message, const char* operation) {
-        finish(failure(*message.error, operation, std::string(message.payload)));
     }
 
     Coordinator& coordinator_;

@@ -21,8 +21,8 @@ public:
 
     explicit EngineCalls(const RingCore& nodes) : nodes_(nodes) {
         const Pass pass(nodes_.gate());
-        for (std::uint32_t number = 0; number < nodes_.slot_count(); ++number)
-            parts_.push_back({.slot = nodes_.known(NodeId{number}) ? &nodes_.slot(NodeId{number}) : nullptr});
+        for (NodeId node{0}; node.number < nodes_.slot_count(); ++node.number)
+            parts_.push_back({.slot = nodes_.known(node) ? &nodes_.slot(node) : nullptr});
     }
 
     // Calls act() concurrently. Waits for suspects only if the other nodes may lack a write.
@@ -88,9 +88,8 @@ private:
     }
     bool has_all_writes(NodeId replica, ShardId shard) const {
         const Part& part = parts_[replica.number];
-        if (std::binary_search(part.groups_behind.begin(), part.groups_behind.end(),
-                               nodes_.placement().group_of(shard)))
-            return false;
+        const GroupId group = nodes_.placement().group_of(shard);
+        if (std::binary_search(part.groups_behind.begin(), part.groups_behind.end(), group)) return false;
         return part.is_current && !nodes_.placement().may_lack(shard, replica);
     }
 

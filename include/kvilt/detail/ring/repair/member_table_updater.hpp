@@ -17,10 +17,9 @@ inline bool members_are_changing(const RingCore& ring) {
 }
 
 // Membership changes, restores and the opening of a ring are made of these steps. Requires operator_mutex().
-class MemberTableUpdater {
+class MemberTableUpdater : ControlContext {
 public:
-    MemberTableUpdater(RingCore& ring, RingProtocol& protocol, NodeOpener& opener, NodeLifecycle& lifecycle)
-        : ring_(ring), protocol_(protocol), opener_(opener), lifecycle_(lifecycle) {}
+    explicit MemberTableUpdater(const ControlContext& context) : ControlContext(context) {}
 
     // Replaces the member table; see MemberTableOperation.
     Result<ChangedMembers> change_members(const MemberChange& change, std::size_t moves_max,
@@ -92,8 +91,7 @@ private:
                 ring_.slot(move.from).report()->on_missed_write();
         RepairWork work;
         for (const NodeId node : receivers)
-            if (!tries_now ||
-                !ReplicaRepairer(ring_, protocol_, lifecycle_).repair_followers(node, work, /*only_node=*/true))
+            if (!tries_now || !ReplicaRepairer(*this).repair_followers(node, work, /*only_node=*/true))
                 ring_.slot(node).report()->on_missed_write();
     }
 
@@ -107,10 +105,6 @@ private:
                 ring_.slot(receiver).report()->on_shards_received_from(source);
     }
 
-    RingCore& ring_;
-    RingProtocol& protocol_;
-    NodeOpener& opener_;
-    NodeLifecycle& lifecycle_;
     std::map<NodeId, std::uint64_t> inherited_in_{}; // the version of the moves
 };
 

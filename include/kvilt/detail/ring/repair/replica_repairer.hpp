@@ -30,12 +30,11 @@ inline Result<void> retry_after_fence(detail::FunctionRef<Result<void>()> attemp
     return has_retried != nullptr && std::exchange(*has_retried, true) ? result : attempt();
 }
 
-class ReplicaRepairer {
+class ReplicaRepairer : ControlContext {
 public:
     using PairFilter = detail::FunctionRef<bool(NodeId node, NodeId peer)>;
 
-    ReplicaRepairer(RingCore& ring, RingProtocol& protocol, NodeLifecycle& lifecycle)
-        : ring_(ring), protocol_(protocol), lifecycle_(lifecycle) {}
+    explicit ReplicaRepairer(const ControlContext& context) : ControlContext(context) {}
 
     // Runs the operation until it is done or the budget is used up. The latter counts as success.
     Result<void> advance(Operation& operation, RepairWork& work) const {
@@ -212,10 +211,6 @@ private:
         work.comparisons += at.operation == nullptr;
         return result;
     }
-
-    RingCore& ring_;
-    RingProtocol& protocol_;
-    NodeLifecycle& lifecycle_;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

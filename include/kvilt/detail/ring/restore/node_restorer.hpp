@@ -37,14 +37,13 @@ inline RestoreFacts known_facts(const RingCore& ring, NodeId target) {
 }
 
 // Serves one call. Requires operator_mutex().
-class NodeRestorer {
+class NodeRestorer : ControlContext {
 public:
     // Assigns the node a new, empty directory. Receives the other nodes that are lost.
     using Relocate = std::function<Result<void>(const std::vector<NodeId>&)>;
 
-    NodeRestorer(RingCore& ring, RingProtocol& protocol, NodeOpener& opener, NodeLifecycle& lifecycle,
-                 MemberTableUpdater& tables, DataLoss loss)
-        : ring_(ring), protocol_(protocol), opener_(opener), lifecycle_(lifecycle), tables_(tables), loss_(loss) {}
+    NodeRestorer(const ControlContext& context, MemberTableUpdater& tables, DataLoss loss)
+        : ControlContext(context), tables_(tables), loss_(loss) {}
 
     const RebuildReport& report() const noexcept { return report_; }
 
@@ -66,9 +65,7 @@ public:
         const NodeId moved = relocate ? nodes.front() : no_node;
         KVILT_TRY(ring_.check_none_congested(moved));
         for (const NodeId node : ring_.members(moved)) {
-            if (ring_.slot(node).read_state().is_stopped() &&
-                std::find(nodes.begin(), nodes.end(), node) == nodes.end())
-                continue;
+            if (ring_.slot(node).read_state().is_stopped() && !among(nodes, node)) continue;
             if (const auto intact = lifecycle_.examine(node); intact || intact.error() != Errc::corruption) continue;
             const Result<void> repaired = restore(node, /*is_damaged=*/true);
             if (repaired && std::erase(nodes, node) == 0) report_.rebuilt.pop_back();
@@ -79,8 +76,7 @@ public:
         const auto rank = [&](NodeId node) { return std::pair(ring_.is_running(node), node); };
         std::sort(nodes.begin(), nodes.end(), [&](NodeId a, NodeId b) { return rank(a) < rank(b); });
         for (const NodeId node : nodes) KVILT_TRY(restore(node, /*is_damaged=*/false));
-        for (const NodeId node : ring_.members())
-            if (!ring_.is_running(node)) report_.lost.push_back(node);
+        report_.lost = ring_.down_nodes();
         return report_;
     }
 
@@ -170,7 +166,7 @@ private:
         // A refill needs neither free space nor current files. But a directory without files may be a bare mount point.
         if (is_damaged && !plan && (plan.error() == Errc::full || plan.error() == Errc::not_found) &&
             !opener_.has_lost_files(node))
-            plan = NodeRestorer(ring_, protocol_, opener_, lifecycle_, tables_, DataLoss::refuse).refill(node);
+            plan = NodeRestorer(*this, tables_, DataLoss::refuse).refill(node);
         KVILT_TRY(plan);
         KVILT_ASSERT(ring_.is_running(node));
         KVILT_ASSERT(loss_ == DataLoss::accept || plan->shards_short + plan->shards_empty == 0);
@@ -193,8 +189,7 @@ private:
         if (old != nullptr)
             slot.report()->on_files_examined(before.files(),
                                              Error{Errc::unavailable, 0, "restore node", "it is being restored"});
-        std::size_t running = 0;
-        for (const NodeId other : ring_.members()) running += ring_.is_running(other);
+        const std::size_t running = ring_.members().size() - ring_.down_nodes().size();
         Result<RestorePlan> plan = act(old);
         if (old != nullptr) slot.attach(std::move(old), ReplicaState::Start::resumed);
         if (was_current && slot.is_running() && (!lifecycle_.is_serving() || running < ring_.promised_copies()))
@@ -217,8 +212,8 @@ private:
         KVILT_TRY_ASSIGN(was_interrupted, staged.resume());
         if (was_interrupted) return start_patched(node, {});
         KVILT_TRY(staged.discard());
-        RepairedCopy copy(ring_, protocol_, opener_, node);
-        KVILT_TRY(copy.find_sources(lifecycle_, loss_, trusts_unidentified));
+        RepairedCopy copy(*this, node);
+        KVILT_TRY(copy.find_sources(loss_, trusts_unidentified));
         const RepairOutage::Scope outage(ring_.upkeep().repair_outage,
                                          ring_.supervisor() ? to_us(ring_.traits().slow_disks.request_timeout) : 0);
         return while_stopped(node, [&](std::unique_ptr<Replica>& old) -> Result<RestorePlan> {
@@ -320,12 +315,11 @@ private:
             const Bytes key = is_hint ? StoredKey::key_of_hint(record.key) : StoredKey::key_of_data(record.key);
             const ShardId shard = placement.shard_of(key);
             const NodeId hint_for = is_hint && successor != nullptr ? StoredKey::node_of_hint(record.key) : no_node;
+            const Cell cell = is_hint ? unpack_hint(record.cell).cell : record.cell;
             bool is_sent = false;
             for (const NodeId peer : peers) {
                 if (successor == nullptr && !placement.is_replica(shard, peer)) continue;
-                KVILT_TRY_ASSIGN(is_new, replica_of(peer)->merge(shard, key,
-                                                                 is_hint ? unpack_hint(record.cell).cell : record.cell,
-                                                                 hint_for));
+                KVILT_TRY_ASSIGN(is_new, replica_of(peer)->merge(shard, key, cell, hint_for));
                 report_.cells_saved += is_new;
                 is_sent = true;
             }
@@ -346,12 +340,8 @@ private:
         return is_whole && read && source.holes_in(all()).empty();
     }
 
-    RingCore& ring_;
-    RingProtocol& protocol_;
-    NodeOpener& opener_;
-    NodeLifecycle& lifecycle_;
     MemberTableUpdater& tables_;
-    ReplicaRepairer repairer_{ring_, protocol_, lifecycle_};
+    ReplicaRepairer repairer_{*this};
     DataLoss loss_;
     Relocate relocate_{};
     Throttle throttle_{};

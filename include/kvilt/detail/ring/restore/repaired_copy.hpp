@@ -15,22 +15,21 @@
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // For one attempt. Requires operator_mutex().
-class RepairedCopy {
+class RepairedCopy : ControlContext {
 public:
-    RepairedCopy(RingCore& ring, RingProtocol& protocol, NodeOpener& opener, NodeId node)
-        : ring_(ring), protocol_(protocol), opener_(opener), node_(node) {}
+    RepairedCopy(const ControlContext& context, NodeId node) : ControlContext(context), node_(node) {}
 
     // Call before the node stops. Errc::not_found: its files are outdated.
-    Result<void> find_sources(NodeLifecycle& lifecycle, DataLoss loss, bool trusts_unidentified) {
+    Result<void> find_sources(DataLoss loss, bool trusts_unidentified) {
         KVILT_TRY(add_source(node_, loss));
-        KVILT_TRY(lifecycle.stop_old_copies());
+        KVILT_TRY(lifecycle_.stop_old_copies());
         for (const NodeId peer : ring_.members(node_))
             if (const auto why = ring_.slot(peer).read_state().down_reason();
                 ring_.is_running(peer) || (why && is_damage(*why)))
                 (void)add_source(peer, loss); // the others may suffice
         for (ReplicaSource& source : sources_)
             if (opener_.ring_identity().check_current(source.node))
-                lifecycle.hear_damaged_node(source);
+                lifecycle_.hear_damaged_node(source);
             else if (!trusts_unidentified)
                 source.distrust();
         return {};
@@ -163,9 +162,6 @@ private:
         return term == term_of(own()) ? Result<void>() : metadata.write(vote_record(group), pack({term, no_node}));
     }
 
-    RingCore& ring_;
-    RingProtocol& protocol_;
-    NodeOpener& opener_;
     const PlacementBase& placement_ = ring_.placement();
     NodeId node_;
     Throttle throttle_{};

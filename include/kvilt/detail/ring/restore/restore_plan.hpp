@@ -6,8 +6,6 @@
 #include <kvilt/detail/ring/restore/group_progress.hpp>
 #include <kvilt/ring/reports.hpp>
 
-#include <set>
-
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
 struct NodeFacts {

@@ -274,9 +274,15 @@ private:
         environment.clock = &clock_;
         KVILT_TRY_ASSIGN(engine, Engine::open(std::move(options), "node", environment));
         if (!fresh) KVILT_TRY(record_files());
-        const ring::RingContext<Ring> context{
-            placement_, context_.network,      environment, context_.setting.replication, context_.setting.conflict,
-            &detector_, context_.shared_clock, nullptr,     context_.lag_observer,        context_.ttl_state};
+        const ring::CoordinatorLinks<typename Ring::Threads> links{
+            .failure_detector = &detector_, .lag_observer = context_.lag_observer, .ttl_state = context_.ttl_state};
+        const ring::RingContext<Ring> context{placement_,
+                                              context_.network,
+                                              environment,
+                                              context_.setting.replication,
+                                              context_.setting.conflict,
+                                              context_.shared_clock,
+                                              links};
         KVILT_TRY_ASSIGN(member, Member::open(self_, std::move(engine), context));
         member_ = std::move(member);
         ++runs_;
