@@ -141,8 +141,7 @@ public:
     ///
     /// @retval Errc::invalid_argument The ring has no such node.
     /// @retval Errc::unavailable Another node must be started or rebuilt first, or the rebuild could lose writes; in
-    /// both
-    ///   cases the node's files are left intact. Also returned if a node stops responding during the rebuild.
+    ///   both cases the node's files are left intact. Also returned if a node stops responding during the rebuild.
     /// @retval Errc::incompatible The directory belongs to another node, ring or composition.
     /// @retval Errc::locked Another store has the node's directory open. Nothing in that directory is deleted.
     /// @retval Errc::io A system call failed on one of the nodes.
@@ -318,7 +317,7 @@ public:
     ///   down and must be started first.
     /// @retval Errc::exists The directory is not empty, or overlaps another node's directory.
     /// @retval Errc::not_found The parent of the directory does not exist.
-    /// @retval Errc::incompatible The old or the new directory belongs to another node or ring.
+    /// @retval Errc::incompatible The new directory belongs to another node or ring.
     /// @retval Errc::io A system call failed on one of the nodes.
     /// @retval Errc::full A node ran out of space.
     /// @retval Errc::corruption A node's data is damaged.

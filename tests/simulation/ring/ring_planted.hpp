@@ -169,7 +169,7 @@ template <class Coordinator>
 class FollowerRepair : public detail::ring::FollowerRepair<Coordinator> {
 public:
     using Base = detail::ring::FollowerRepair<Coordinator>;
-    explicit FollowerRepair(Coordinator& coordinator) : Base(coordinator) {}
+    FollowerRepair(Coordinator& coordinator, NodeId node) : Base(coordinator, node) {}
     FollowerRepair(Coordinator& coordinator, NodeId node, typename Base::LocalHandler handler, std::vector<NodeId> lost,
                    std::uint64_t moves_version)
         : Base(coordinator, node, std::move(handler), all_lost(std::move(lost), moves_version), moves_version) {}

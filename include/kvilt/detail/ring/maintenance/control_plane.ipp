@@ -245,8 +245,7 @@ KVILT_DECL Result<std::uint64_t> ControlPlane::verify() const {
     const RequestGate::Pass pass(ring_->gate());
     for (const NodeId node : ring_->members())
         if (ring_->traits().is_on_disk && (!ring_->is_running(node) || ring_->slot(node).is_quarantined()))
-            return failure(Errc::unavailable, "verify",
-                           name_of(node) + " is down and was skipped: start or replace it");
+            return failure(Errc::unavailable, "verify", name_of(node) + " is down and was skipped: see health()");
     return bytes;
 }
 

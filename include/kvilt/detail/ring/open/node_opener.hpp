@@ -559,7 +559,7 @@ private:
                     (may_be_elsewhere
                          ? "if the ring was created with directories in partition.nodes, list them again; otherwise "
                          : "") +
-                    "mount its disk there, or rebuild() the node"};
+                    "mount its disk there"};
     }
 
     static Error incomplete_error(NodeId node) {

@@ -150,7 +150,7 @@ public:
         if (stored.ring == 0 || current_.ring == 0 || stored.ring == current_.ring) return {};
         return failure(Errc::incompatible, "open node",
                        directory + " and the rest of the store belong to different rings: list only directories of "
-                                   "the same ring, or empty the wrong one and rebuild its node");
+                                   "the same ring, or replace the wrong disk");
     }
 
     // Errc::incompatible: the directory belongs to another node or another ring. Errc::conflict: see invariant 3.

@@ -56,7 +56,7 @@ struct RestorePlan {
 KVILT_DECL Result<RestorePlan> plan_restore(const RestoreFacts& facts, const RestorePlan* begun = nullptr);
 
 // Whether a restore has failed for lack of DataLoss::accept. A refill reports that as Errc::unavailable.
-inline constexpr const char* judge_restore = "plan restore";
+inline constexpr const char* judge_restore = "check for data loss";
 inline bool needs_consent(const Error& why) { return why == Errc::corruption || Bytes(why.operation) == judge_restore; }
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

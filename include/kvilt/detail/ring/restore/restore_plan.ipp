@@ -164,7 +164,7 @@ private:
                            " have no intact replica that is known to be current";
         for (NodeId node{0}; node.number < facts_.nodes.size(); ++node.number)
             if (of(node).source != nullptr && of(node).source->is_distrusted())
-                text += ", " + name_of(node) + " may be an old copy";
+                text += "; " + name_of(node) + " may be an old copy";
             else if (node != target_ && of(node).is_member && of(node).files != NodeFiles::intact)
                 text +=
                     ", " + name_of(node) + (of(node).files == NodeFiles::damaged ? " is damaged" : " is also missing");
