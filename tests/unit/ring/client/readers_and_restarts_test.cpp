@@ -140,4 +140,20 @@ TEST_CASE("a read is repeated if a node that it found down has come back") {
     world.on_call({});
 }
 
+TEST_CASE("an election leaves no replica of a mirror behind") {
+    SlowWorld world;
+    for (int run = 0; run < 6; ++run) {
+        auto store = world.open<presets::Mirrored>({.replication = {.slow_disks = {.request_timeout = 60s}}});
+        const auto& nodes = detail::BackendAccess::backend(store).nodes();
+        {
+            const std::lock_guard no_catch_up(detail::BackendAccess::backend(store).nodes().operator_mutex());
+            if (run % 3 != 0) CHECK(store.get("key").ok());
+            if (run % 3 != 1) store.put("key", value(run)).value();
+            nodes.drain();
+            for (const NodeId node : nodes.members()) CHECK_FALSE(nodes.is_lagging(node));
+        }
+        store.close().value();
+    }
+}
+
 } // namespace readers_and_restarts

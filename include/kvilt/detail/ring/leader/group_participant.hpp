@@ -149,6 +149,7 @@ public:
         if (was_incomplete) recent_.begin(floor);
         recent_end_ = state_.position();
         last_sequence_.store(state_.position().sequence, std::memory_order_relaxed);
+        term_start_.store(state_.position().sequence, std::memory_order_relaxed);
         failures_at_election_ = replica_store_.engine().failures();
         leading_term_.store(term, std::memory_order_release);
         return make_status(true);
@@ -214,14 +215,22 @@ public:
         return write_as_leader(shard, key, *current.cell());
     }
 
-    // Appends the write at position `at`, provided that this node is at `before`. The status is `done` if this node
-    // then has all writes up to `at`.
-    Result<GroupStatus> replicate(const Leader& leader, Position before, Position at, const Message& request) {
+    // Appends the leader's term history if the write after `before` is the first of its term: see replicate().
+    void append_history(Position before, std::string& to) const {
+        if (before.sequence != term_start_.load(std::memory_order_relaxed)) return;
+        if (const auto lock = lock_for_client(); lock && leading_term() == before.term) to += state_.history().encode();
+    }
+
+    // Appends the write at position `at`, provided that this node is at `before`, or that `terms` show that it lacks
+    // only the starts of terms. The status is `done` if this node then has all writes up to `at`.
+    Result<GroupStatus> replicate(const Leader& leader, Position before, Position at, const Message& request,
+                                  Bytes terms = {}) {
         KVILT_TRY_ASSIGN(lock, lock_for_client());
         KVILT_TRY_ASSIGN(accepted, accept_leader(leader));
         if (!accepted) return make_status(false);
         if (make_status(true).has(at)) return make_status(true);
         offered_ = std::max(offered_, at);
+        if (!terms.empty()) KVILT_TRY(skip_term_starts(before, terms));
         if (state_.incomplete() || state_.position() != before) return make_status(false);
         KVILT_TRY(request.is_commit ? write_commit(at, request.shard, request.payload)
                                     : write(at, request.shard, request.key, *request.cell));
@@ -452,6 +461,19 @@ private:
         recent_.add(at.sequence, shard, key, cell_bytes);
     }
 
+    // A catch-up without any cells. Otherwise, every election would leave the third replica behind.
+    [[KVILT_COLD]] Result<void> skip_term_starts(Position to, Bytes terms) {
+        TermHistory history;
+        if (state_.incomplete() || !history.decode(terms) || !history.contains(state_.position(), to)) return {};
+        if (state_.position().sequence < history.last_write(to)) return {};
+        resume_recent_writes();
+        EngineBatch records;
+        KVILT_TRY(state_.advance_to(records, to, false, history));
+        recent_end_ = to;
+        set_waiting_pins();
+        return {};
+    }
+
     // Call when a complete node has a new position.
     void set_waiting_pins() {
         std::erase_if(waiting_pins_, [this](const WaitingPin& one) {
@@ -632,7 +654,7 @@ private:
     Leader known_leader_{};                   // the leader named by the latest message
     std::optional<CatchUpSession> session_{}; // the catch-up in progress, if any
     typename P::Threads::template Atomic<std::uint64_t> leading_term_{0};
-    typename P::Threads::template Atomic<std::uint64_t> last_sequence_{0};
+    typename P::Threads::template Atomic<std::uint64_t> last_sequence_{0}, term_start_{0};
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable typename P::Threads::Mutex mutex_{};
 };
 

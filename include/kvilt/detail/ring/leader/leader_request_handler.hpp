@@ -366,21 +366,22 @@ private:
         Position before;
         const Deadline now = C::compares && coordinator_.uses_ttls() ? coordinator_.wall_us() : 0;
         KVILT_TRY_ASSIGN(status, group.update(request, now, scratch, made, before));
-        std::string encoded;
-        before.append_to(encoded);
+        std::string encoded = before.encode();
+        if (coordinator_.lag_observer() != nullptr) group.append_history(before, encoded);
         reply.payload = encoded;
         if (status.done) reply.cell = made;
         return answer_write(group, status, before, request, reply, sink);
     }
 
-    // The payload of the reply is: position before the commit | u8 verdict.
+    // The payload of the reply is: position before the commit | u8 verdict. Where requests do not catch up every
+    // follower, the term history may follow, as it may in the reply to an update and in the context of an append.
     Result<void> commit(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         Verdict verdict = Verdict::committed;
         Position before;
         KVILT_TRY_ASSIGN(status, group.commit(request, expiry_check(group, request), verdict, before));
-        std::string encoded;
-        before.append_to(encoded);
+        std::string encoded = before.encode();
         encoded.push_back(static_cast<char>(verdict));
+        if (coordinator_.lag_observer() != nullptr) group.append_history(before, encoded);
         reply.payload = encoded;
         if (verdict == Verdict::committed) return answer_write(group, status, before, request, reply, sink);
         send_status(status, reply, sink);
@@ -408,12 +409,12 @@ private:
     Result<void> append_write(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         coding::Reader reader(request.context);
         const Position before = Position::decode(reader);
-        if (!reader.done() || !(request.is_commit || (request.cell && C::well_formed(*request.cell))))
+        if (!reader.ok() || !(request.is_commit || (request.cell && C::well_formed(*request.cell))))
             return failure(Errc::corruption, "follow", "the message is malformed");
         const Position at = request.is_commit ? before.next() : C::position(*request.cell);
         if (at.term != request.term)
             return failure(Errc::corruption, "follow", "the write belongs to a different term");
-        const auto status = group.replicate(leader_of(request), before, at, request);
+        const auto status = group.replicate(leader_of(request), before, at, request, reader.rest());
         // The follower reports the gap itself, because a write that has its quorum no longer reads replies.
         if (status && !status->done && coordinator_.lag_observer() != nullptr)
             coordinator_.lag_observer()->note_lagging(coordinator_.self());

@@ -118,7 +118,7 @@ private:
         this->coordinator().leader_cache().confirm_leader(this->group(), {at.term, sent.node});
         this->end_turn_after_sending();
         this->set_target({at.term, sent.node}, at);
-        send_to_followers(before);
+        send_to_followers(before.encode() += reader.rest());
         if (reply.sync_deferred)
             ask_leader_to_sync();
         else
@@ -126,8 +126,7 @@ private:
         conclude();
     }
 
-    void send_to_followers(Position before) {
-        const std::string context = before.encode();
+    void send_to_followers(const std::string& context) {
         for (const NodeId replica : this->replicas()) {
             if (replica == this->leader().node || !this->coordinator().alive(replica)) continue;
             Message append = this->group_message(MessageKind::append_write, this->leader());

@@ -175,10 +175,6 @@ KVILT_DECL void undo_moves(MemberTable& table, NodeId node) {
     });
 }
 
-} // namespace kvilt::inline KVILT_ABI::detail::ring
-
-namespace kvilt::inline KVILT_ABI::detail::ring {
-
 KVILT_DECL void reverse_moves_to(MemberTable& table, NodeId dead) {
     std::erase_if(table.moves, [&](ShardMove& move) {
         if (move.to != dead) return false;
@@ -260,10 +256,6 @@ KVILT_DECL void add_replicas(MemberTable& table, std::size_t copies, NodeId fres
     table.replicas = std::move(replicas);
     table.copies = copies;
 }
-
-} // namespace kvilt::inline KVILT_ABI::detail::ring
-
-namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL bool is_complete(const MemberChange& change, const MemberTable& table) noexcept {
     return std::none_of(change.moves.begin(), change.moves.end(), [&](const ShardMove& move) {
