@@ -219,13 +219,24 @@ private:
         return {};
     }
 
+    // NodeOwner::check() accepts any copy of a node, because open() goes on to read whose data it has.
+    bool names_other_owner(const std::string& node) const {
+        const engine::NodeOwner owner(files_, directory_, identity_, lexically_normal(node));
+        const std::string store = owner.recorded_store().value_or("");
+        if (store.empty() || owner.vote() == engine::NodeOwner::Vote::is_owner) return false;
+        if (detail::yields(files_.identify(store), locked_.front()))
+            return identity_ % 2 != 0; // only a ring's substitute directory is known by its path alone
+        const auto original = Manifest::read(options_.environment, store); // the whole store may have been copied
+        return !original || (identity_ != 0 && original->identity() != identity_);
+    }
+
     Result<void> add_node(const std::string& node, bool is_inside) {
         const auto names = files_.list(node);
         if (!names && (names.error() == Errc::not_found || names.error().os_code == detail::os::not_directory))
             return {};
         KVILT_TRY(names);
         KVILT_TRY(Manifest::check_not_foreign(files_, node));
-        if (!is_inside && std::count(names->begin(), names->end(), engine::NodeOwner::file_name) == 0) {
+        if (!is_inside && (!History::has(*names, engine::NodeOwner::file_name) || names_other_owner(node))) {
             if (std::count(names->begin(), names->end(), "CURRENT") == 0) return {};
             return failure(Errc::incompatible, "destroy store",
                            node + " does not name " + directory_ + " as its owner: destroy() it separately");

@@ -1,4 +1,6 @@
 // Tests disks that are damaged, foreign or from another history. The ring runs without them and leaves them alone.
+#include <kvilt/destroy.hpp>
+
 #include "../ring.hpp"
 #include <map>
 #include <optional>
@@ -260,6 +262,20 @@ TEST_CASE_FIXTURE(WithLeaders, "disks that come and go in any order are not take
         if (absent == 0) store->cluster().rebuild(chosen).value();
         run % 2 == 0 ? close() : store.reset();
     }
+}
+
+TEST_CASE_FIXTURE(Leaderless, "destroy() spares a file copy of another ring's node") {
+    try_open("-other").value().close().value();
+    const Files files = read(path(1) + "-other");
+    unplug(1);
+    write(path(1), files);
+    SUBCASE("that ring exists") {}
+    SUBCASE("that ring is gone") { remove_tree(world.files(), "/disk0/ring-other").value(); }
+    const DestroyOptions all{.node_directories = {path(0), path(1), path(2)}, .environment = world.environment()};
+    CHECK(!destroy("/disk0/ring", all));
+    CHECK(read(path(1)) == files);
+    write(path(1), read(path(1) + "-away"));
+    destroy("/disk0/ring", all).value();
 }
 
 } // namespace wrong_disk
