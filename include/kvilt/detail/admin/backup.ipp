@@ -276,10 +276,13 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
     if (!lost.empty() && directories.size() == 1)
         return failure(Errc::corruption, "restore", one.directory + " is damaged in every node");
     if (directories.back().starts_with(detail::join_path(target, "node-"))) {
-        const std::string marker = detail::join_path(target, detail::restored_name);
-        KVILT_TRY(write_text(marker, "The nodes of this ring stay here until their own directories are empty.\n"));
-        permissions.apply_to_file(*environment_.files, marker);
-        KVILT_TRY(environment_.files->sync_directory(target));
+        const std::string ring_id = std::to_string(environment_.random->next() | 1) + "\n";
+        for (const std::string& directory : directories) {
+            const std::string marker = detail::join_path(directory, detail::restored_name);
+            KVILT_TRY(write_text(marker, ring_id + ring_id)); // twice, so that damage shows
+            permissions.apply_to_file(*environment_.files, marker);
+            KVILT_TRY(environment_.files->sync_directory(directory));
+        }
     }
     for (std::size_t n = directories.size(); n > 0; --n) // the top directory comes last
         KVILT_TRY(detail::engine::Manifest::point_to_first_manifest(environment_, directories[n - 1]));

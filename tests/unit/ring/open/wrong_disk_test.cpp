@@ -1,4 +1,5 @@
 // Tests disks that are damaged, foreign or from another history. The ring runs without them and leaves them alone.
+#include <kvilt/backup.hpp>
 #include <kvilt/destroy.hpp>
 
 #include "../ring.hpp"
@@ -276,6 +277,27 @@ TEST_CASE_FIXTURE(Leaderless, "destroy() spares a file copy of another ring's no
     CHECK(read(path(1)) == files);
     write(path(1), read(path(1) + "-away"));
     destroy("/disk0/ring", all).value();
+}
+
+// Like etcd, a restore starts a new cluster: https://github.com/etcd-io/etcd/issues/15548
+TEST_CASE_FIXTURE(Leaderless, "a disk of the original is foreign to a restored ring") {
+    Backups backups("/backups", world.environment());
+    open();
+    backups.add(*store).value();
+    close();
+    SUBCASE("that is behind") {}
+    SUBCASE("that is ahead") { reopen_often(); }
+    const Files original = read(path(1));
+    for (const std::string& disk : {path(0), path(1), path(2), std::string("/disk0/ring")}) write(disk, {});
+    backups.restore("/disk0/ring").value();
+    REQUIRE(world.flip("/disk0/ring/node-2/CURRENT", 12, 1)); // so that it moves before it has the new id
+    open();
+    maintain();
+    CHECK(store->cluster().health().empty());
+    close();
+    write(path(1), original);
+    open();
+    check_left_alone(1, Errc::incompatible, original);
 }
 
 } // namespace wrong_disk

@@ -145,6 +145,12 @@ public:
             engine = factory_->open(directory_of(node), environment, mode, reserve);
         if (!engine && !fresh && engine.error() == Errc::not_found) return std::unexpected(no_data_error(node, *files));
         if (engine) KVILT_TRY(fresh ? directories_.claim(node) : NodeMetadata(**engine).check_readable());
+        if (engine && mode == OpenMode::write && awaits_ring_id(node)) {
+            KVILT_TRY_ASSIGN(record, with_ring_id(node, RingRecord::read(**engine)));
+            if (record.ring != 0) KVILT_TRY(record.write(**engine));
+            KVILT_TRY((*engine)->make_durable());
+            KVILT_TRY(files->remove(detail::join_path(directory_of(node), detail::restored_name)));
+        }
         return engine;
     }
 
@@ -164,8 +170,8 @@ public:
     Result<void> load_identity(NodeId node, const Result<RingRecord>& record) {
         return record ? ring_identity_->load(node, *record, directory_of(node)) : std::unexpected(record.error());
     }
-    static Result<RingRecord> record_in(const ReplicaSource& source) {
-        return RingRecord::parse(source.identity(), source.metadata("peers").value_or(""));
+    Result<RingRecord> record_in(const ReplicaSource& source) const {
+        return with_ring_id(source.node, RingRecord::parse(source.identity(), source.metadata("peers").value_or("")));
     }
 
     // Classifies the error with which a node has failed to open.
@@ -436,10 +442,24 @@ private:
         return {};
     }
 
+    // Whether the node was restored as part of this ring, and its record may still have the id of the original.
+    bool awaits_ring_id(NodeId node) const {
+        const auto files = root_->files_at(directory_of(node));
+        const std::string marker = detail::join_path(directory_of(node), detail::restored_name);
+        return files && detail::read_head(**files, marker, 64)
+                            .value_or("")
+                            .starts_with(std::to_string(ring_identity_->ring_id()) + "\n");
+    }
+    Result<RingRecord> with_ring_id(NodeId node, Result<RingRecord> record) const {
+        if (record && record->ring != 0 && record->ring != ring_identity_->ring_id() && awaits_ring_id(node))
+            record->ring = ring_identity_->ring_id();
+        return record;
+    }
+
     // These three change nothing in the node's directory.
     Result<RingRecord> read_record(NodeId node) const {
         KVILT_TRY_ASSIGN(engine, open_engine(node, OpenMode::read));
-        return RingRecord::read(*engine);
+        return with_ring_id(node, RingRecord::read(*engine));
     }
     RingRecord salvage_record(NodeId node) const {
         ReplicaSource source = source_of(node, nullptr);
@@ -578,7 +598,7 @@ private:
         KVILT_TRY_ASSIGN(is_complete, metadata.is_complete());
         if (mode != OpenMode::read) factory_->flush_short_runs(*engine);
         if (!is_complete) return std::unexpected(incomplete_error(node));
-        KVILT_TRY_ASSIGN(record, RingRecord::read(*engine));
+        KVILT_TRY_ASSIGN(record, with_ring_id(node, RingRecord::read(*engine)));
         records_[node.number] = std::move(record);
         engines_[node.number] = std::move(engine);
         return {};

@@ -130,7 +130,16 @@ KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, cons
     KVILT_TRY_ASSIGN(table, MembersFile(*files, path()).read());
     members_ = std::move(table);
     if (!disk.manifest || disk_.lock == nullptr) KVILT_TRY(known);
-    return {};
+    if (!is_restored || !manifest_) return {};
+    KVILT_TRY_ASSIGN(marker, detail::read_head(*files, detail::join_path(path(), detail::restored_name), 64));
+    const std::string ring = marker.substr(0, marker.find('\n')); // a restored ring gets a new id
+    if (marker != ring + "\n" + ring + "\n" || ring == std::to_string(ring_id())) return {};
+    if (!engine::has_format(manifest_->formats, engine::node_format))
+        manifest_->formats.emplace_back(engine::node_format, "");
+    for (auto& [slot, format] : manifest_->formats)
+        if (slot == engine::node_format)
+            format = ring + "/" + format.substr(std::min(format.find("nodes/"), format.size()));
+    return options.read_only ? Result<void>() : disk.manifest->rewrite(*manifest_);
 }
 
 KVILT_DECL bool RingDirectory::take_confirmation() const {

@@ -84,7 +84,7 @@ private:
     // The checks of NodeOpener::reopen_engine(), as far as the records that they need have survived.
     Result<void> check_current(const ReplicaSource& source) {
         if (source.number("whole") == 0U) return failure(Errc::not_found, "repair node", "its rebuild did not finish");
-        KVILT_TRY(opener_.load_identity(source.node, NodeOpener::record_in(source)));
+        KVILT_TRY(opener_.load_identity(source.node, opener_.record_in(source)));
         if (!source.metadata("ring").value_or("").empty())
             KVILT_TRY(opener_.ring_identity().check_current(source.node));
         if (const auto table = source.metadata("members"); table && *table != members_record())
