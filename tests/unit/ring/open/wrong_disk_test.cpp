@@ -300,4 +300,26 @@ TEST_CASE_FIXTURE(Leaderless, "a disk of the original is foreign to a restored r
     check_left_alone(1, Errc::incompatible, original);
 }
 
+TEST_CASE_FIXTURE(WithLeaders, "a copy from a run without one member is revealed although no close() follows") {
+    unplug(1);
+    open();
+    const Files old = read(path(0));
+    store->put("key", "new").value();
+    SUBCASE("destroyed") {}
+    SUBCASE("killed") {
+        maintain();
+        for (const std::uint32_t node : {0U, 2U}) store->cluster().faults().crash(NodeId{node}).value();
+    }
+    store.reset();
+    write(path(0), old);
+    unplug(2);
+    plug(1);
+    open();
+    store->put("later", "1").value();
+    plug(2);
+    const Files files = read(path(2));
+    CHECK(!store->cluster().start(NodeId{2}));
+    check_left_alone(2, Errc::conflict, files);
+}
+
 } // namespace wrong_disk

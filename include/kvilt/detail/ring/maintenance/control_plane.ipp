@@ -156,6 +156,7 @@ KVILT_DECL ControlPlane::~ControlPlane() {
     if (parts_ == nullptr) return;
     KVILT_TRY_BLOCK {
         const auto short_timeout = parts_->end_service();
+        if (parts_->lifecycle.has_unmarked_writes()) (void)parts_->lifecycle.begin_generation(/*skips_bad_disks=*/true);
         (void)parts_->lifecycle.shut_down(ring_->members(), /*closes=*/false);
     }
     KVILT_CATCH(...) { parts_->scheduler.stop(); }

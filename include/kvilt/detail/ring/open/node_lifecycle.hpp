@@ -57,6 +57,7 @@ public:
     void begin_service() {
         is_serving_ = true;
         for (const NodeId node : ring_.down_nodes()) ring_.slot(node).report()->on_missed_write();
+        marked_writes_ = count_writes();
     }
     bool is_serving() const noexcept { return is_serving_; }
 
@@ -223,10 +224,20 @@ public:
             if (first) first = durable[at];
         }
         const Result<void> saved = save_generations();
+        generation_us_ = ring_.now_us();
+        marked_writes_ = count_writes();
         return first ? saved : first;
     }
-    // Whether a node has come or gone since the last generation began.
-    bool needs_generation() const { return working_nodes() != generation_nodes_; }
+    // Whether a member is absent, and the others have written since the last generation began. An old copy of
+    // one of them could then form a quorum with that member, and the remaining disks could not tell.
+    bool has_unmarked_writes() const {
+        return is_serving_ && working_nodes() != ring_.members() && count_writes() != marked_writes_;
+    }
+    // Whether a node has come or gone since the last generation began, or there are unmarked writes after ten seconds.
+    bool needs_generation() const {
+        return working_nodes() != generation_nodes_ ||
+               (ring_.now_us() - generation_us_ >= 10'000'000 && has_unmarked_writes());
+    }
     // Stores the current generations on every running node.
     Result<void> share_generations() {
         return needs_generation() ? begin_generation(/*skips_bad_disks=*/true) : save_generations();
@@ -277,6 +288,11 @@ private:
         if (!ring_.traits().is_on_disk) return {};
         return ring_.each(
             [&](NodeId node, Replica& replica) { return opener_.ring_identity().save(node, replica.storage()); });
+    }
+    std::uint64_t count_writes() const {
+        std::uint64_t writes = 0;
+        for (const NodeId node : working_nodes()) writes += ring_.slot(node).replica()->metadata().writes();
+        return writes;
     }
 
     std::unexpected<Error> note_failed_open(NodeId node, const Error& why) {
@@ -374,6 +390,7 @@ private:
     NodeOpener& opener_;
     std::set<NodeId> witnesses_{};
     std::vector<NodeId> generation_nodes_{};
+    std::uint64_t generation_us_ = ring_.now_us(), marked_writes_ = 0;
     bool is_serving_ = false;
 };
 
