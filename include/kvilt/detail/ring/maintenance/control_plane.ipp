@@ -298,7 +298,7 @@ KVILT_DECL Result<void> ControlPlane::crash(NodeId node) {
 }
 
 KVILT_DECL Result<void> ControlPlane::start(NodeId node) {
-    const std::lock_guard lock(ring_->operator_mutex());
+    const std::lock_guard<RingMutex> members(ring_->members_mutex()), lock(ring_->operator_mutex());
     KVILT_TRY(ring_->check_known(node));
     ring_->slot(node).report()->on_release();
     ring_->drain();
@@ -306,14 +306,14 @@ KVILT_DECL Result<void> ControlPlane::start(NodeId node) {
 }
 
 KVILT_DECL Result<RebuildReport> ControlPlane::rebuild(const std::vector<NodeId>& nodes, DataLoss loss) {
-    const std::lock_guard lock(ring_->operator_mutex());
+    const std::lock_guard<RingMutex> members(ring_->members_mutex()), lock(ring_->operator_mutex());
     for (const NodeId node : nodes) KVILT_TRY(ring_->check_known(node));
     return parts_->changes.restorer(loss).rebuild(nodes);
 }
 
 KVILT_DECL Result<RepairReport> ControlPlane::repair() {
     const auto short_timeout = ring_->scoped_timeout();
-    const std::lock_guard lock(ring_->operator_mutex());
+    const std::lock_guard<RingMutex> members(ring_->members_mutex()), lock(ring_->operator_mutex());
     KVILT_TRY(ring_->check_none_congested());
     ring_->drain();
     RepairReport report;
@@ -340,7 +340,7 @@ KVILT_DECL Result<RepairReport> ControlPlane::repair() {
 }
 
 KVILT_DECL Result<std::uint64_t> ControlPlane::scrub() {
-    const std::lock_guard lock(ring_->operator_mutex());
+    const std::lock_guard<RingMutex> members(ring_->members_mutex()), lock(ring_->operator_mutex());
     std::uint64_t repaired = 0;
     KVILT_TRY(parts_->repair_damaged(/*only_suspects=*/false, repaired));
     return repaired;
