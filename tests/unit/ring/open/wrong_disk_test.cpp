@@ -322,4 +322,18 @@ TEST_CASE_FIXTURE(WithLeaders, "a copy from a run without one member is revealed
     check_left_alone(2, Errc::conflict, files);
 }
 
+TEST_CASE_FIXTURE(WithLeaders, "two copies from the middle of a run do not roll the third disk back") {
+    open();
+    const Files first = read(path(0)), second = read(path(1));
+    store->put("key", "new").value();
+    store.reset();
+    write(path(0), first);
+    write(path(1), second);
+    unplug(2);
+    open();
+    plug(2);
+    CHECK(!store->cluster().start(NodeId{2}));
+    CHECK(down_reason(2) == Errc::conflict);
+}
+
 } // namespace wrong_disk

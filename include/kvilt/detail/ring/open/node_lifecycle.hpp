@@ -228,10 +228,11 @@ public:
         marked_writes_ = count_writes();
         return first ? saved : first;
     }
-    // Whether a member is absent, and the others have written since the last generation began. An old copy of
-    // one of them could then form a quorum with that member, and the remaining disks could not tell.
+    // Whether old copies from this generation would lack writes, and could outvote the disks that have them: together
+    // with an absent member, or by electing a leader.
     bool has_unmarked_writes() const {
-        return is_serving_ && working_nodes() != ring_.members() && count_writes() != marked_writes_;
+        return is_serving_ && (ring_.traits().has_leader || working_nodes() != ring_.members()) &&
+               count_writes() != marked_writes_;
     }
     // Whether a node has come or gone since the last generation began, or there are unmarked writes after ten seconds.
     bool needs_generation() const {
