@@ -5,10 +5,7 @@
 #include <kvilt/detail/ring/leader/catch_up_chunk.ipp>
 #include <kvilt/detail/ring/open/disk_watch.ipp>
 #include <kvilt/detail/ring/open/members_file.ipp>
-#include <kvilt/detail/ring/open/node_directories.ipp>
-#include <kvilt/detail/ring/open/replica_source.ipp>
 #include <kvilt/detail/ring/open/ring_directory.ipp>
 #include <kvilt/detail/ring/placement/load_plan.ipp>
 #include <kvilt/detail/ring/placement/member_plan.ipp>
 #include <kvilt/detail/ring/placement/member_table.ipp>
-#include <kvilt/detail/ring/restore/staged_files.ipp>

@@ -21,8 +21,8 @@ public:
             if (const auto& why = state.retry().last_error())
                 add_failure(first, node, "the last maintenance of " + name_of(node), *why);
             if (const std::string wrong = directories_.misplacement(node, state.directory()); !wrong.empty())
-                add(Kind::node_misplaced, node,
-                    name_of(node) + " " + wrong + (ring_.traits().members_can_change ? ", or replace() the node" : ""));
+                note(Kind::node_misplaced, node,
+                     wrong + (ring_.traits().members_can_change ? ", or replace() the node" : ""));
         }
         if (const auto compared = scheduler_.outcome(Task::anti_entropy); !compared)
             add_failure(problems_.size(), no_node, "anti-entropy", compared.error());
@@ -44,9 +44,10 @@ private:
     using Kind = HealthProblem::Kind;
     using Task = RepairScheduler::Task;
 
-    void add(HealthProblem::Kind kind, NodeId node, std::string text) {
-        problems_.push_back({kind, node, no_node, std::move(text)});
-    }
+    void add(Kind kind, NodeId node, std::string text) { problems_.push_back({kind, node, no_node, std::move(text)}); }
+
+    // `text` continues a sentence that starts with the name of the node.
+    void note(Kind kind, NodeId node, const std::string& text) { add(kind, node, name_of(node) + " " + text); }
 
     static std::string count(std::uint64_t number, const std::string& one) {
         return std::to_string(number) + " " + one + (number == 1 ? "" : "s");
@@ -61,57 +62,54 @@ private:
     void check_running(NodeId node, const ReplicaState& state, const Replica& replica) {
         if (check_disk(node, state)) return;
         if (const auto writable = replica.storage().check_writable(); !writable)
-            add(Kind::node_read_only, node,
-                name_of(node) + " is read-only: " + writable.error().subject + "; " + maintenance() +
-                    " tries to resume or repair it" + if_disk_lost);
+            note(Kind::node_read_only, node,
+                 "is read-only: " + writable.error().subject + "; " + maintenance() + " tries to resume or repair it" +
+                     if_disk_lost);
         else if (directories_.is_displaced(replica.storage().disk()))
-            add(Kind::node_misplaced, node,
-                name_of(node) + " is running, but " + state.directory() +
-                    " no longer leads to its files: put its disk back, or mount an empty one there and rebuild() the "
-                    "node");
+            note(Kind::node_misplaced, node,
+                 "is running, but " + state.directory() +
+                     " no longer leads to its files: put its disk back, or mount an empty one there and rebuild() the "
+                     "node");
         if (replica.storage().device_full())
-            add(Kind::node_full, node,
-                name_of(node) +
-                    " is rejecting writes because its disk is full: free some space, or move the node to a larger "
-                    "disk " +
-                    (ring_.traits().members_can_change ? "with replace() or " : "") +
-                    "by closing the store, copying its directory, and mounting the copy at the same path");
+            note(Kind::node_full, node,
+                 std::string("is rejecting writes because its disk is full: free some space, or move the node to a "
+                             "larger disk ") +
+                     (ring_.traits().members_can_change ? "with replace() or " : "") +
+                     "by closing the store, copying its directory, and mounting the copy at the same path");
         if (!replica.knows_members())
-            add(Kind::node_outdated, node,
-                name_of(node) +
-                    " missed a membership change and is not serving requests: call maintain() or continue_moves()");
+            note(Kind::node_outdated, node,
+                 "missed a membership change and is not serving requests: call maintain() or continue_moves()");
         if (state.files() == NodeFiles::damaged) add_damage(node, state);
         if (const std::uint64_t hints = state.counters().hints; hints != 0)
-            add(Kind::hints_waiting, node,
-                name_of(node) + " is holding hints for " + count(hints, "write") +
-                    " to nodes that were down or unreachable: it delivers them when those nodes start, or on the "
-                    "next maintain() or repair()");
+            note(Kind::hints_waiting, node,
+                 "is holding hints for " + count(hints, "write") +
+                     " to nodes that were down or unreachable: it delivers them when those nodes start, or on the next "
+                     "maintain() or repair()");
         if (state.dropped_hints() != 0)
-            add(Kind::hints_refused, node,
-                name_of(node) + " had no room to store hints for " + count(state.dropped_hints(), "write") +
-                    ", so other nodes are missing data: call maintain() or repair() once all nodes are running, "
-                    "and raise hint_bytes_max");
+            note(Kind::hints_refused, node,
+                 "had no room to store hints for " + count(state.dropped_hints(), "write") +
+                     ", so other nodes are missing data: call maintain() or repair() once all nodes are running, and "
+                     "raise hint_bytes_max");
         if (state.failed_writes() != 0)
-            add(Kind::replicas_differ, node,
-                name_of(node) + " failed to store " + count(state.failed_writes(), "write") + ": once it can write, " +
-                    maintenance() + " compares it with the other replicas" + if_disk_lost);
+            note(Kind::replicas_differ, node,
+                 "failed to store " + count(state.failed_writes(), "write") + ": once it can write, " + maintenance() +
+                     " compares it with the other replicas" + if_disk_lost);
         else if (!state.has_all(Writes::reachable) || ring_.is_lagging(node))
             add_stale(node);
     }
 
     void add_stale(NodeId node) {
-        add(Kind::replicas_differ, node,
-            name_of(node) +
-                " was down, slow, unreachable or stopped without close(), and may be missing writes: reads "
-                "from a single replica can be stale until " +
-                maintenance() + " or repair() compares it with the others");
+        note(Kind::replicas_differ, node,
+             "was down, slow, unreachable or stopped without close(), and may be missing writes: reads from a single "
+             "replica can be stale until " +
+                 maintenance() + " or repair() compares it with the others");
     }
 
     void add_damage(NodeId node, const ReplicaState& state) {
-        add(Kind::node_damaged, node,
-            name_of(node) + " has encountered corrupt data or I/O errors (" +
-                (state.damage() ? state.damage()->reason() : "in " + count(state.new_corruption_errors(), "request")) +
-                "): " + maintenance() + " verifies its files and repairs them from the other replicas");
+        note(Kind::node_damaged, node,
+             "has encountered corrupt data or I/O errors (" +
+                 (state.damage() ? state.damage()->reason() : "in " + count(state.new_corruption_errors(), "request")) +
+                 "): " + maintenance() + " verifies its files and repairs them from the other replicas");
     }
 
     std::string maintenance() const {
@@ -139,10 +137,10 @@ private:
                         duration(stalled_us) + ", and too few others are healthy to avoid it: requests may time out");
             return false;
         }
-        add(Kind::node_slow, node,
-            name_of(node) + " is suspect because its disk (" + state.directory() + ") has a latency of " +
-                std::to_string(isolated->latency_us() / 1'000) +
-                " ms: requests avoid it, and it returns by itself if the disk recovers" + if_disk_stays_slow_);
+        note(Kind::node_slow, node,
+             "is suspect because its disk (" + state.directory() + ") has a latency of " +
+                 std::to_string(isolated->latency_us() / 1'000) +
+                 " ms: requests avoid it, and it returns by itself if the disk recovers" + if_disk_stays_slow_);
         return isolated->is_quarantined();
     }
 
@@ -151,29 +149,28 @@ private:
         const std::string down =
             " and has been down" + since + " (" + state.down_reason().value_or(Error()).reason() + "): ";
         if (state.files() == NodeFiles::foreign) {
-            add(Kind::node_foreign, node,
-                name_of(node) + " has found other data in its directory, which it leaves untouched," + down +
-                    "mount its own disk there, or an empty one and rebuild() the node");
+            note(Kind::node_foreign, node,
+                 "has found other data in its directory, which it leaves untouched," + down +
+                     "mount its own disk there, or an empty one and rebuild() the node");
         } else if (state.files() == NodeFiles::damaged) {
             const auto& failed = state.retry().last_error(); // only an attempt finds out which keys are damaged
-            add(failed && needs_consent(*failed) ? Kind::node_needed : Kind::node_lost, node,
-                name_of(node) + " has damaged files" + down + (state.is_stopped() ? "rebuild()" : maintenance()) +
-                    " repairs them from the other replicas");
+            note(failed && needs_consent(*failed) ? Kind::node_needed : Kind::node_lost, node,
+                 "has damaged files" + down + (state.is_stopped() ? "rebuild()" : maintenance()) +
+                     " repairs them from the other replicas");
         } else if (state.files() != NodeFiles::intact && state.files() != NodeFiles::inaccessible) {
             add_lost(node, down);
         } else if (state.phase() == NodePhase::stalled) {
-            add(Kind::node_slow, node,
-                name_of(node) + " has been down" + since + " because its disk (" + state.directory() +
-                    ") is hung: it restarts by itself if the disk recovers" + if_disk_stays_slow_);
+            note(Kind::node_slow, node,
+                 "has been down" + since + " because its disk (" + state.directory() +
+                     ") is hung: it restarts by itself if the disk recovers" + if_disk_stays_slow_);
         } else if (state.is_stopped()) {
-            add(Kind::node_stopped, node,
-                name_of(node) + " has been stopped" + since + ": it misses writes until you start() it");
+            note(Kind::node_stopped, node, "has been stopped" + since + ": it misses writes until you start() it");
         } else {
-            add(Kind::node_down, node,
-                name_of(node) + " has been down" + since +
-                    (state.down_reason() ? " (" + state.down_reason()->message() + ")" : std::string()) +
-                    ": it misses writes until " + maintenance() + " or start() can restart it" +
-                    (state.down_reason() && is_damage(*state.down_reason()) ? if_disk_lost : ""));
+            note(Kind::node_down, node,
+                 "has been down" + since +
+                     (state.down_reason() ? " (" + state.down_reason()->message() + ")" : std::string()) +
+                     ": it misses writes until " + maintenance() + " or start() can restart it" +
+                     (state.down_reason() && is_damage(*state.down_reason()) ? if_disk_lost : ""));
         }
         if (ring_.upkeep().has_tombstones.load())
             add(Kind::tombstones_kept, node,
@@ -185,13 +182,13 @@ private:
     void add_lost(NodeId node, const std::string& down) {
         const Result<RestorePlan> plan = plan_restore(known_facts(ring_, node));
         if (!plan && plan.error() == Errc::corruption)
-            return add(Kind::node_needed, node,
-                       name_of(node) + " may have had the only copy of some writes" + down + plan.error().subject);
-        add(Kind::node_lost, node,
-            name_of(node) + " has lost its data" + down +
-                (plan ? count(plan->shards, "shard") + (plan->shards == 1 ? " has" : " have") +
-                            " lost a replica; start() the node if its disk comes back, otherwise rebuild() it"
-                      : plan.error().subject));
+            return note(Kind::node_needed, node,
+                        "may have had the only copy of some writes" + down + plan.error().subject);
+        note(Kind::node_lost, node,
+             "has lost its data" + down +
+                 (plan ? count(plan->shards, "shard") + (plan->shards == 1 ? " has" : " have") +
+                             " lost a replica; start() the node if its disk comes back, otherwise rebuild() it"
+                       : plan.error().subject));
     }
 
     void check_moves() {
@@ -209,13 +206,11 @@ private:
         if (const auto moved = scheduler_.outcome(Task::move_shards); !moved && first != problems_.size())
             add_failure(first, no_node, "the last move", moved.error());
         for (const NodeId node : ring_.members())
-            if (const auto replica = ring_.slot(node).enter();
-                replica && !is_changing_ && !replica->incoming_moves().empty())
-                add(Kind::node_incomplete, node,
-                    name_of(node) + " has not received the data for " +
-                        count(replica->incoming_moves().size(), "shard") +
-                        " assigned to it, so reads have one replica fewer: call continue_moves(), which reports what "
-                        "is blocking the move, or stop() and remove() the node");
+            if (const auto replica = ring_.slot(node).enter(); replica && !replica->incoming_moves().empty())
+                note(Kind::node_incomplete, node,
+                     "has not received the data for " + count(replica->incoming_moves().size(), "shard") +
+                         " assigned to it, so reads have one replica fewer: call continue_moves(), which reports what "
+                         "is blocking the move, or stop() and remove() the node");
     }
 
     void check_links() {

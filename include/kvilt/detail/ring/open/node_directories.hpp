@@ -2,15 +2,9 @@
 // them.
 #pragma once
 
-#include <kvilt/core/node_id.hpp>
-#include <kvilt/core/result.hpp>
-#include <kvilt/detail/engine/manifest.hpp>
-#include <kvilt/detail/engine/node_owner.hpp>
-#include <kvilt/detail/engine/store_directory.hpp>
-#include <kvilt/detail/ring/open/members_file.hpp>
+#include <kvilt/detail/engine/directory_move.hpp>
 #include <kvilt/detail/ring/open/ring_directory.hpp>
 #include <kvilt/detail/ring/placement/shard_placement.hpp>
-#include <kvilt/env/file_system.hpp>
 
 #include <algorithm>
 #include <string>
@@ -27,22 +21,62 @@ public:
 
     const std::string& of(NodeId node) const noexcept { return paths_[node.number]; }
     // See engine::NodeOwner.
-    KVILT_DECL Result<void> check_owner(NodeId node) const;
-    KVILT_DECL Result<void> claim(NodeId node) const;
+    Result<void> check_owner(NodeId node) const {
+        KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
+        return root_->owner_of(*files, of(node)).check();
+    }
+
+    Result<void> claim(NodeId node) const {
+        KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
+        if (const std::string inside = path_of(node, {}); of(node) != inside)
+            KVILT_TRY((engine::DirectoryMove{*files, root_->failure() ? "" : inside, of(node)}.finish()));
+        return root_->owner_of(*files, of(node)).claim();
+    }
+
     // For a restored ring. Keeps the original's nodes from standing in for it if its directory goes missing.
-    KVILT_DECL void disown_original_nodes() const;
+    void disown_original_nodes() const {
+        KVILT_ASSERT(root_->is_restored());
+        std::vector<std::string> found = root_->listed();
+        for (std::size_t next = 0; next < found.size(); ++next) {
+            const std::string directory = found[next];
+            if (!is_within(directory, store_) && std::find(paths_.begin(), paths_.end(), directory) == paths_.end()) {
+                if (const auto files = root_->files_at(directory))
+                    (void)root_->owner_of(**files, directory)
+                        .disown(); // one node is enough, and each open() tries again
+                if (const auto table = table_left_in(directory))
+                    for (const MemberTable::Member& member : table->members)
+                        if (std::string path = path_of(NodeId{0}, member.spec);
+                            std::find(found.begin(), found.end(), path) == found.end())
+                            found.push_back(std::move(path));
+            }
+        }
+    }
+
     const std::vector<std::string>& all() const noexcept { return paths_; }
     // In the member table, "./" stands for the store's directory.
-    KVILT_DECL std::string path_of(NodeId node, const NodeSpec& spec) const;
+    std::string path_of(NodeId node, const NodeSpec& spec) const {
+        if (spec.directory.empty()) return detail::join_path(store_, "node-" + std::to_string(node.number));
+        return detail::load_path(store_, spec.directory);
+    }
+
     // See RingDirectory::stored_path(). In a restored ring, drops the directories, which may be the original's.
-    KVILT_DECL NodeList with_stored_paths(const NodeList& given) const;
+    NodeList with_stored_paths(const NodeList& given) const {
+        std::vector<NodeSpec> nodes(given.begin(), given.end());
+        for (NodeSpec& node : nodes)
+            if (!node.directory.empty())
+                node.directory = root_->is_restored() ? "" : root_->stored_path(node.directory);
+        return NodeList(std::move(nodes));
+    }
 
     void follow(const PlacementBase& placement) {
         paths_.clear();
         for (const MemberTable::Member& member : placement.members().members)
             paths_.push_back(path_of(NodeId{static_cast<std::uint32_t>(paths_.size())}, member.spec));
     }
-    KVILT_DECL void set(NodeId node, const NodeSpec& spec);
+    void set(NodeId node, const NodeSpec& spec) {
+        paths_.resize(std::max<std::size_t>(paths_.size(), node.number + 1));
+        paths_[node.number] = path_of(node, spec);
+    }
 
     // Recovers the membership after the store's directory was lost. The initial nodes, and later ones too, may have
     // left the ring, so the placement adopts the latest table that departed nodes left behind. Returns the path of that
@@ -64,23 +98,101 @@ public:
     }
 
     // Returns the member table that a departed node has left in `directory`.
-    KVILT_DECL std::optional<MemberTable> table_left_in(const std::string& directory) const;
+    std::optional<MemberTable> table_left_in(const std::string& directory) const {
+        const auto files = root_->files_at(directory);
+        if (!files) return std::nullopt;
+        return MembersFile::for_departed_node(**files, directory, store_).read().value_or(std::nullopt);
+    }
 
     // A restored backup has all nodes below the store's directory and no members file. Its table still names the
     // original directories, which may be in use, so the restored ones take precedence.
-    KVILT_DECL void prefer_nodes_below(MemberTable& table) const;
+    void prefer_nodes_below(MemberTable& table) const {
+        for (std::uint32_t number = 0; number < table.members.size(); ++number) {
+            std::string& directory = table.members[number].spec.directory;
+            if (!directory.empty() && has_manifest(path_of(NodeId{number}, {}))) directory.clear();
+        }
+    }
 
     // Call while the ring opens. Finds the nodes that are not in the directories that the user named. A restored ring
     // moves them there if it can: it then calls close(), and updates `table`, which gets `next_version` if it has one.
     // `original` is as for RingDirectory::remember().
-    KVILT_DECL Result<void> settle(MemberTable& table, const MemberTable& original, std::uint64_t next_version,
-                                   detail::FunctionRef<void()> close);
+    Result<void> settle(MemberTable& table, const MemberTable& original, std::uint64_t next_version,
+                        detail::FunctionRef<void()> close) {
+        using History = engine::DirectoryHistory;
+        const History history = root_->remember(table, original);
+        opened_in_ = paths_;
+        misplacements_.assign(paths_.size(), "");
+        std::vector<std::string> listed(paths_.size()), joined(paths_.size()); // the targets of restored nodes
+        for (std::uint32_t node = 0; node < paths_.size(); ++node) {
+            if (!table.is_member(NodeId{node})) continue;
+            const std::string named = root_->named(node), path = detail::load_path(store_, named);
+            if (root_->is_restored() && table.members[node].spec.directory.empty()) {
+                if (named.empty() && node < history.original.size() &&
+                    detail::load_path(store_, history.original[node]) != paths_[node])
+                    joined[node] = history.original[node];
+                listed[node] = named;
+            } else if (!named.empty() && !history.stores.empty() && !History::has(history.used, named) &&
+                       !History::has(history.declined, named) && check_distinct({path, paths_[node]})) {
+                misplacements_[node] =
+                    path +
+                    ", because options cannot move a node once the membership has changed: list its actual directory";
+            }
+        }
+        Result<void> copied;
+        bool has_moved = false;
+        for (const auto& targets : {listed, joined}) {
+            if (copied) copied = copy_nodes(targets, close);
+            for (std::size_t node = 0; node < targets.size(); ++node) {
+                if (targets[node].empty()) continue;
+                const std::string path = detail::load_path(store_, targets[node]);
+                if (copied) {
+                    table.members[node].spec.directory = targets[node];
+                    paths_[node] = path;
+                    has_moved = true;
+                } else {
+                    misplacements_[node] = path + ", because the restored ring cannot move it (" +
+                                           copied.error().reason() +
+                                           "): provide an empty directory for each such node, and reopen the store";
+                }
+            }
+        }
+        if (!has_moved) return {};
+        if (table.version != 0) {
+            table.version = next_version;
+            KVILT_TRY(root_->save_members(table));
+        }
+        for (std::uint32_t node = 0; node < root_->listed().size(); ++node) // so that the options lead to the ring
+            if (const std::string& path = root_->listed()[node]; !table.is_member(NodeId{node}))
+                if (const auto files = root_->files_at(path);
+                    files && engine::DirectoryMove{**files, "", path}.check(root_->owner_of(**files, path)))
+                    (void)MembersFile::for_departed_node(**files, path, store_).write(table);
+        return copied ? root_->end_restore() : Result<void>();
+    }
+
     // Returns what is wrong with a node's being in `directory`, and the remedy, or "". Thread-safe after settle().
-    KVILT_DECL std::string misplacement(NodeId node, const std::string& directory) const;
+    std::string misplacement(NodeId node, const std::string& directory) const {
+        if (node.number >= opened_in_.size() || opened_in_[node.number] != directory ||
+            misplacements_[node.number].empty())
+            return {};
+        return "is in " + directory + " instead of " + misplacements_[node.number];
+    }
+
     // See RingDirectory::leads_to(). `running` is null for a node in memory.
     bool is_displaced(const engine::StoreDirectory* running) const { return running && !root_->leads_to(*running); }
     // Returns Errc::invalid_option if two of the paths lead to one directory.
-    KVILT_DECL Result<void> check_distinct(const std::vector<std::string>& paths) const;
+    Result<void> check_distinct(const std::vector<std::string>& paths) const {
+        std::map<std::string, std::string> seen;
+        for (const std::string& path : paths) {
+            const auto files = root_->files_at(path);
+            const FileId id = files ? (*files)->identify(path).value_or(FileId()) : FileId();
+            const std::string key =
+                id == FileId() ? lexically_normal(path) : std::to_string(id.device) + ":" + std::to_string(id.inode);
+            if (const auto [other, is_new] = seen.emplace(key, path); !is_new)
+                return failure(Errc::invalid_option, "open store",
+                               other->second + " and " + path + " are one directory, but each node needs its own");
+        }
+        return {};
+    }
 
     // Returns another member whose directory equals, contains or lies inside the directory of `node`, or no_node. This
     // is possible because users can choose any directory.
@@ -92,28 +204,110 @@ public:
         return no_node;
     }
 
-    KVILT_DECL bool has_manifest(const std::string& directory) const;
+    bool has_manifest(const std::string& directory) const {
+        const auto files = root_->files_at(directory);
+        return files && engine::Manifest::exists(**files, directory).value_or(false);
+    }
 
     // Returns whether a new node may use the directory: it is empty, or holds only what a departed node leaves behind.
-    KVILT_DECL Result<bool> is_free(NodeId node) const;
+    Result<bool> is_free(NodeId node) const {
+        KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
+        KVILT_TRY_ASSIGN(there, files->exists(of(node)));
+        if (!there) return true;
+        KVILT_TRY_ASSIGN(names, files->list(of(node)));
+        return std::all_of(names.begin(), names.end(), [](const std::string& name) {
+            return MembersFile::matches_file_name(name) || name.starts_with(engine::NodeOwner::file_name) ||
+                   detail::is_made_by_system(name) || name == "LOCK"; // left in an empty directory by a failed open
+        });
+    }
+
     // Call before a node of an existing ring creates its directory. Returns Errc::not_found if the parent directory is
     // missing, which may mean that the disk is not mounted.
-    KVILT_DECL Result<void> check_parent(NodeId node) const;
+    Result<void> check_parent(NodeId node) const {
+        // A lost store directory is created again together with its first node.
+        const std::string path = root_->failure() && of(node) == path_of(node, {}) ? store_ : of(node);
+        const std::string parent(detail::directory_of(detail::without_final_separators(path)));
+        if (parent.size() <= detail::root_of(parent).size()) return {};
+        KVILT_TRY_ASSIGN(files, root_->files_at(parent));
+        KVILT_TRY_ASSIGN(there, files->exists(parent));
+        if (there) return {};
+        return failure(Errc::not_found, "prepare node",
+                       detail::join_path(parent, "") + " does not exist: mount the disk or create the directory first");
+    }
+
     // Creates the directory of a node that is added to an existing ring, with the ring's owner and mode.
-    KVILT_DECL Result<void> create(NodeId node) const;
+    Result<void> create(NodeId node) const {
+        KVILT_TRY(check_parent(node));
+        KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
+        auto permissions = root_->permissions();
+        if (!permissions || files->status(of(node))) return {}; // the engine needs no help
+        return permissions->create_directory(*files, of(node));
+    }
+
     // Returns whether the node's directory holds a store that is not a node of any ring.
-    KVILT_DECL bool holds_other_store(NodeId node) const;
+    bool holds_other_store(NodeId node) const {
+        const auto files = root_->files_at(of(node));
+        if (!files) return false;
+        const auto manifest = engine::Manifest::read({.files = files->get()}, of(node));
+        return manifest && engine::has_format(manifest->state().formats, "partition") &&
+               !engine::has_format(manifest->state().formats, "replication");
+    }
 
     // Removes only the node's own files, because its directory may be the root of a disk. Returns Errc::locked, and
     // removes nothing, if another store has the directory open.
-    KVILT_DECL Result<void> remove_files(NodeId node) const;
+    Result<void> remove_files(NodeId node) const {
+        KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
+        KVILT_TRY_ASSIGN(there, files->exists(of(node)));
+        if (!there) return {};
+        KVILT_TRY(check_owner(node));
+        KVILT_TRY(engine::Manifest::check_not_foreign(*files, of(node)));
+        if (holds_other_store(node))
+            return failure(Errc::exists, "prepare node", of(node) + " holds another store: move it elsewhere");
+        // Other failures to lock are ignored: on a full disk, the lock file may not fit until these files are gone.
+        const auto lock = files->lock(of(node), LockMode::exclusive);
+        if (!lock && lock.error() == Errc::locked) return std::unexpected(lock.error());
+        KVILT_TRY_ASSIGN(names, engine::list_store_files(*files, of(node)));
+        for (const std::string& name : names) KVILT_TRY(files->remove(detail::join_path(of(node), name)));
+        return {};
+    }
+
     // Overload for a node that has left the ring. Leaves behind a file that lists the current members.
-    KVILT_DECL Result<void> remove_files(NodeId node, const MemberTable& table) const;
+    Result<void> remove_files(NodeId node, const MemberTable& table) const {
+        KVILT_TRY(remove_files(node));
+        if (table.members[node.number].spec.directory.empty()) return {};
+        KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
+        return MembersFile::for_departed_node(*files, of(node), store_).write(table);
+    }
 
 private:
     // Copies all nodes with a non-empty target, or none, so that the options never lead to a mixture of two rings.
-    KVILT_DECL Result<void> copy_nodes(const std::vector<std::string>& targets,
-                                       detail::FunctionRef<void()> close) const;
+    Result<void> copy_nodes(const std::vector<std::string>& targets, detail::FunctionRef<void()> close) const {
+        using Move = engine::DirectoryMove;
+        std::vector<std::string> after = paths_;
+        for (std::size_t node = 0; node < targets.size(); ++node) {
+            if (targets[node].empty()) continue;
+            if (root_->failure()) return std::unexpected(*root_->failure());
+            const std::string& to = after[node] = detail::load_path(store_, targets[node]);
+            KVILT_TRY_ASSIGN(files, root_->files_at(to));
+            if (is_within(lexically_normal(to), store_)) KVILT_TRY(files->create_directory(to));
+            KVILT_TRY((Move{*files, paths_[node], to}.check(root_->owner_of(*files, to))));
+        }
+        if (after == paths_) return {};
+        KVILT_TRY(check_distinct(after));
+        close();
+        // Not with files_at(), whose DiskWatch would take the one busy disk for a slow one.
+        const auto run = [&](std::size_t node, decltype(&Move::copy) step) {
+            const auto act = [&](const Environment& limited) {
+                return (Move{*limited.files, paths_[node], after[node]}.*
+                        step)(root_->owner_of(*limited.files, after[node]));
+            };
+            return targets[node].empty() ? Result<void>() : root_->with_time_limit(act, after[node]);
+        };
+        Result<void> copied;
+        for (std::size_t node = 0; copied && node < targets.size(); ++node) copied = run(node, &Move::copy);
+        for (std::size_t node = 0; !copied && node < targets.size(); ++node) (void)run(node, &Move::discard);
+        return copied;
+    }
 
     std::vector<std::string> opened_in_{}, misplacements_{}; // by node number
     RingDirectory* root_ = nullptr;
@@ -122,10 +316,16 @@ private:
 };
 
 // Writes, syncs and removes a small file. Errc::not_found: `directory` holds no engine, and nothing was written.
-KVILT_DECL Result<void> probe_directory(FileSystem& files, const std::string& directory);
+inline Result<void> probe_directory(FileSystem& files, const std::string& directory) {
+    KVILT_TRY_ASSIGN(there, engine::Manifest::exists(files, directory));
+    if (!there) return failure(Errc::not_found, "probe disk", directory + " no longer holds the node's files");
+    const std::string path = detail::join_path(directory, "latency-probe.new");
+    KVILT_TRY_ASSIGN(file, detail::recreate(files, path));
+    Result<void> written = file->write_at(0, std::string(64_KiB, '\0'));
+    if (written) written = file->sync();
+    file.reset();
+    (void)files.remove(path);
+    return written;
+}
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring
-
-#ifndef KVILT_SEPARATE_COMPILATION
-#include <kvilt/detail/ring/open/node_directories.ipp>
-#endif
