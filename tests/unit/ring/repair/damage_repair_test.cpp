@@ -111,6 +111,21 @@ TEST_CASE_TEMPLATE("a ring heals bad bits on all of its disks", Store, Careful, 
     }
 }
 
+TEST_CASE("a scrub finds an SSTable that was deleted under a running node") {
+    for (const bool in_background : {false, true}) {
+        DamagedRing<Careful> ring;
+        ring.open();
+        REQUIRE(ring.store->verify().ok()); // opens all files
+        const std::vector<std::string> names = ring.world->files().list("ring/node-0").value();
+        for (const std::string& name : names)
+            if (name.starts_with("table-")) ring.world->files().remove("ring/node-0/" + name).value();
+        auto cluster = ring.store->cluster();
+        CHECK((in_background ? cluster.maintain({.time_max = never, .scrub_interval = 1us}).rebuilt
+                             : cluster.scrub().value()) == 1);
+        ring.check_healed();
+    }
+}
+
 TEST_CASE("a repair copies the intact keys in batches") {
     int writes = 0;
     DamagedRing<Careful> ring;

@@ -5,6 +5,7 @@
 #include <kvilt/detail/engine/directory_move.hpp>
 #include <kvilt/detail/ring/open/ring_directory.hpp>
 #include <kvilt/detail/ring/placement/shard_placement.hpp>
+#include <kvilt/detail/salvage/shard_reader.hpp>
 
 #include <algorithm>
 #include <string>
@@ -314,6 +315,23 @@ private:
     std::string store_{}; // the store's own directory
     std::vector<std::string> paths_{};
 };
+
+// A running engine keeps reading an SSTable that has been deleted. The manifest is read twice, because a compaction may
+// remove a file at any time. Other errors are left to the engine.
+inline Result<void> check_tables_present(const engine::StoreDirectory* disk) {
+    if (disk == nullptr) return {};
+    const auto tables = [disk] {
+        const auto manifest = engine::Manifest::read(disk->environment, disk->directory);
+        return manifest ? manifest->state().tables : std::vector<TableFile>();
+    };
+    for (const TableFile& table : tables())
+        if (const std::string path = detail::join_path(disk->directory, sstable::table_name(table.number));
+            !disk->files->exists(path).value_or(true))
+            for (const TableFile& still : tables())
+                if (still.number == table.number)
+                    return failure(Errc::corruption, "verify", path + " has been deleted");
+    return {};
+}
 
 // Writes, syncs and removes a small file. Errc::not_found: `directory` holds no engine, and nothing was written.
 inline Result<void> probe_directory(FileSystem& files, const std::string& directory) {

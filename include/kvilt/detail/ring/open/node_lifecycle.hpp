@@ -149,7 +149,9 @@ public:
         ReplicaSlot& slot = ring_.slot(node);
         if (slot.is_running()) {
             (void)slot.read_state(); // the verification disproves only the errors that have been counted so far
-            const auto verified = slot.replica()->storage().verify();
+            const auto read = slot.replica()->storage().verify();
+            const auto verified =
+                read.ok() ? check_tables_present(slot.replica()->storage().disk()) : std::unexpected(read.error());
             verified.ok() ? slot.report()->on_verified() : slot.report()->on_error(verified.error());
             KVILT_TRY(verified);
         } else if (const auto engine = opener_.reopen_engine(node); !engine) {
