@@ -138,7 +138,9 @@ KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, cons
         manifest_->formats.emplace_back(engine::node_format, "");
     for (auto& [slot, format] : manifest_->formats)
         if (slot == engine::node_format)
-            format = ring + "/" + format.substr(std::min(format.find("nodes/"), format.size()));
+            format = !format.contains("nodes/")
+                         ? ring
+                         : ring + "/nodes/" + format.substr(format.find_last_not_of("0123456789") + 1);
     return options.read_only ? Result<void>() : disk.manifest->rewrite(*manifest_);
 }
 
@@ -152,8 +154,8 @@ KVILT_DECL bool RingDirectory::take_confirmation() const {
 KVILT_DECL Result<void> RingDirectory::retry() {
     KVILT_ASSERT(needs_retry());
     return with_time_limit([&](const Environment& environment) -> Result<void> {
-        KVILT_TRY_ASSIGN(found, engine::Manifest::read(environment, path())); // a wrong disk must get no lock file
-        const std::uint64_t ring = ring_id_in(found.state());
+        KVILT_TRY_ASSIGN(manifest, engine::Manifest::read(environment, path())); // a wrong disk must get no lock file
+        const std::uint64_t ring = ring_id_in(manifest.state());
         if (ring != 0 ? ring != ring_id() : *failure_ == Errc::incompatible) return std::unexpected(*failure_);
         if (disk_.lock == nullptr) {
             KVILT_TRY_ASSIGN(lock, environment.files->lock(path(), LockMode::exclusive));
