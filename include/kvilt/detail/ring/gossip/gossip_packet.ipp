@@ -53,10 +53,6 @@ KVILT_DECL bool GossipPacket::lists_members() const noexcept {
     return header.kind == GossipKind::members || header.kind == GossipKind::members_request;
 }
 
-} // namespace kvilt::inline KVILT_ABI::detail::ring
-
-namespace kvilt::inline KVILT_ABI::detail::ring {
-
 KVILT_DECL bool read_state(coding::Reader& reader, PeerState& state) noexcept {
     const std::uint64_t bits = reader.varint();
     state = {bits >> 3, static_cast<PeerStatus>(bits & 7)};
@@ -93,10 +89,6 @@ KVILT_DECL bool read_updates(coding::Reader& reader, GossipPacket& packet) {
     return reader.done();
 }
 
-} // namespace kvilt::inline KVILT_ABI::detail::ring
-
-namespace kvilt::inline KVILT_ABI::detail::ring {
-
 KVILT_DECL std::optional<GossipPacket> read_gossip_packet(Bytes bytes, std::uint64_t ring, NodeId self) {
     coding::Reader reader(bytes);
     const auto checksum = reader.fixed<std::uint32_t>();
@@ -105,13 +97,11 @@ KVILT_DECL std::optional<GossipPacket> read_gossip_packet(Bytes bytes, std::uint
     const auto kind = reader.fixed<std::uint8_t>();
     packet.header.kind = static_cast<GossipKind>(kind & 0x0f);
     if ((kind & 0xf0) != GossipWriter::format || packet.header.kind > GossipKind::members_request) return std::nullopt;
-    if (!ring::read_node(reader, packet.header.from)) return std::nullopt;
+    if (!read_node(reader, packet.header.from)) return std::nullopt;
     packet.header.data_version = reader.varint();
     if (packet.header.kind <= GossipKind::compare) packet.header.number = reader.varint();
-    if (packet.header.kind == GossipKind::ping_request && !ring::read_node(reader, packet.header.target))
-        return std::nullopt;
-    const bool complete =
-        packet.lists_members() ? ring::read_members(reader, packet) : ring::read_updates(reader, packet);
+    if (packet.header.kind == GossipKind::ping_request && !read_node(reader, packet.header.target)) return std::nullopt;
+    const bool complete = packet.lists_members() ? read_members(reader, packet) : read_updates(reader, packet);
     if (!complete) return std::nullopt;
     return packet;
 }

@@ -40,8 +40,7 @@ KVILT_DECL bool Membership::learn(const PeerUpdate& update, const MergeContext& 
     if (update.node == self_) return refute(update.state);
     const PeerState known = state(update.node);
     if (update.state < known) return false;
-    const auto suspicion = std::find_if(suspicions_.begin(), suspicions_.end(),
-                                        [&](const Suspicion& each) { return each.node() == update.node; });
+    const auto suspicion = std::ranges::find(suspicions_, update.node, &Suspicion::node);
     if (update.state == known) {
         if (suspicion != suspicions_.end() && suspicion->confirm(update.by, options_)) news_.add(update);
         return false;

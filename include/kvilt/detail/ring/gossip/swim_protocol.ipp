@@ -54,11 +54,10 @@ KVILT_DECL void SwimProtocol::receive(Bytes bytes, std::uint64_t now_us, SwimOut
     const GossipHeader& header = packet->header;
     if (header.data_version != 0 && header.data_version >= newest_.version)
         newest_ = {header.data_version, header.from};
-    for (const PeerUpdate& update : packet->updates) {
-        const Membership::MergeContext context = at(now_us, output);
+    const Membership::MergeContext context = at(now_us, output);
+    for (const PeerUpdate& update : packet->updates)
         if (packet->lists_members() ? members_.learn_from_list(update, context) : members_.learn(update, context))
             worsen_health(1);
-    }
     answer(header, now_us, output);
 }
 
@@ -140,8 +139,7 @@ KVILT_DECL void SwimProtocol::accept_ack(const GossipHeader& header, SwimOutput&
         health_ -= health_ != 0;
         return;
     }
-    const auto relay =
-        std::find_if(relays_.begin(), relays_.end(), [&](const Relay& each) { return each.number == header.number; });
+    const auto relay = std::ranges::find(relays_, header.number, &Relay::number);
     if (relay == relays_.end()) return;
     send({.kind = GossipKind::ack, .number = relay->requested_number}, relay->requester, output);
     relays_.erase(relay);

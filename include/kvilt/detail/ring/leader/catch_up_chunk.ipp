@@ -51,12 +51,9 @@ KVILT_DECL std::string CatchUpChunk::encode() const {
 
 KVILT_DECL std::optional<CatchUpChunk> CatchUpChunk::decode(Bytes encoded) {
     coding::Reader reader(encoded);
-    CatchUpChunk chunk;
     const auto step = reader.fixed<std::uint8_t>();
-    chunk.step = static_cast<Step>(step);
     const auto flags = reader.fixed<std::uint8_t>();
-    chunk.replaces = (flags & 1) != 0;
-    chunk.incomplete = (flags & 2) != 0;
+    CatchUpChunk chunk{.step = static_cast<Step>(step), .replaces = (flags & 1) != 0, .incomplete = (flags & 2) != 0};
     chunk.session = reader.fixed<std::uint64_t>();
     chunk.after = reader.fixed<std::uint64_t>();
     chunk.from = Position::decode(reader);

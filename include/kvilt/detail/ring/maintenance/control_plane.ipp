@@ -110,12 +110,10 @@ struct ControlPlane::Parts {
         const ReplicaSlot& slot = ring.slot(node);
         const auto replica = slot.enter();
         const ReplicaState state = slot.read_state();
-        NodeStatus status{.node = node};
+        NodeStatus status{.node = node, .directory = state.directory(), .down_reason = state.down_reason()};
         for (ShardId shard = 0; shard < ring.placement().shards(); ++shard)
             status.shards += ring.placement().is_replica(shard, node);
         status.liveness = slot.is_failing() ? Liveness::suspect : slot.liveness();
-        status.directory = state.directory();
-        status.down_reason = state.down_reason();
         if (status.down_reason) replace_engine_advice(status.down_reason->subject);
         if (const IsolatedNode* const isolated = slot.isolated()) {
             status.disk_latency = from_us(isolated->latency_us());
@@ -205,8 +203,7 @@ KVILT_DECL bool ControlPlane::prune() {
 
 KVILT_DECL Result<void> ControlPlane::reconcile(detail::FunctionRef<bool(NodeId)> is_chosen) {
     RepairWork work;
-    std::vector<NodeId> chosen = ring_->members();
-    const bool is_whole_ring = std::erase_if(chosen, [&](NodeId node) { return !is_chosen(node); }) == 0;
+    const std::vector<NodeId> members = ring_->members(), chosen = nodes_where(members, is_chosen);
     for (const NodeId to : chosen)
         for (const NodeId from : chosen) {
             KVILT_TRY(parts_->repairer.deliver_hints(from, to, work));
@@ -215,7 +212,7 @@ KVILT_DECL Result<void> ControlPlane::reconcile(detail::FunctionRef<bool(NodeId)
         }
     AntiEntropyRound round(*ring_, /*is_full=*/true);
     KVILT_TRY(parts_->repairer.reconcile_all([&](NodeId a, NodeId b) { return is_chosen(a) && is_chosen(b); }, work));
-    if (is_whole_ring) round.conclude();
+    if (chosen == members) round.conclude();
     return {};
 }
 

@@ -2,7 +2,7 @@
 // docs/decisions/0076-support-ttls-with-leaders-and-vector-clocks.md
 #pragma once
 
-#include <kvilt/detail/ring/control/ring_core.hpp>
+#include <kvilt/detail/ring/maintenance/node_recovery.hpp>
 #include <kvilt/detail/ring/node/replica_store.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
@@ -19,9 +19,9 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 //    cost of that is therefore bounded by the amount of expired data.
 //
 // Not thread-safe. The caller holds members_mutex(), but not operator_mutex().
-class ExpiryReclaimer {
+class ExpiryReclaimer : ControlContext {
 public:
-    ExpiryReclaimer(RingCore& ring, RingProtocol& protocol) : ring_(ring), protocol_(protocol) {}
+    explicit ExpiryReclaimer(const ControlContext& context) : ControlContext(context) {}
 
     // Sweeps the next batch of keys, and returns false if no sweep is due. Calls request_purge() at the end of a sweep
     // that has found or written tombstones.
@@ -38,7 +38,6 @@ public:
     }
 
 private:
-    static constexpr std::uint64_t second_us = 1'000'000;
     static constexpr std::uint64_t retry_us = 60 * second_us;
     static constexpr std::uint64_t interval_max_us = 24 * 3'600 * second_us;
     static constexpr double pause_factor_max = 20;
@@ -61,19 +60,14 @@ private:
     bool start_sweep_if_due() {
         auto& state = ring_.ttl_state();
         if (!state.in_use() || ring_.now_us() < paused_until_us_) return false;
-        const std::uint64_t events = count_replica_events();
+        // This number grows whenever a replica may have received values other than by a client's write.
+        std::uint64_t events = ring_.placement().members_version();
+        for (const ReplicaSlot* const slot : ring_.all_slots()) events += slot->report()->catch_ups();
         if (ring_.wall_us() < state.earliest_deadline() && events == replica_events_) return false;
         replica_events_ = events;
         state.reset_earliest_deadline(ring_.wall_us() + interval_max_us);
         sweep_.emplace(Sweep{});
         return true;
-    }
-
-    // Returns a number that grows whenever a replica may have received values other than by a client's write.
-    std::uint64_t count_replica_events() const {
-        std::uint64_t events = ring_.placement().members_version();
-        for (const ReplicaSlot* const slot : ring_.all_slots()) events += slot->report()->catch_ups();
-        return events;
     }
 
     // Collects the expired keys of the next batch. Returns false after the last shard.
@@ -114,10 +108,8 @@ private:
                 more = visit(StoredKey::key_of_data(record.key), record.cell);
                 return more ? Result<void>() : failure(Errc::full, "sweep", "the batch is complete");
             };
-            if (ring_.slot(replica).replica()->storage().scan(
-                    stored_range(ring_.placement().stored_shards(), shard, from), use) ||
-                !more)
-                return;
+            const Range range = stored_range(ring_.placement().stored_shards(), shard, from);
+            if (ring_.slot(replica).replica()->storage().scan(range, use) || !more) return;
         }
         retry_later();
     }
@@ -162,8 +154,6 @@ private:
         return true;
     }
 
-    RingCore& ring_;
-    RingProtocol& protocol_;
     std::optional<Sweep> sweep_{};
     std::uint64_t expired_bytes_ = 0; // of one replica, since the last compaction
     std::uint32_t next_compacted_ = no_node.number;

@@ -146,8 +146,8 @@ private:
 
     void check_down(NodeId node, const ReplicaState& state) {
         const std::string since = " for " + duration(ring_.slot(node).down_us());
-        const std::string down =
-            " and has been down" + since + " (" + state.down_reason().value_or(Error()).reason() + "): ";
+        const auto& why = state.down_reason();
+        const std::string down = " and has been down" + since + " (" + why.value_or(Error()).reason() + "): ";
         if (state.files() == NodeFiles::foreign) {
             note(Kind::node_foreign, node,
                  "has found other data in its directory, which it leaves untouched," + down +
@@ -167,10 +167,8 @@ private:
             note(Kind::node_stopped, node, "has been stopped" + since + ": it misses writes until you start() it");
         } else {
             note(Kind::node_down, node,
-                 "has been down" + since +
-                     (state.down_reason() ? " (" + state.down_reason()->message() + ")" : std::string()) +
-                     ": it misses writes until " + maintenance() + " or start() can restart it" +
-                     (state.down_reason() && is_damage(*state.down_reason()) ? if_disk_lost : ""));
+                 "has been down" + since + (why ? " (" + why->message() + ")" : "") + ": it misses writes until " +
+                     maintenance() + " or start() can restart it" + (why && is_damage(*why) ? if_disk_lost : ""));
         }
         if (ring_.upkeep().has_tombstones.load())
             add(Kind::tombstones_kept, node,
@@ -214,13 +212,11 @@ private:
     }
 
     void check_links() {
+        const char* const cut = " cannot reach each other: their replicas cannot be compared until you heal() the link";
         for (const NodeId a : ring_.members())
             for (const NodeId b : ring_.members())
                 if (a < b && !ring_.network().connected(a, b))
-                    problems_.push_back(
-                        {Kind::nodes_cut_off, a, b,
-                         name_of(a) + " and " + name_of(b) +
-                             " cannot reach each other: their replicas cannot be compared until you heal() the link"});
+                    problems_.push_back({Kind::nodes_cut_off, a, b, name_of(a) + " and " + name_of(b) + cut});
     }
 
     static constexpr const char* if_disk_lost =

@@ -21,7 +21,7 @@ public:
     Result<MoveReport> join(NodeSpec spec, const MoveProgress& progress) {
         NodeId node;
         {
-            const Lock lock(*this);
+            const Lock lock{*this};
             KVILT_TRY(check_capacity(spec.capacity));
             KVILT_TRY(check_running(no_node));
             node.number = static_cast<std::uint32_t>(std::max<std::size_t>(placement().nodes(), front() + 1));
@@ -32,11 +32,8 @@ public:
             KVILT_TRY(start_empty(node, spec));
         }
         auto joined = run({MemberChange::Kind::join, node, spec}, progress, {.node = node});
-        const Lock lock(*this);
-        if (!placement().is_member(node)) {
-            stop(node);
-            (void)opener_.remove_files(node); // on failure, the next join removes them
-        }
+        const Lock lock{*this};
+        if (!placement().is_member(node)) retire(node, /*has_left=*/false); // the next join removes any leftovers
         (void)lifecycle_.share_generations(); // lets the ring detect a stale backup of the node
         return joined;
     }
@@ -46,7 +43,7 @@ public:
         MoveReport report{.node = node};
         {
             const auto short_timeout = lifecycle_.before_stopping(node, /*needs_files=*/false);
-            const Lock lock(*this);
+            const Lock lock{*this};
             KVILT_TRY(begin_removal(node, loss, report));
             report.remaining = placement().remaining_moves();
             if (!check_running(no_node)) return report; // a lost node may be the source or the receiver of a move
@@ -75,7 +72,7 @@ public:
         KVILT_TRY(ring_.check_known(node));
         KVILT_TRY(check_capacity(spec.capacity));
         const auto short_timeout = lifecycle_.before_stopping(node, /*needs_files=*/false);
-        const Lock lock(*this);
+        const Lock lock{*this};
         opener_.keep_path(spec);
         if (opener_.is_in(node, spec))
             return failure(Errc::invalid_argument, "replace node",
@@ -138,12 +135,11 @@ public:
 
 private:
     struct Lock {
-        explicit Lock(MemberChanges& of)
-            : short_timeout(of.ring_.supervisor()), maintenance(of.ring_.members_mutex()),
-              others(of.ring_.operator_mutex()), reserve(of.opener_.use_reserve()) {}
-        Supervisor::ScopedTimeout short_timeout; // clients wait for a change, so it must not wait long for a hung disk
-        std::lock_guard<RingMutex> maintenance, others;
-        engine::ReserveAccess reserve;
+        MemberChanges& of;
+        // Clients wait for a change, so it must not wait long for a hung disk.
+        Supervisor::ScopedTimeout short_timeout{of.ring_.supervisor()};
+        std::lock_guard<RingMutex> maintenance{of.ring_.members_mutex()}, others{of.ring_.operator_mutex()};
+        engine::ReserveAccess reserve = of.opener_.use_reserve();
     };
 
     struct ActiveChange {
@@ -163,12 +159,9 @@ private:
     }
     // Every node except `dead` must be running, because each has to store the new member table.
     Result<void> check_running(NodeId dead) const {
-        for (const NodeId node : ring_.members(dead))
-            if (!ring_.is_running(node))
-                return failure(
-                    Errc::unavailable, "change members",
-                    name_of(node) +
-                        " is down: start() it first, or, if it is lost, replace(), rebuild() or remove() it");
+        const char* const text = " is down: start() it first, or, if it is lost, replace(), rebuild() or remove() it";
+        for (const NodeId node : ring_.down_nodes())
+            if (node != dead) return failure(Errc::unavailable, "change members", name_of(node) + text);
         return ring_.check_none_congested();
     }
 
@@ -186,17 +179,16 @@ private:
         if (!begun) (void)opener_.remove_files(node); // so that the directory can be used again
         return begun;
     }
-    void stop(NodeId node) {
+    void retire(NodeId node, bool has_left) {
         if (auto member = ring_.slot(node).detach()) (void)member->close();
+        (void)opener_.remove_files(node, has_left); // leftover files are never read
     }
     // Stops the nodes that have finished leaving, and deletes their files.
     void remove_departed() {
         const MemberTable table = placement().members();
         for (NodeId node{0}; node.number < table.members.size(); ++node.number)
-            if (table.members[node.number].state == MemberState::gone && ring_.slot(node).is_running()) {
-                stop(node);
-                (void)opener_.remove_files(node, /*has_left=*/true); // leftover files are never read
-            }
+            if (table.members[node.number].state == MemberState::gone && ring_.slot(node).is_running())
+                retire(node, /*has_left=*/true);
     }
 
     // ---- Changing the replication factor
@@ -245,7 +237,7 @@ private:
         for (bool settled = false; !settled;) {
             std::uint64_t began_us = 0;
             {
-                const Lock lock(*this);
+                const Lock lock{*this};
                 began_us = ring_.now_us();
                 KVILT_TRY(move_batch(change, settled, report));
                 remove_departed();
@@ -268,7 +260,13 @@ private:
         const Result<void> received = tables_.complete_moves(report); // a failed change may have reached some nodes
         KVILT_TRY(changed);
         KVILT_TRY(received);
-        KVILT_TRY(erase_given_up());
+        // Deletes the shards that have moved away. A node with no room for the tombstones keeps the data, unread, until
+        // a later change.
+        const auto erase_given_up = [](NodeId, Replica& replica) {
+            auto erased = replica.erase_given_up();
+            return erased || erased.error() != Errc::full ? erased : Result<void>();
+        };
+        KVILT_TRY(ring_.each(erase_given_up));
         return deliver_hints_of_leaving();
     }
 
@@ -311,15 +309,6 @@ private:
                 return failure(Errc::unavailable, "leave", name_of(node) + " cannot reach all nodes");
         }
         return {};
-    }
-
-    // Deletes the shards that have moved away. A node with no room for the tombstones keeps the data, unread, until a
-    // later change.
-    Result<void> erase_given_up() {
-        return ring_.each([](NodeId, Replica& replica) {
-            auto erased = replica.erase_given_up();
-            return erased || erased.error() != Errc::full ? erased : Result<void>();
-        });
     }
 
     ReplicaRepairer repairer_{*this};

@@ -105,10 +105,8 @@ private:
         next_file_probe_us_ = ring_.now_us() + second_us;
         for (const ReplicaSlot* const slot : ring_.all_slots())
             if (const auto replica = slot->enter(); replica && !slot->is_congested())
-                if (NodeEngine& storage = replica->storage(); opener_.directories().is_displaced(storage.disk()) &&
-                                                              storage.check_present() &&
-                                                              replica->metadata().write_text("probe", "1"))
-                    (void)storage.sync();
+                if (NodeEngine& storage = replica->storage(); opener_.directories().is_displaced(storage.disk()))
+                    if (storage.check_present() && replica->metadata().write_text("probe", "1")) (void)storage.sync();
     }
 
     // ---- Recovery of one node, under operator_mutex()
@@ -127,9 +125,8 @@ private:
             (down_us >= to_us(options_.rebuild_after) || NodeOpener::is_half_rebuilt(node, started.error())))
             started = restore(node, /*is_lost=*/true);
         if (started || down_us < to_us(options_.remove_after)) return started;
-        if (!ring_.traits().members_can_change)
-            return failure(Errc::unavailable, "remove node",
-                           "this ring has fixed membership, so nodes cannot be removed");
+        const char* const is_fixed = "this ring has fixed membership, so nodes cannot be removed";
+        if (!ring_.traits().members_can_change) return failure(Errc::unavailable, "remove node", is_fixed);
         MoveReport moved; // later tasks re-replicate the rest of the node's shards
         KVILT_TRY(changes_.begin_removal(node, DataLoss::refuse, moved));
         ++report_.removed;
@@ -200,9 +197,8 @@ private:
                 more = std::unexpected(present.error());
         if (lock) more.ok() ? slot.report()->on_verified() : slot.report()->on_error(more.error());
         return !lock || !slot.is_running() || attempt(node, [&]() -> Result<void> {
-            if (!more.ok())
-                KVILT_TRY(must_repair(node, more.error()) ? restore(node, /*is_lost=*/false)
-                                                          : std::unexpected(more.error()));
+            if (!more.ok() && !must_repair(node, more.error())) return std::unexpected(more.error());
+            if (!more.ok()) KVILT_TRY(restore(node, /*is_lost=*/false));
             return slot.replica()->metadata().write("checked", ring_.wall_us());
         });
     }

@@ -95,17 +95,15 @@ private:
             task_began_us_ = now_us();
             const std::uint64_t healed = report_.started + report_.rebuilt;
             if (ring_.upkeep().closing.load() || !do_task()) return report_;
-            if (healed != report_.started + report_.rebuilt) on_node_healed();
+            if (healed != report_.started + report_.rebuilt) {
+                // Other nodes may hold hints for the node, and it may have been the obstacle to a round or a move.
+                senders_done_ = 0;
+                next_round_us_ = std::min(next_round_us_, now_us() + second_us / 2);
+                next_move_us_ = std::min(next_move_us_, now_us() + second_us / 2);
+            }
         } while (now_us() - begin_us < to_us(options.time_max) && report_.bytes < options.bytes_max);
         report_.more = true;
         return report_;
-    }
-
-    // Other nodes may hold hints for the node, and it may have been the obstacle to a round or a move.
-    void on_node_healed() {
-        senders_done_ = 0;
-        for (std::uint64_t* const next_us : {&next_round_us_, &next_move_us_})
-            *next_us = std::min(*next_us, now_us() + second_us / 2);
     }
 
     // For the background thread, which skips its turn while maintain() is running.
@@ -131,6 +129,7 @@ private:
             return true;
         if (const std::lock_guard lock(ring_.operator_mutex()); is_none_congested() && lifecycle_.needs_generation())
             (void)lifecycle_.share_generations();
+        const auto reclaim_expired = [this] { return expiry_reclaimer_.step(report_, [this] { purge_from_ = 0; }); };
         return (is_none_congested() && (move_shards() || run_anti_entropy() || purge() || reclaim_expired())) ||
                retry_store_directory() || recovery_.scrub_file();
     }
@@ -212,13 +211,10 @@ private:
         if (std::exchange(members_version_, members_version) != members_version) round_.reset();
         if (!round_) {
             if (now_us() < next_round_us_) return false;
-            const std::uint64_t every_us = to_us(options_.anti_entropy_interval);
-            const bool is_recent = last_full_round_us_ && now_us() - *last_full_round_us_ < every_us;
-            bool is_full = false;
-            for (const NodeId node : ring_.members())
-                is_full =
-                    is_full || (!is_recent && is_overdue(ring_, node, "compared", options_.anti_entropy_interval));
-            round_.emplace(ring_, is_full);
+            const Duration interval = options_.anti_entropy_interval;
+            const bool is_recent = last_full_round_us_ && now_us() - *last_full_round_us_ < to_us(interval);
+            const auto is_due = [&](NodeId node) { return is_overdue(ring_, node, "compared", interval); };
+            round_.emplace(ring_, !is_recent && std::ranges::any_of(ring_.members(), is_due));
             round_work_us_ = 0;
             if (!round_->has_work()) {
                 note_outcome(Task::anti_entropy, {});
@@ -279,10 +275,6 @@ private:
         return true;
     }
 
-    bool reclaim_expired() {
-        return expiry_reclaimer_.step(report_, [this] { purge_from_ = 0; });
-    }
-
     RingDirectory* root_ = opener_.root();
     MemberChanges& changes_;
     ReplicaRepairer repairer_{*this};
@@ -292,7 +284,7 @@ private:
     MaintainOptions options_{};
     MaintainReport report_{};
     NodeRecovery recovery_{*this, changes_, options_, report_};
-    ExpiryReclaimer expiry_reclaimer_{ring_, protocol_};
+    ExpiryReclaimer expiry_reclaimer_{*this};
     std::map<NodeId, std::uint64_t> next_catch_up_us_{}; // backoff after a failure
     std::uint64_t next_root_retry_us_ = 0;               // when to check whether the store's directory is back
     std::uint32_t sender_ = 0;                           // the node whose hints are delivered next

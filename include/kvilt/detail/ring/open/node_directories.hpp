@@ -8,9 +8,7 @@
 #include <kvilt/detail/salvage/shard_reader.hpp>
 
 #include <algorithm>
-#include <string>
-#include <utility>
-#include <vector>
+#include <map>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
@@ -40,16 +38,11 @@ public:
         std::vector<std::string> found = root_->listed();
         for (std::size_t next = 0; next < found.size(); ++next) {
             const std::string directory = found[next];
-            if (!is_within(directory, store_) && std::find(paths_.begin(), paths_.end(), directory) == paths_.end()) {
-                if (const auto files = root_->files_at(directory))
-                    (void)root_->owner_of(**files, directory)
-                        .disown(); // one node is enough, and each open() tries again
-                if (const auto table = table_left_in(directory))
-                    for (const MemberTable::Member& member : table->members)
-                        if (std::string path = path_of(NodeId{0}, member.spec);
-                            std::find(found.begin(), found.end(), path) == found.end())
-                            found.push_back(std::move(path));
-            }
+            if (is_within(directory, store_) || std::ranges::count(paths_, directory) != 0) continue;
+            // One node is enough, and each open() tries again.
+            if (const auto files = root_->files_at(directory)) (void)root_->owner_of(**files, directory).disown();
+            if (const auto table = table_left_in(directory))
+                for (const auto& member : table->members) History::add(found, path_of(NodeId{0}, member.spec));
         }
     }
 
@@ -88,8 +81,7 @@ public:
             follow(placement);
             for (const std::string& directory : paths_) {
                 const auto table = table_left_in(directory);
-                if (!table || !placement.accepts(*table)) continue;
-                if (table->version <= placement.members_version()) continue;
+                if (!table || !placement.accepts(*table) || table->version <= placement.members_version()) continue;
                 placement.adopt(*table);
                 found = detail::join_path(directory, MembersFile::name_of(*table));
                 again = true;
@@ -119,7 +111,6 @@ public:
     // `original` is as for RingDirectory::remember().
     Result<void> settle(MemberTable& table, const MemberTable& original, std::uint64_t next_version,
                         detail::FunctionRef<void()> close) {
-        using History = engine::DirectoryHistory;
         const History history = root_->remember(table, original);
         opened_in_ = paths_;
         misplacements_.assign(paths_.size(), "");
@@ -134,9 +125,8 @@ public:
                 listed[node] = named;
             } else if (!named.empty() && !history.stores.empty() && !History::has(history.used, named) &&
                        !History::has(history.declined, named) && check_distinct({path, paths_[node]})) {
-                misplacements_[node] =
-                    path +
-                    ", because options cannot move a node once the membership has changed: list its actual directory";
+                misplacements_[node] = path + ", because options cannot move a node once the membership has changed: "
+                                              "list its actual directory";
             }
         }
         Result<void> copied;
@@ -172,10 +162,9 @@ public:
 
     // Returns what is wrong with a node's being in `directory`, and the remedy, or "". Thread-safe after settle().
     std::string misplacement(NodeId node, const std::string& directory) const {
-        if (node.number >= opened_in_.size() || opened_in_[node.number] != directory ||
-            misplacements_[node.number].empty())
-            return {};
-        return "is in " + directory + " instead of " + misplacements_[node.number];
+        if (node.number >= opened_in_.size() || opened_in_[node.number] != directory) return {};
+        const std::string& wanted = misplacements_[node.number];
+        return wanted.empty() ? "" : "is in " + directory + " instead of " + wanted;
     }
 
     // See RingDirectory::leads_to(). `running` is null for a node in memory.
@@ -198,10 +187,9 @@ public:
     // Returns another member whose directory equals, contains or lies inside the directory of `node`, or no_node. This
     // is possible because users can choose any directory.
     NodeId neighbour(NodeId node, const PlacementBase& placement) const {
-        for (std::uint32_t other = 0; other < std::min(paths_.size(), placement.nodes()); ++other)
-            if (NodeId{other} != node && placement.is_member(NodeId{other}) &&
-                (is_within(of(node), paths_[other]) || is_within(paths_[other], of(node))))
-                return {other};
+        for (NodeId other{0}; other.number < paths_.size(); ++other.number)
+            if (other != node && placement.is_member(other))
+                if (is_within(of(node), of(other)) || is_within(of(other), of(node))) return other;
         return no_node;
     }
 
@@ -281,6 +269,8 @@ public:
     }
 
 private:
+    using History = engine::DirectoryHistory;
+
     // Copies all nodes with a non-empty target, or none, so that the options never lead to a mixture of two rings.
     Result<void> copy_nodes(const std::vector<std::string>& targets, detail::FunctionRef<void()> close) const {
         using Move = engine::DirectoryMove;
@@ -331,19 +321,6 @@ inline Result<void> check_tables_present(const engine::StoreDirectory* disk) {
                 if (still.number == table.number)
                     return failure(Errc::corruption, "verify", path + " has been deleted");
     return {};
-}
-
-// Writes, syncs and removes a small file. Errc::not_found: `directory` holds no engine, and nothing was written.
-inline Result<void> probe_directory(FileSystem& files, const std::string& directory) {
-    KVILT_TRY_ASSIGN(there, engine::Manifest::exists(files, directory));
-    if (!there) return failure(Errc::not_found, "probe disk", directory + " no longer holds the node's files");
-    const std::string path = detail::join_path(directory, "latency-probe.new");
-    KVILT_TRY_ASSIGN(file, detail::recreate(files, path));
-    Result<void> written = file->write_at(0, std::string(64_KiB, '\0'));
-    if (written) written = file->sync();
-    file.reset();
-    (void)files.remove(path);
-    return written;
 }
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

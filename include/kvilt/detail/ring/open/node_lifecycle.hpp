@@ -35,7 +35,6 @@ public:
                 if (!replicas[at]) return std::unexpected(replicas[at].error());
                 return *replicas[at] != nullptr ? (*replicas[at])->metadata().make_durable() : Result<void>();
             });
-        bool any = false;
         Result<void> first;
         for (NodeId node{0}; node.number < replicas.size(); ++node.number) {
             if (const Result<void>& result = started[node.number]; !result) {
@@ -45,12 +44,11 @@ public:
             } else if (*replicas[node.number] != nullptr) {
                 opener_.ring_identity().publish_generation(node);
                 ring_.slot(node).attach(std::move(*replicas[node.number]), ReplicaState::Start::with_ring);
-                any = true;
             }
         }
         hear_running_nodes();
         generation_nodes_ = working_nodes();
-        return any ? Result<void>() : first;
+        return ring_.down_nodes() == ring_.members() ? first : Result<void>();
     }
 
     // Call before the first request, which the nodes that are still down will miss.
@@ -60,6 +58,9 @@ public:
         marked_writes_ = count_writes();
     }
     bool is_serving() const noexcept { return is_serving_; }
+    bool is_working(NodeId node) const {
+        return ring_.is_running(node) && !ring_.slot(node).is_congested() && !ring_.slot(node).is_failing();
+    }
 
     // A node that has not been able to start may still tell what the others had missed.
     void hear_damaged_node(const ReplicaSource& source) {
@@ -147,19 +148,18 @@ public:
     // Verifies all files of a running node, or checks that one that is down could start. Updates its state.
     Result<void> examine(NodeId node) {
         ReplicaSlot& slot = ring_.slot(node);
-        if (slot.is_running()) {
-            (void)slot.read_state(); // the verification disproves only the errors that have been counted so far
-            const auto read = slot.replica()->storage().verify();
-            const auto verified =
-                read.ok() ? check_tables_present(slot.replica()->storage().disk()) : std::unexpected(read.error());
-            verified.ok() ? slot.report()->on_verified() : slot.report()->on_error(verified.error());
-            KVILT_TRY(verified);
-        } else if (const auto engine = opener_.reopen_engine(node); !engine) {
-            return note_failed_open(node, engine.error());
-        } else {
+        if (!slot.is_running()) {
+            const auto engine = opener_.reopen_engine(node);
+            if (!engine) return note_failed_open(node, engine.error());
             slot.report()->on_files_examined(NodeFiles::intact, {});
+            return {};
         }
-        return {};
+        (void)slot.read_state(); // the verification disproves only the errors that have been counted so far
+        NodeEngine& storage = slot.replica()->storage();
+        const auto read = storage.verify();
+        Result<void> verified = read.ok() ? check_tables_present(storage.disk()) : std::unexpected(read.error());
+        verified ? slot.report()->on_verified() : slot.report()->on_error(verified.error());
+        return verified;
     }
 
     // Starts a node from its files. It is then missing the writes since it stopped.
@@ -211,16 +211,14 @@ public:
         const std::vector<NodeId>& working = generation_nodes_ = working_nodes();
         std::vector<NodeId> begun;
         Result<void> first = ring_.each([&](NodeId node, Replica& replica) -> Result<void> {
-            if (skips_bad_disks && !std::binary_search(working.begin(), working.end(), node)) return {};
+            if (skips_bad_disks && !among(working, node)) return {};
             KVILT_TRY(opener_.ring_identity().check_current(node));
             KVILT_TRY(opener_.ring_identity().write_generation(node, replica.storage(), working));
             begun.push_back(node);
             return {};
         });
-        const auto make_durable = [&](std::size_t at) {
-            return ring_.slot(begun[at]).replica()->storage().make_durable();
-        };
-        const auto durable = in_parallel(ring_.environment().executor, begun.size(), make_durable);
+        const auto sync = [&](std::size_t at) { return ring_.slot(begun[at]).replica()->storage().make_durable(); };
+        const auto durable = in_parallel(ring_.environment().executor, begun.size(), sync);
         for (std::size_t at = 0; at < begun.size(); ++at) {
             if (durable[at]) opener_.ring_identity().publish_generation(begun[at]);
             if (first) first = durable[at];
@@ -280,12 +278,7 @@ public:
 
 private:
     std::vector<NodeId> working_nodes() const {
-        std::vector<NodeId> nodes;
-        for (const NodeId node : ring_.members())
-            if (const ReplicaSlot& slot = ring_.slot(node);
-                slot.is_running() && !slot.is_congested() && !slot.is_failing())
-                nodes.push_back(node);
-        return nodes;
+        return nodes_where(ring_.members(), [this](NodeId node) { return is_working(node); });
     }
     Result<void> save_generations() {
         if (!ring_.traits().is_on_disk) return {};
@@ -364,9 +357,7 @@ private:
     // witness.
 
     std::size_t silent_nodes() const {
-        std::size_t silent = 0;
-        for (const NodeId node : ring_.members()) silent += !witnesses_.contains(node);
-        return silent;
+        return nodes_where(ring_.members(), [this](NodeId node) { return !witnesses_.contains(node); }).size();
     }
     void hear(NodeId node, bool is_witness, Bytes unsettled) {
         for (const std::uint32_t number : payload::decode_numbers<std::uint32_t>(unsettled))

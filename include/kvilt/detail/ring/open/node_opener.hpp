@@ -11,6 +11,11 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
+inline std::vector<NodeId> nodes_where(std::vector<NodeId> nodes, detail::FunctionRef<bool(NodeId)> is_kept) {
+    std::erase_if(nodes, [&](NodeId node) { return !is_kept(node); });
+    return nodes;
+}
+
 // The store's directory holds a lock file and a manifest with the file formats and the partition layout. The manifest
 // is written only after all nodes exist, so a node that is missing later is marked down and never replaced by an empty
 // one. If the store's directory itself is lost, nodes in other directories show that the ring already exists.
@@ -82,12 +87,7 @@ public:
     const std::optional<Error>& down_reason(NodeId node) const noexcept { return down_reason_[node.number]; }
 
     // The number of nodes that corruption has kept from opening. Valid until take_engines().
-    std::size_t damaged_nodes() const noexcept {
-        std::size_t count = 0;
-        for (std::size_t node = 0; node < engines_.size(); ++node)
-            count += engines_[node] == nullptr && down_reason_[node] && *down_reason_[node] == Errc::corruption;
-        return count;
-    }
+    std::size_t damaged_nodes() const { return down_with(Errc::corruption).size(); }
 
     // Call once the nodes have started. Writes whatever the store's directory lacks.
     Result<void> update_root() {
@@ -191,9 +191,8 @@ public:
     // Reads the node through `storage`, if that is given and works, and otherwise from its files.
     ReplicaSource source_of(NodeId node, NodeEngine* storage, bool accepts_stale = false) const {
         const std::string directory = storage != nullptr && root_ ? storage->disk()->directory : directory_of(node);
-        return {node,
-                {[=, this] { return files_in(directory); }, directory, factory_->decompressor(), traits_.has_tables,
-                 accepts_stale, storage}};
+        const auto open = [=, this] { return files_in(directory); };
+        return {node, {open, directory, factory_->decompressor(), traits_.has_tables, accepts_stale, storage}};
     }
     Result<std::unique_ptr<NodeEngine>> create_engine_below(NodeId node, const char* subdirectory) const {
         KVILT_TRY_ASSIGN(disk, files_of(node));
@@ -204,11 +203,21 @@ public:
         environment.files = disk.get();
         return factory_->open(path, environment, OpenMode::create, nullptr);
     }
-    // Checks that the node's disk accepts writes. Errc::not_found: the node's files are not there.
+    // Checks that the node's disk accepts writes: writes, syncs and removes a small file. Errc::not_found: the node's
+    // files are not there, and nothing was written.
     Result<void> probe_disk(NodeId node) const {
         if (!root_) return {};
         KVILT_TRY_ASSIGN(disk, files_of(node));
-        return probe_directory(*disk, directory_of(node));
+        const std::string directory = directory_of(node);
+        KVILT_TRY_ASSIGN(there, engine::Manifest::exists(*disk, directory));
+        if (!there) return failure(Errc::not_found, "probe disk", directory + " no longer holds the node's files");
+        const std::string path = detail::join_path(directory, "latency-probe.new");
+        KVILT_TRY_ASSIGN(file, detail::recreate(*disk, path));
+        Result<void> written = file->write_at(0, std::string(64_KiB, '\0'));
+        if (written) written = file->sync();
+        file.reset();
+        (void)disk->remove(path);
+        return written;
     }
     // Whether the disk of a running node has been swapped, or its files have been deleted.
     bool has_lost_files(NodeId node) const {
@@ -273,16 +282,14 @@ private:
     Result<void> compare_formats(NodeList& listed) {
         for (auto& [slot, format] : factory_->formats())
             for (const auto& [stored_slot, stored] : root_->manifest()->formats) {
-                if (!traits_.nodes_of || slot != "partition layout" || stored_slot != slot || stored == format)
-                    continue;
-                auto nodes = traits_.nodes_of(stored);
+                if (slot != "partition layout" || stored_slot != slot || stored == format) continue;
+                const auto nodes = traits_.nodes_of ? traits_.nodes_of(stored) : std::nullopt;
                 if (nodes && listed.empty()) listed = *nodes, format = stored;
-                if (nodes && nodes->size() != listed.size())
-                    return failure(
-                        Errc::incompatible, "open store",
-                        root_->path() + " was created with " + std::to_string(nodes->size()) +
-                            " nodes, but the options list " + std::to_string(listed.size()) +
-                            ": restore the original .nodes, and add nodes with join() while the store is open");
+                if (!nodes || nodes->size() == listed.size()) continue;
+                return failure(Errc::incompatible, "open store",
+                               root_->path() + " was created with " + std::to_string(nodes->size()) +
+                                   " nodes, but the options list " + std::to_string(listed.size()) +
+                                   ": restore the original .nodes, and add nodes with join() while the store is open");
             }
         return engine::compare_formats(root_->path(), root_->manifest()->formats, factory_->formats());
     }
@@ -314,37 +321,27 @@ private:
     // If no engine is open, returns the error of the first member.
     Result<void> check_any_open() const {
         if (!opened().empty() || damaged_nodes() > 1) return {}; // damaged nodes may be able to repair each other
-        std::uint32_t first = 0;
-        while (!placement_->is_member(NodeId{first})) ++first;
-        Error why = *down_reason_[first];
-        if (!departed_members_file_.empty())
-            why.subject +=
-                "; " + departed_members_file_ + " lists the nodes of this ring: remove it to create a new ring";
+        Error why = *down_reason(member_nodes().front());
+        if (const std::string& file = departed_members_file_; !file.empty())
+            why.subject += "; " + file + " lists the nodes of this ring: remove it to create a new ring";
         return std::unexpected(std::move(why));
     }
 
     // Without the store's directory, a minority of the nodes may be disks that were replaced long ago. And only the
     // locks of a majority show that a locked node is not held by another instance of this ring.
     Result<void> check_enough_open() {
-        std::size_t members = 0, open = 0;
-        const Error* locked = nullptr;
-        for (std::uint32_t node = 0; node < engines_.size(); ++node) {
-            if (!placement_->is_member(NodeId{node})) continue;
-            ++members;
-            open += engines_[node] != nullptr;
-            if (engines_[node] == nullptr && *down_reason_[node] == Errc::locked) locked = &*down_reason_[node];
-        }
+        const std::size_t members = member_nodes().size(), open = opened().size();
         all_nodes_opened_ = open == members;
-        if (locked != nullptr && 2 * open <= members) return std::unexpected(*locked);
+        const auto locked = nodes_where(down_with(Errc::locked), [&](NodeId at) { return placement_->is_member(at); });
+        if (!locked.empty() && 2 * open <= members) return std::unexpected(*down_reason(locked.back()));
         KVILT_TRY(check_any_open());
         if (root_->manifest() || 2 * (open + damaged_nodes()) >= members) return {};
         if (!root_->failure() && (!root_->is_dispensable() || root_->take_confirmation())) return {};
-        Error why =
-            root_->failure().value_or(Error{Errc::not_found, 0, "open store", root_->path() + " holds no store"});
+        const std::string& path = root_->path();
+        Error why = root_->failure().value_or(Error{Errc::not_found, 0, "open store", path + " holds no store"});
         why.subject += ", and only " + std::to_string(open) + " of the ring's " + std::to_string(members) +
-                       " nodes can be opened, so their data may be stale: mount the other disks or, if they are lost, "
-                       "create " +
-                       root_->path() + " as a directory that holds only an empty file named " +
+                       " nodes can be opened, so their data may be stale: mount the other disks or, if they are lost, ";
+        why.subject += "create " + path + " as a directory that holds only an empty file named " +
                        RingDirectory::confirmation_name;
         return std::unexpected(std::move(why));
     }
@@ -359,12 +356,9 @@ private:
     }
 
     Result<void> open_all() {
-        std::size_t members = 0;
-        for (std::uint32_t node = 0; node < placement_->nodes(); ++node) members += placement_->is_member(NodeId{node});
-        factory_->share_among(members);
-        std::vector<NodeId> all(placement_->nodes());
-        for (std::uint32_t node = 0; node < all.size(); ++node) all[node].number = node;
-        return open_nodes(all, ring_exists_ ? OpenMode::read : OpenMode::create);
+        engines_.resize(placement_->nodes());
+        factory_->share_among(member_nodes().size());
+        return open_nodes(all_nodes(), ring_exists_ ? OpenMode::read : OpenMode::create);
     }
 
     // Opens the nodes, or reopens them in new directories.
@@ -386,22 +380,28 @@ private:
         });
     }
 
-    std::vector<NodeId> opened() const {
+    std::vector<NodeId> all_nodes() const {
         std::vector<NodeId> nodes;
-        for (NodeId node{0}; node.number < engines_.size(); ++node.number)
-            if (engines_[node.number] != nullptr) nodes.push_back(node);
+        for (NodeId node{0}; node.number < engines_.size(); ++node.number) nodes.push_back(node);
         return nodes;
+    }
+    std::vector<NodeId> member_nodes() const {
+        return nodes_where(all_nodes(), [&](NodeId node) { return placement_->is_member(node); });
+    }
+    std::vector<NodeId> opened() const {
+        return nodes_where(all_nodes(), [&](NodeId node) { return engines_[node.number] != nullptr; });
+    }
+    std::vector<NodeId> down_with(Errc why) const {
+        return nodes_where(all_nodes(), [&](NodeId at) { return !engines_[at.number] && *down_reason(at) == why; });
     }
     // Returns the open nodes, starting with those whose records agree with the most others.
     std::vector<NodeId> by_support(bool (*agree)(const RingRecord&, const RingRecord&)) const {
-        std::vector<NodeId> nodes = opened(), sorted;
+        std::vector<NodeId> nodes = opened();
         std::vector<std::size_t> dissent(engines_.size());
         for (const NodeId a : nodes)
             for (const NodeId b : nodes) dissent[a.number] += !agree(records_[a.number], records_[b.number]);
-        for (std::size_t count = 0; count < nodes.size(); ++count)
-            for (const NodeId node : nodes)
-                if (dissent[node.number] == count) sorted.push_back(node);
-        return sorted;
+        std::ranges::sort(nodes, {}, [&](NodeId node) { return std::pair(dissent[node.number], node); });
+        return nodes;
     }
     Result<void> keep_if(const std::vector<NodeId>& nodes, detail::FunctionRef<Result<void>(NodeId)> check) {
         for (const NodeId node : nodes)
@@ -424,20 +424,16 @@ private:
     // A node of this ring that names another owner shows that the store's directory is a copy, and the nodes that were
     // copied with it cannot deny that.
     Result<void> check_foreign_outvoted() const {
-        std::vector<NodeId> foreign;
+        const std::vector<NodeId> foreign = down_with(Errc::incompatible);
         std::size_t external = 0;
-        for (NodeId node{0}; node.number < engines_.size(); ++node.number) {
-            if (engines_[node.number] == nullptr && *down_reason(node) == Errc::incompatible) foreign.push_back(node);
-            external += engines_[node.number] != nullptr && !is_within(directory_of(node), root_->path());
-        }
+        for (const NodeId node : opened()) external += !is_within(directory_of(node), root_->path());
         const bool root_votes = foreign.size() == 1 && root_->ring_id() != 0;
         const std::size_t votes = opened().size() + (root_votes ? 1 + damaged_nodes() : 0);
         for (const NodeId node : foreign) {
             if (votes <= foreign.size()) return std::unexpected(*down_reason(node));
             if ((root_->manifest() && external > foreign.size()) || directories_.holds_other_store(node)) continue;
-            if (const auto owned = directories_.check_owner(node);
-                !owned && ring_identity_->check_ring(salvage_record(node), {}))
-                return owned;
+            const Result<void> owned = directories_.check_owner(node);
+            if (!owned && ring_identity_->check_ring(salvage_record(node), {})) return owned;
         }
         return {};
     }
@@ -446,9 +442,8 @@ private:
     bool awaits_ring_id(NodeId node) const {
         const auto files = root_->files_at(directory_of(node));
         const std::string marker = detail::join_path(directory_of(node), detail::restored_name);
-        return files && detail::read_head(**files, marker, 64)
-                            .value_or("")
-                            .starts_with(std::to_string(ring_identity_->ring_id()) + "\n");
+        const std::string first_line = std::to_string(ring_identity_->ring_id()) + "\n";
+        return files && detail::read_head(**files, marker, 64).value_or("").starts_with(first_line);
     }
     Result<RingRecord> with_ring_id(NodeId node, Result<RingRecord> record) const {
         if (record && record->ring != 0 && record->ring != ring_identity_->ring_id() && awaits_ring_id(node))
@@ -480,9 +475,8 @@ private:
         KVILT_TRY(keep_if(opened(), [&](NodeId node) { return load_identity(node, records_[node.number]); }));
         records_.clear();
         if (damaged_nodes() < 2) return {}; // open() does not wait for a single node to be read or repaired
-        for (NodeId node{0}; node.number < engines_.size(); ++node.number)
-            if (engines_[node.number] == nullptr && *down_reason(node) == Errc::corruption)
-                KVILT_TRY(keep_if({node}, [&](NodeId) { return load_identity(node, salvage_record(node)); }));
+        const auto load_salvaged = [&](NodeId node) { return load_identity(node, salvage_record(node)); };
+        KVILT_TRY(keep_if(down_with(Errc::corruption), load_salvaged));
         return check_foreign_outvoted();
     }
 
@@ -514,15 +508,13 @@ private:
     Result<void> settle_directories() {
         MemberTable table = placement_->members(), original;
         std::uint64_t epoch = table.version;
-        std::vector<NodeId> all;
-        for (NodeId node{0}; root_->is_restored() && node.number < engines_.size(); ++node.number) {
-            all.push_back(node);
-            if (engines_[node.number] == nullptr) continue;
+        for (const NodeId node : root_->is_restored() ? opened() : std::vector<NodeId>()) {
             const NodeMetadata metadata(*engines_[node.number]);
             epoch = std::max(epoch, metadata.read("era").value_or(0));
             if (const auto own = read_member_table(metadata); own.ok() && *own && (*own)->version > original.version)
                 original = **own;
         }
+        const std::vector<NodeId> all = all_nodes();
         KVILT_TRY(directories_.settle(table, original, epoch + 1, [&] { engines_.clear(); }));
         if (!engines_.empty()) return {};
         table.version != 0 ? placement_->adopt(table) : placement_->set_initial_members(table);
@@ -569,17 +561,14 @@ private:
     }
 
     Error no_data_error(NodeId node, FileSystem& files) const {
-        if (!is_within(root_->path(), directory_of(node)) && detail::holds_only_other_files(files, directory_of(node)))
-            return {Errc::incompatible, 0, "open node",
-                    directory_of(node) + " holds other files, and none of " + name_of(node)};
+        const std::string directory = directory_of(node);
+        if (!is_within(root_->path(), directory) && detail::holds_only_other_files(files, directory))
+            return {Errc::incompatible, 0, "open node", directory + " holds other files, and none of " + name_of(node)};
+        std::string text = directory + " contains no data for " + name_of(node) + ": ";
         // Until the membership changes, only the options say where the nodes are.
-        const bool may_be_elsewhere = !root_->members() && !root_->is_restored() && is_in(node, {});
-        return {Errc::not_found, 0, "open node",
-                directory_of(node) + " contains no data for " + name_of(node) + ": " +
-                    (may_be_elsewhere
-                         ? "if the ring was created with directories in partition.nodes, list them again; otherwise "
-                         : "") +
-                    "mount its disk there"};
+        if (!root_->members() && !root_->is_restored() && is_in(node, {}))
+            text += "if the ring was created with directories in partition.nodes, list them again; otherwise ";
+        return {Errc::not_found, 0, "open node", text + "mount its disk there"};
     }
 
     static Error incomplete_error(NodeId node) {

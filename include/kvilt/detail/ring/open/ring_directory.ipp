@@ -145,10 +145,8 @@ KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, cons
 }
 
 KVILT_DECL bool RingDirectory::take_confirmation() const {
-    const auto remove = [&](const Environment& limited) {
-        return limited.files->remove(detail::join_path(path(), confirmation_name));
-    };
-    return with_time_limit(remove).has_value();
+    const std::string file = detail::join_path(path(), confirmation_name);
+    return with_time_limit([&](const Environment& limited) { return limited.files->remove(file); }).ok();
 }
 
 KVILT_DECL Result<void> RingDirectory::retry() {

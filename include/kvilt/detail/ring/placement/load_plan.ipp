@@ -51,8 +51,7 @@ KVILT_DECL std::vector<NodeId> LoadPlan::by_load() const {
     std::vector<NodeId> nodes;
     for (std::uint32_t number = 0; number < table_.members.size(); ++number)
         if (table_.members[number].state == MemberState::present) nodes.push_back({number});
-    std::sort(nodes.begin(), nodes.end(),
-              [this](NodeId a, NodeId b) { return std::pair(load_of(a), a) < std::pair(load_of(b), b); });
+    std::ranges::sort(nodes, {}, [this](NodeId node) { return std::pair(load_of(node), node); });
     return nodes;
 }
 

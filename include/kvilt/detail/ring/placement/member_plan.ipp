@@ -57,9 +57,8 @@ KVILT_DECL void MovePlan::compute_targets() {
         const double sum = capacity_of(open);
         const std::size_t before = left;
         std::erase_if(open, [&](std::size_t node) {
-            if (static_cast<double>(before) * table_.members[node].spec.capacity / sum <
-                static_cast<double>(all_shards))
-                return false;
+            const double share = static_cast<double>(before) * table_.members[node].spec.capacity / sum;
+            if (share < static_cast<double>(all_shards)) return false;
             target_[node] = all_shards;
             left -= all_shards;
             return again = true;
@@ -71,9 +70,7 @@ KVILT_DECL void MovePlan::compute_targets() {
         target_[node] = static_cast<std::size_t>(static_cast<double>(total) * table_.members[node].spec.capacity / sum);
         left -= target_[node];
     }
-    std::sort(open.begin(), open.end(), [this](std::size_t a, std::size_t b) {
-        return surplus(a) == surplus(b) ? a < b : surplus(a) > surplus(b);
-    });
+    std::ranges::sort(open, {}, [this](std::size_t node) { return std::pair(-surplus(node), node); });
     for (std::size_t at = 0; left != 0 && !open.empty(); at = (at + 1) % open.size(), --left) ++target_[open[at]];
 }
 
@@ -100,10 +97,8 @@ KVILT_DECL bool MovePlan::plan(ShardId shard, Fit fit) {
 KVILT_DECL bool MovePlan::is_more_urgent(NodeId a, NodeId b) const noexcept {
     const auto urgency = [this](NodeId node) {
         const MemberState state = table_.members[node.number].state;
-        return std::pair(state == MemberState::present   ? 0
-                         : state == MemberState::leaving ? 1
-                                                         : 2,
-                         surplus(node.number));
+        const int rank = state == MemberState::present ? 0 : state == MemberState::leaving ? 1 : 2;
+        return std::pair(rank, surplus(node.number));
     };
     return urgency(a) > urgency(b);
 }
@@ -115,8 +110,7 @@ KVILT_DECL NodeId MovePlan::receiver(ShardId shard, NodeId from, Fit fit) const 
     NodeId to = no_node;
     for (NodeId node{0}; node.number < load_.size(); ++node.number) {
         if (!present(node.number) || table_.is_replica(shard, node)) continue;
-        if (!must_move && !improves_balance(shard, from, node, fit)) continue;
-        if (!must_move && crowd(node) > crowd(from)) continue;
+        if (!must_move && (!improves_balance(shard, from, node, fit) || crowd(node) > crowd(from))) continue;
         if (to == no_node || cost(node) < cost(to)) to = node;
     }
     return to;
@@ -138,8 +132,7 @@ inline void replace_replica(MemberTable& table, ShardId shard, NodeId from, Node
 }
 
 KVILT_DECL void list_move(MemberTable& table, const ShardMove& move) {
-    const auto at = std::find_if(table.moves.begin(), table.moves.end(),
-                                 [&](const ShardMove& other) { return other.shard > move.shard; });
+    const auto at = std::ranges::find_if(table.moves, [&](const ShardMove& other) { return other.shard > move.shard; });
     table.moves.insert(at, move);
     replace_replica(table, move.shard, move.from, move.to);
 }
@@ -203,8 +196,7 @@ KVILT_DECL Result<void> move_next(const MemberChange& change, MemberTable& table
         if (move.shard >= table.shards() || !table.is_member(move.to))
             return failure(Errc::invalid_argument, "move shard", "there is no such shard or node");
         if (!table.is_replica(move.shard, move.from) || table.is_replica(move.shard, move.to)) continue;
-        const auto replicas = table.replicas_of(move.shard);
-        if (std::all_of(replicas.begin(), replicas.end(), [&](NodeId node) { return table.is_member(node); }))
+        if (std::ranges::all_of(table.replicas_of(move.shard), [&](NodeId node) { return table.is_member(node); }))
             list_move(table, move);
         return {};
     }
@@ -249,8 +241,7 @@ KVILT_DECL void add_replicas(MemberTable& table, std::size_t copies, NodeId fres
     for (const NodeId node : dead) table.members[node.number].state = MemberState::dead;
     std::vector<NodeId> replicas;
     for (ShardId shard = 0; shard < table.shards(); ++shard) {
-        const auto before = table.replicas_of(shard);
-        replicas.insert(replicas.end(), before.begin(), before.end());
+        for (const NodeId replica : table.replicas_of(shard)) replicas.push_back(replica);
         replicas.insert(replicas.end(), dead.begin(), dead.end());
     }
     table.replicas = std::move(replicas);
@@ -265,15 +256,13 @@ KVILT_DECL bool is_complete(const MemberChange& change, const MemberTable& table
 
 KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table, bool is_weighted) {
     using Kind = MemberChange::Kind;
-    const auto refuse = [](std::string why) {
-        return failure(Errc::invalid_argument, "change members", std::move(why));
-    };
+    const auto refuse = [](const std::string& why) { return failure(Errc::invalid_argument, "change members", why); };
     if (change.kind == Kind::none) return {};
     if (change.kind == Kind::split) return ring::split(change, table);
     if (change.kind == Kind::move) return ring::move_next(change, table);
+    std::size_t nodes = 0;
+    for (const MemberTable::Member& member : table.members) nodes += member.state == MemberState::present;
     if (change.kind == Kind::copies) {
-        std::size_t nodes = 0;
-        for (const MemberTable::Member& member : table.members) nodes += member.state == MemberState::present;
         if (nodes < change.copies)
             return refuse(std::to_string(change.copies) +
                           " replicas per key require at least that many nodes, but the ring has " +
@@ -285,10 +274,9 @@ KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table, bo
     const std::uint32_t number = change.node.number;
     const std::string name = name_of(change.node);
     if (change.kind == Kind::join) {
+        if (table.is_member(change.node)) return {};
         if (number < table.members.size())
-            return table.is_member(change.node)
-                       ? Result<void>{}
-                       : refuse(name + " has left the ring, and node numbers cannot be reused");
+            return refuse(name + " has left the ring, and node numbers cannot be reused");
         if (number >= 2 * nodes_max)
             return refuse("a ring can have at most " + std::to_string(2 * nodes_max) +
                           " nodes, including those that have left: copy() this ring into a new one");
@@ -308,9 +296,7 @@ KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table, bo
         return {};
     }
     if (member.state == MemberState::gone || member.state == MemberState::dead) return {};
-    std::size_t others = 0;
-    for (const MemberTable::Member& other : table.members)
-        others += &other != &member && other.state == MemberState::present;
+    const std::size_t others = nodes - (member.state == MemberState::present);
     if (others < table.copies)
         return refuse("each key has " + std::to_string(table.copies) + " replicas, but without " + name +
                       " the ring would have only " + std::to_string(others) +

@@ -8,10 +8,8 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 
 KVILT_DECL std::string MemberTable::encode() const {
     std::string encoded;
-    coding::append_varint(encoded, version);
-    coding::append_varint(encoded, moves_version);
-    coding::append_varint(encoded, copies);
-    coding::append_varint(encoded, members.size());
+    const auto append_varints = [&](auto... numbers) { (coding::append_varint(encoded, numbers), ...); };
+    append_varints(version, moves_version, copies, members.size());
     for (const Member& member : members) {
         const unsigned flags = member.is_resizing ? resizing_bit : 0;
         coding::append(encoded, static_cast<std::uint8_t>(static_cast<unsigned>(member.state) | flags));
@@ -23,11 +21,7 @@ KVILT_DECL std::string MemberTable::encode() const {
     coding::append_varint(encoded, shards());
     for (const NodeId replica : replicas) coding::append_varint(encoded, replica.number);
     coding::append_varint(encoded, moves.size());
-    for (const ShardMove& move : moves) {
-        coding::append_varint(encoded, move.shard);
-        coding::append_varint(encoded, move.from.number);
-        coding::append_varint(encoded, move.to.number);
-    }
+    for (const ShardMove& move : moves) append_varints(move.shard, move.from.number, move.to.number);
     coding::append_varint(encoded, splits.size());
     for (const shards::ShardSplit& split : splits) {
         coding::append_varint(encoded, split.shard);
@@ -38,14 +32,12 @@ KVILT_DECL std::string MemberTable::encode() const {
 
 KVILT_DECL std::optional<MemberTable> MemberTable::decode(Bytes encoded) {
     coding::Reader reader(encoded);
-    MemberTable table;
-    table.version = reader.varint();
-    table.moves_version = reader.varint();
+    MemberTable table{.version = reader.varint(), .moves_version = reader.varint()};
     table.copies = reader.varint();
     const std::uint64_t count = reader.varint();
     if (table.version == 0 || table.copies == 0 || table.copies > copies_max || count > 2 * nodes_max) return {};
     for (std::uint64_t number = 0; number < count && reader.ok(); ++number) {
-        Member member;
+        Member& member = table.members.emplace_back();
         const unsigned state_and_flags = reader.fixed<std::uint8_t>();
         const unsigned state = state_and_flags & ~resizing_bit;
         member.is_resizing = (state_and_flags & resizing_bit) != 0;
@@ -57,7 +49,6 @@ KVILT_DECL std::optional<MemberTable> MemberTable::decode(Bytes encoded) {
         member.spec.directory = reader.length_prefixed();
         member.spec.rack = reader.length_prefixed();
         member.spec.site = reader.length_prefixed();
-        table.members.push_back(std::move(member));
     }
     const std::uint64_t shards = reader.varint();
     if (shards == 0 || shards > reader.rest().size()) return {}; // each shard takes at least a byte

@@ -32,9 +32,7 @@ public:
     }
 
     bool is_full() const noexcept { return is_full_; }
-    bool has_work() const {
-        return std::any_of(parts_.begin(), parts_.end(), [](const Part& part) { return part.is_wanted; });
-    }
+    bool has_work() const { return std::ranges::any_of(parts_, &Part::is_wanted); }
     const Result<void>& result() const noexcept { return result_; } // the latest error
 
     // Runs the next step, or returns false if the round is over. A step covers one shard on two nodes, or part of one
@@ -91,9 +89,7 @@ private:
                                  slot.report()->run() == part.at_start.run();
     }
     std::vector<NodeId> absent_nodes() {
-        std::vector<NodeId> nodes = ring_.members();
-        std::erase_if(nodes, [this](NodeId node) { return takes_part(node); });
-        return nodes;
+        return nodes_where(ring_.members(), [this](NodeId node) { return !takes_part(node); });
     }
     // A write may also wait in a hint, or on the source of a move.
     bool finds_all_promised(std::size_t absent) const {

@@ -56,11 +56,7 @@ public:
         if (!ring_.traits().has_leader || !ring_.placement().is_moving()) return done;
         if (done)
             if (auto committed = change_members({}, 0); !committed) done = std::unexpected(committed.error());
-        std::vector<NodeId> bad;
-        for (const NodeId node : ring_.members())
-            if (const ReplicaSlot& slot = ring_.slot(node);
-                !slot.is_running() || slot.is_congested() || slot.is_failing())
-                bad.push_back(node);
+        const auto bad = nodes_where(ring_.members(), [this](NodeId node) { return !lifecycle_.is_working(node); });
         if (!done && bad.size() == 1 && ring_.placement().is_moving())
             (void)change_members(undo_moves_change(ring_.placement().members(), bad.front()), 0);
         return done;

@@ -193,10 +193,9 @@ private:
         if (const std::uint64_t run = slot.report()->run(); std::exchange(at.operation_run, run) != run)
             at.operation.reset();
         if (!slot.is_running()) return failure(Errc::unavailable, "repair", name_of(node) + " is down");
+        const auto shard = at.by_shard ? std::optional(at.shard) : std::nullopt;
         const auto attempt = [&] {
-            if (at.operation == nullptr)
-                at.operation = slot.replica()->compare_with(peer, at.exchange,
-                                                            at.by_shard ? std::optional(at.shard) : std::nullopt);
+            if (at.operation == nullptr) at.operation = slot.replica()->compare_with(peer, at.exchange, shard);
             Result<void> advanced = advance(*at.operation, work);
             if (advanced && at.operation->done()) work.differing_keys += at.operation->totals().items;
             if (!advanced || at.operation->done()) at.operation.reset();

@@ -17,12 +17,9 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Returns what the ring already knows, without waiting for any disk.
 inline RestoreFacts known_facts(const RingCore& ring, NodeId target) {
-    RestoreFacts facts{ring.placement(),
-                       ring.traits().has_leader,
-                       ring.traits().write.uses_fallback_nodes,
-                       ring.promised_copies(),
-                       std::vector<NodeFacts>(ring.slot_count()),
-                       target};
+    const bool has_leader = ring.traits().has_leader, uses_fallback_nodes = ring.traits().write.uses_fallback_nodes;
+    RestoreFacts facts{ring.placement(), has_leader, uses_fallback_nodes, ring.promised_copies(), {}, target};
+    facts.nodes.resize(ring.slot_count());
     for (const NodeId node : ring.members()) {
         const ReplicaState state = ring.slot(node).read_state();
         facts.nodes[node.number] = {.is_member = true,
@@ -51,11 +48,9 @@ public:
     // plan_restore().
     Result<void> repair(NodeId node) {
         KVILT_TRY_ASSIGN(lost, prepare(node));
-        if (!lost.empty() && (ring_.is_running(node) || ring_.is_running(lost.front())))
-            return failure(Errc::unavailable, "repair node",
-                           name_of(lost.front()) + (ring_.is_running(lost.front())
-                                                        ? " cannot write: fix or replace its disk first"
-                                                        : " is also lost: rebuild() it first"));
+        if (!lost.empty() && ring_.is_running(lost[0])) return cannot_write(lost[0]);
+        if (!lost.empty() && ring_.is_running(node))
+            return failure(Errc::unavailable, "repair node", name_of(lost[0]) + " is also lost: rebuild() it first");
         return restore(node, /*is_damaged=*/true);
     }
 
@@ -73,8 +68,7 @@ public:
                 ring_.slot(node).report()->on_attempt(repaired, ring_.now_us(), 0);
         }
         relocate_ = std::move(relocate);
-        const auto rank = [&](NodeId node) { return std::pair(ring_.is_running(node), node); };
-        std::sort(nodes.begin(), nodes.end(), [&](NodeId a, NodeId b) { return rank(a) < rank(b); });
+        std::ranges::sort(nodes, {}, [&](NodeId node) { return std::pair(ring_.is_running(node), node); });
         for (const NodeId node : nodes) KVILT_TRY(restore(node, /*is_damaged=*/false));
         report_.lost = ring_.down_nodes();
         return report_;
@@ -111,6 +105,10 @@ private:
     bool can_write(NodeId node) const {
         const Result<void> probed = ring_.slot(node).is_failing() ? opener_.probe_disk(node) : Result<void>();
         return probed || probed.error() == Errc::full;
+    }
+
+    static std::unexpected<Error> cannot_write(NodeId id) {
+        return failure(Errc::unavailable, "repair node", name_of(id) + " cannot write: fix or replace its disk first");
     }
 
     RestoreFacts current_facts(NodeId target) const {
@@ -204,9 +202,7 @@ private:
         if (ring_.traits().has_leader && ring_.placement().is_moving())
             return failure(Errc::not_found, "repair node", "its groups are moving");
         for (const NodeId other : lost)
-            if (ring_.is_running(other))
-                return failure(Errc::unavailable, "repair node",
-                               name_of(other) + " cannot write: fix or replace its disk first");
+            if (ring_.is_running(other)) return cannot_write(other);
         KVILT_TRY_ASSIGN(files, opener_.files_of(node));
         StagedFiles staged(*files, opener_.directory_of(node));
         KVILT_TRY_ASSIGN(was_interrupted, staged.resume());
@@ -236,25 +232,27 @@ private:
 
     // ---- In an empty directory
 
+    // Returns the engine of a node that is down but intact, and otherwise null.
+    Result<std::unique_ptr<NodeEngine>> reopen_if_intact(NodeId node) {
+        if (ring_.is_running(node)) return nullptr;
+        const Result<void> intact = lifecycle_.examine(node);
+        if (intact) return opener_.reopen_engine(node).value_or(nullptr);
+        // Files that belong to another node, or that another store has open, are not lost.
+        if (intact.error() == Errc::locked || (intact.error() == Errc::incompatible && !relocate_)) KVILT_TRY(intact);
+        return nullptr;
+    }
+
     Result<RestorePlan> refill(NodeId node) {
-        const bool keeps_files = relocate_ != nullptr;
-        std::unique_ptr<NodeEngine> reopened;
-        if (const auto intact = ring_.is_running(node) ? Result<void>() : lifecycle_.examine(node); !intact) {
-            // Files that belong to another node, or that another store has open, are not lost.
-            if (intact.error() == Errc::locked || (intact.error() == Errc::incompatible && !keeps_files))
-                KVILT_TRY(intact);
-        } else if (!ring_.is_running(node)) {
-            reopened = opener_.reopen_engine(node).value_or(nullptr);
-        }
-        const bool can_hand_over = !ring_.traits().has_leader && (reopened != nullptr || ring_.is_running(node));
+        const bool keeps_files = relocate_ != nullptr, has_leader = ring_.traits().has_leader;
+        KVILT_TRY_ASSIGN(reopened, reopen_if_intact(node));
+        const bool can_hand_over = !has_leader && (reopened != nullptr || ring_.is_running(node));
         KVILT_TRY_ASSIGN(hoped, plan_refill(node, keeps_files, can_hand_over));
-        if (ring_.traits().has_leader && ring_.is_running(node) && can_write(node) && !hoped.lost.empty() &&
-            loss_ == DataLoss::refuse)
+        if (has_leader && ring_.is_running(node) && can_write(node) && !hoped.lost.empty() && loss_ == DataLoss::refuse)
             return failure(Errc::unavailable, "rebuild node",
                            name_of(node) + " is running and may hold data that no other node has: rebuild " +
                                name_of(hoped.lost.front()) + " first");
         // If one more failure would lose data, finishing quickly matters more than request latency.
-        const bool sleeps = ring_.traits().has_threads && !ring_.traits().has_leader && !hoped.is_urgent;
+        const bool sleeps = ring_.traits().has_threads && !has_leader && !hoped.is_urgent;
         throttle_.begin(sleeps ? &ring_.clock() : nullptr, ring_.upkeep().closing);
         KVILT_TRY(lifecycle_.share_members_if_needed(node));
         repairer_.deliver_all_hints(&throttle_); // a hint may be the only other copy of a write that the node had
@@ -306,9 +304,7 @@ private:
     Result<bool> hand_over(NodeId node, NodeEngine& storage, const std::vector<NodeId>& peers, Replica* successor) {
         const PlacementBase& placement = ring_.placement();
         const auto short_timeout = ring_.scoped_timeout();
-        const auto replica_of = [&](NodeId peer) {
-            return successor != nullptr ? successor : ring_.slot(peer).replica();
-        };
+        const auto replica_of = [&](NodeId peer) { return successor ? successor : ring_.slot(peer).replica(); };
         bool is_whole = true;
         const auto send = [&](const Record& record) -> Result<void> {
             const bool is_hint = record.key.starts_with(StoredKey::all_hints());

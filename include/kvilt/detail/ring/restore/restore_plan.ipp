@@ -14,8 +14,8 @@ public:
         plan_.undoes_moves = facts_.has_leader && placement_.is_moving() && placement_.is_member(target_);
         for (ShardId shard = 0; shard < placement_.shards(); ++shard) {
             const bool holds = placement_.holds(shard, target_);
-            if (!holds && (own_ != nullptr || !facts_.uses_fallback_nodes || facts_.is_handed_over))
-                continue; // or else hints
+            const bool may_have_hints = own_ == nullptr && facts_.uses_fallback_nodes && !facts_.is_handed_over;
+            if (!holds && !may_have_hints) continue;
             const Loss loss = own_ != nullptr ? plan_holes(shard) : loss_at(shard, std::nullopt);
             plan_.shards += holds;
             plan_.shards_short += loss == Loss::some_writes;
@@ -169,8 +169,7 @@ private:
                 text +=
                     ", " + name_of(node) + (of(node).files == NodeFiles::damaged ? " is damaged" : " is also missing");
         return text + ": bring a missing disk back and start() its node. If they are all gone for good, restore a "
-                      "backup, or give up "
-                      "the writes that only they had by passing DataLoss::accept to rebuild()";
+                      "backup, or give up the writes that only they had by passing DataLoss::accept to rebuild()";
     }
 
     const RestoreFacts& facts_;
