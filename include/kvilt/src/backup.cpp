@@ -2,4 +2,3 @@
 #include <kvilt/detail/admin/backup.ipp>
 #include <kvilt/detail/engine/backup_files.ipp>
 #include <kvilt/detail/engine/directory_history.ipp>
-#include <kvilt/detail/engine/directory_move.ipp>

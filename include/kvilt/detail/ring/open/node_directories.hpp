@@ -2,7 +2,7 @@
 // them.
 #pragma once
 
-#include <kvilt/detail/engine/directory_move.hpp>
+#include <kvilt/detail/ring/open/directory_move.hpp>
 #include <kvilt/detail/ring/open/ring_directory.hpp>
 #include <kvilt/detail/ring/placement/shard_placement.hpp>
 #include <kvilt/detail/salvage/shard_reader.hpp>
@@ -28,7 +28,7 @@ public:
     Result<void> claim(NodeId node) const {
         KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
         if (const std::string inside = path_of(node, {}); of(node) != inside)
-            KVILT_TRY((engine::DirectoryMove{*files, root_->failure() ? "" : inside, of(node)}.finish()));
+            KVILT_TRY((DirectoryMove{*files, root_->failure() ? "" : inside, of(node)}.finish()));
         return root_->owner_of(*files, of(node)).claim();
     }
 
@@ -155,7 +155,7 @@ public:
         for (std::uint32_t node = 0; node < root_->listed().size(); ++node) // so that the options lead to the ring
             if (const std::string& path = root_->listed()[node]; !table.is_member(NodeId{node}))
                 if (const auto files = root_->files_at(path);
-                    files && engine::DirectoryMove{**files, "", path}.check(root_->owner_of(**files, path)))
+                    files && DirectoryMove{**files, "", path}.check(root_->owner_of(**files, path)))
                     (void)MembersFile::for_departed_node(**files, path, store_).write(table);
         return copied ? root_->end_restore() : Result<void>();
     }
@@ -273,7 +273,6 @@ private:
 
     // Copies all nodes with a non-empty target, or none, so that the options never lead to a mixture of two rings.
     Result<void> copy_nodes(const std::vector<std::string>& targets, detail::FunctionRef<void()> close) const {
-        using Move = engine::DirectoryMove;
         std::vector<std::string> after = paths_;
         for (std::size_t node = 0; node < targets.size(); ++node) {
             if (targets[node].empty()) continue;
@@ -281,22 +280,22 @@ private:
             const std::string& to = after[node] = detail::load_path(store_, targets[node]);
             KVILT_TRY_ASSIGN(files, root_->files_at(to));
             if (is_within(lexically_normal(to), store_)) KVILT_TRY(files->create_directory(to));
-            KVILT_TRY((Move{*files, paths_[node], to}.check(root_->owner_of(*files, to))));
+            KVILT_TRY((DirectoryMove{*files, paths_[node], to}.check(root_->owner_of(*files, to))));
         }
         if (after == paths_) return {};
         KVILT_TRY(check_distinct(after));
         close();
         // Not with files_at(), whose DiskWatch would take the one busy disk for a slow one.
-        const auto run = [&](std::size_t node, decltype(&Move::copy) step) {
+        const auto run = [&](std::size_t node, decltype(&DirectoryMove::copy) step) {
             const auto act = [&](const Environment& limited) {
-                return (Move{*limited.files, paths_[node], after[node]}.*
+                return (DirectoryMove{*limited.files, paths_[node], after[node]}.*
                         step)(root_->owner_of(*limited.files, after[node]));
             };
             return targets[node].empty() ? Result<void>() : root_->with_time_limit(act, after[node]);
         };
         Result<void> copied;
-        for (std::size_t node = 0; copied && node < targets.size(); ++node) copied = run(node, &Move::copy);
-        for (std::size_t node = 0; !copied && node < targets.size(); ++node) (void)run(node, &Move::discard);
+        for (std::size_t node = 0; copied && node < targets.size(); ++node) copied = run(node, &DirectoryMove::copy);
+        for (std::size_t node = 0; !copied && node < targets.size(); ++node) (void)run(node, &DirectoryMove::discard);
         return copied;
     }
 
