@@ -514,11 +514,11 @@ private:
             if (const auto own = read_member_table(metadata); own.ok() && *own && (*own)->version > original.version)
                 original = **own;
         }
-        const std::vector<NodeId> all = all_nodes();
+        const std::vector<NodeId> admitted = opened();
         KVILT_TRY(directories_.settle(table, original, epoch + 1, [&] { engines_.clear(); }));
         if (!engines_.empty()) return {};
         table.version != 0 ? placement_->adopt(table) : placement_->set_initial_members(table);
-        return open_nodes(all, OpenMode::write);
+        return open_nodes(admitted, OpenMode::write);
     }
 
     // The members file may be missing, or older than the tables that the nodes have recorded.

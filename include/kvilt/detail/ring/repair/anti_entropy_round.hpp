@@ -29,6 +29,9 @@ public:
             part.is_wanted =
                 part.takes_part && (is_full_ || !part.at_start.has_all(Writes::reachable) ||
                                     (!part.at_start.has_all(Writes::promised) && finds_all_promised(absent)));
+        if (!has_work()) return;
+        (void)ring.gate().wait_for_earlier_requests(); // one that has skipped a node may not have reached the others
+        ring.drain();
     }
 
     bool is_full() const noexcept { return is_full_; }
@@ -38,10 +41,6 @@ public:
     // Runs the next step, or returns false if the round is over. A step covers one shard on two nodes, or part of one
     // if many keys differ. With leaders, it covers all groups of one node. Requires operator_mutex().
     bool step(const ReplicaRepairer& repairer, RepairWork& work) {
-        if (!std::exchange(has_begun_, true)) { // a request that has skipped a node may not have reached the others yet
-            (void)ring_.gate().wait_for_earlier_requests();
-            ring_.drain();
-        }
         const auto stepped = ring_.traits().has_leader ? catch_up_next(repairer, work) : compare_next(repairer, work);
         if (stepped && !*stepped) result_ = *stepped;
         if (!stepped && result_) conclude();
@@ -119,7 +118,7 @@ private:
 
     RingCore& ring_;
     std::vector<Part> parts_;
-    bool is_full_, had_hints_ = false, has_begun_ = false;
+    bool is_full_, had_hints_ = false;
     Result<void> result_{};
     ReplicaRepairer::Cursor cursor_{.by_shard = true};
 };
