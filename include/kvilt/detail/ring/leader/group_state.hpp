@@ -119,24 +119,25 @@ private:
         incomplete_ = false;
         history_ = {};
         fallback_.reset();
-        KVILT_TRY_ASSIGN(vote, metadata_.read_text(vote_record(group_)));
-        if (coding::Reader reader(vote); !vote.empty()) {
+        // An empty record is equivalent to a missing one.
+        const auto parse = [&](Bytes name, detail::FunctionRef<bool(coding::Reader)> decode) {
+            return metadata_.view(name, [&](Bytes text) { valid &= text.empty() || decode(coding::Reader(text)); });
+        };
+        KVILT_TRY(parse(vote_record(group_), [&](coding::Reader reader) {
             voted_for_ = unpack(reader.fixed<std::uint64_t>());
-            valid = reader.done();
-        }
-        KVILT_TRY_ASSIGN(reached, metadata_.read_text(position_name_));
-        if (coding::Reader reader(reached); !reached.empty()) {
+            return reader.done();
+        }));
+        KVILT_TRY(parse(position_name_, [&](coding::Reader reader) {
             position_ = Position::decode(reader);
             incomplete_ = reader.fixed<std::uint8_t>() != 0;
-            valid = valid && reader.done();
-        }
-        KVILT_TRY_ASSIGN(terms, metadata_.read_text(terms_name_));
-        valid = history_.decode(terms) && valid;
-        KVILT_TRY_ASSIGN(saved, incomplete_ ? metadata_.read_text(fallback_record(group_)) : std::string());
-        if (coding::Reader reader(saved); !saved.empty()) {
-            fallback_ = {Position::decode(reader), {}};
-            valid = reader.ok() && fallback_->history.decode(reader.rest()) && valid;
-        }
+            return reader.done();
+        }));
+        KVILT_TRY(parse(terms_name_, [&](coding::Reader reader) { return history_.decode(reader.rest()); }));
+        if (incomplete_)
+            KVILT_TRY(parse(fallback_record(group_), [&](coding::Reader reader) {
+                fallback_ = {Position::decode(reader), {}};
+                return reader.ok() && fallback_->history.decode(reader.rest());
+            }));
         if (!valid)
             return failure(Errc::corruption, "open node", "the stored vote, log position or term history is malformed");
         loaded_ = true;

@@ -31,11 +31,11 @@ public:
     bool restart_stalled_node() {
         for (const NodeId node : ring_.members()) {
             ReplicaSlot& slot = ring_.slot(node);
-            if (const auto lock = lock_if([&] { return slot.is_quarantined(); });
-                lock && !slot.disk()->has_inline_call()) {
-                const Error why = slot.disk()->quarantine_error().error();
+            if (const auto lock = lock_if([&] { return slot.is_quarantined(); })) {
+                const auto disk = slot.disk();
+                if (disk == nullptr || disk->has_inline_call()) continue;
                 const auto stopped = slot.detach();
-                slot.report()->on_quarantine(why);
+                slot.report()->on_quarantine(disk->quarantine_error().error());
                 return true;
             }
             const auto lock = lock_if([&] { return slot.read_state().phase() == NodePhase::stalled && is_due(node); });
