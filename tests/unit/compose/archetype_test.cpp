@@ -1,4 +1,5 @@
 // The memtable, partition, replication and conflict concepts require enough for a store to work, and nothing else.
+#include <kvilt/detail/ring/open/ring_identity.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/replication/multi_leader.hpp>
 #include <kvilt/ring.hpp>
