@@ -154,7 +154,9 @@ private:
                      "mount its own disk there, or an empty one and rebuild() the node");
         } else if (state.files() == NodeFiles::damaged) {
             const auto& failed = state.retry().last_error(); // only an attempt finds out which keys are damaged
-            note(failed && needs_consent(*failed) ? Kind::node_needed : Kind::node_lost, node,
+            const auto refill = plan_restore(known_facts(ring_, node)); // which rebuild() tries if the repair fails
+            const bool is_needed = failed && (needs_consent(*failed) || (!refill && needs_consent(refill.error())));
+            note(is_needed ? Kind::node_needed : Kind::node_lost, node,
                  "has damaged files" + down + (state.is_stopped() ? "rebuild()" : maintenance()) +
                      " repairs them from the other replicas");
         } else if (state.files() != NodeFiles::intact && state.files() != NodeFiles::inaccessible) {

@@ -49,7 +49,7 @@ public:
     Result<void> repair(NodeId node) {
         KVILT_TRY_ASSIGN(lost, prepare(node));
         if (!lost.empty() && ring_.is_running(lost[0])) return cannot_write(lost[0]);
-        if (!lost.empty() && ring_.is_running(node))
+        if (!lost.empty() && lifecycle_.is_working(node))
             return failure(Errc::unavailable, "repair node", name_of(lost[0]) + " is also lost: rebuild() it first");
         return restore(node, /*is_damaged=*/true);
     }
@@ -59,7 +59,9 @@ public:
     Result<RebuildReport> rebuild(std::vector<NodeId> nodes, Relocate relocate = {}) {
         const NodeId moved = relocate ? nodes.front() : no_node;
         KVILT_TRY(ring_.check_none_congested(moved));
-        for (const NodeId node : ring_.members(moved)) {
+        std::vector<NodeId> all = ring_.members(moved); // one that cannot write would fail the fences of the others
+        std::ranges::partition(all, [&](NodeId node) { return ring_.slot(node).is_failing(); });
+        for (const NodeId node : all) {
             if (ring_.slot(node).read_state().is_stopped() && !among(nodes, node)) continue;
             if (const auto intact = lifecycle_.examine(node); intact || intact.error() != Errc::corruption) continue;
             const Result<void> repaired = restore(node, /*is_damaged=*/true);
