@@ -151,6 +151,10 @@ public:
         if (!slot.is_running()) {
             const auto engine = opener_.reopen_engine(node);
             if (!engine) return note_failed_open(node, engine.error());
+            // Damage may keep an engine from writing, and so its node from starting, although it opens.
+            if (const auto why = slot.read_state().down_reason();
+                why && (*why == Errc::read_only || *why == Errc::corruption))
+                if (const auto read = (*engine)->verify(); !read.ok()) return note_failed_open(node, read.error());
             slot.report()->on_files_examined(NodeFiles::intact, {});
             return {};
         }
@@ -166,6 +170,10 @@ public:
     Result<void> start(NodeId node, ReplicaState::Start how = ReplicaState::Start::later) {
         const auto reserve = opener_.use_reserve();
         auto replica = open_existing(node);
+        if (!replica && replica.error() == Errc::read_only) {
+            note_failed_open(node, replica.error());
+            KVILT_TRY(examine(node)); // damage may be the cause
+        }
         if (!replica) return note_failed_open(node, replica.error());
         KVILT_TRY(stop_old_copies());
         ring_.slot(node).attach(std::move(*replica), how);
