@@ -39,7 +39,7 @@ inline constexpr Bytes backup_mark = "a backup\n";
 
 // Marks a restored ring, whose nodes are inside its directory until they can move to their own.
 inline constexpr const char* restored_name = "KVILT-RESTORED";
-inline constexpr const char* moving_name = "KVILT-MOVING";                 // see engine::DirectoryMove
+inline constexpr const char* moving_name = "KVILT-MOVING";                 // see ring::DirectoryMove
 inline constexpr const char* directory_history_name = "KVILT-DIRECTORIES"; // see engine::DirectoryHistory
 
 // Returns whether `name` is `prefix` followed by at least `digits` digits, and nothing else.

@@ -192,7 +192,7 @@ private:
         report_.checked_files += more.value_or(false);
         // After a restart, the result says nothing about the files that the node has now.
         const auto lock = lock_if([&] { return !more.value_or(false) && slot.read_state().run() == run; });
-        if (lock && more.ok() && slot.is_running())
+        if (lock && (more.ok() || more.error() == Errc::not_found) && slot.is_running())
             if (auto present = check_tables_present(slot.replica()->storage().disk()); !present)
                 more = std::unexpected(present.error());
         if (lock) more.ok() ? slot.report()->on_verified() : slot.report()->on_error(more.error());

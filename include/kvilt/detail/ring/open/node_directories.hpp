@@ -313,9 +313,10 @@ inline Result<void> check_tables_present(const engine::StoreDirectory* disk) {
         const auto manifest = engine::Manifest::read(disk->environment, disk->directory);
         return manifest ? manifest->state().tables : std::vector<TableFile>();
     };
+    const auto is_absent = [disk](const std::string& path) { return !disk->files->exists(path).value_or(true); };
     for (const TableFile& table : tables())
         if (const std::string path = detail::join_path(disk->directory, sstable::table_name(table.number));
-            !disk->files->exists(path).value_or(true))
+            is_absent(path + sstable::new_table_suffix) && is_absent(path)) // in the order of its rename
             for (const TableFile& still : tables())
                 if (still.number == table.number)
                     return failure(Errc::corruption, "verify", path + " has been deleted");

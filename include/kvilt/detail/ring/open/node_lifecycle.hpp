@@ -161,7 +161,9 @@ public:
         (void)slot.read_state(); // the verification disproves only the errors that have been counted so far
         NodeEngine& storage = slot.replica()->storage();
         const auto read = storage.verify();
-        Result<void> verified = read.ok() ? check_tables_present(storage.disk()) : std::unexpected(read.error());
+        Result<void> verified =
+            read.ok() || read.error() == Errc::not_found ? check_tables_present(storage.disk()) : Result<void>();
+        if (verified && !read.ok()) verified = std::unexpected(read.error());
         verified ? slot.report()->on_verified() : slot.report()->on_error(verified.error());
         return verified;
     }
