@@ -89,7 +89,7 @@ TEST_CASE("a ring's background thread restarts crashed nodes and runs anti-entro
     threads.clear();
     CHECK(wrong == 0);
     ring.cluster().repair().value();
-    CHECK(ring.cluster().health().empty());
+    for (const HealthProblem& problem : ring.cluster().health()) FAIL_CHECK(problem.text);
     for (int client = 0; client < clients; ++client)
         for (int i = rounds - keys; i < rounds; ++i)
             REQUIRE(ring.get(key(client, i), level::all).value() == std::to_string(i));

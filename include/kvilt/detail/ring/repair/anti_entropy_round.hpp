@@ -108,8 +108,11 @@ private:
             bool can_compare = ring_.can_communicate(a, b);
             for (const NodeId node : {a, b})
                 if (!takes_part(node)) {
-                    ring_.slot(node).report()->on_missed_write(); // so that it is compared once it has recovered
                     can_compare = can_compare && !ring_.slot(node).is_failing();
+                    // It must be compared once it has recovered. A restart has already opened that gap, and a later
+                    // round may have closed it.
+                    const auto state = ring_.slot(node).report();
+                    if (!can_compare || state->run() == parts_[node.number].at_start.run()) state->on_missed_write();
                 }
             return can_compare;
         };
