@@ -431,6 +431,9 @@ private:
         const std::size_t votes = opened().size() + (root_votes ? 1 + damaged_nodes() : 0);
         for (const NodeId node : foreign) {
             if (votes <= foreign.size()) return std::unexpected(*down_reason(node));
+            // A newer release has begun to upgrade this ring, so this one must not write to the other nodes either.
+            if (down_reason(node)->subject.contains("a newer release") && !directories_.holds_other_store(node))
+                return std::unexpected(*down_reason(node));
             if ((root_->manifest() && external > foreign.size()) || directories_.holds_other_store(node)) continue;
             const Result<void> owned = directories_.check_owner(node);
             if (!owned && ring_identity_->check_ring(salvage_record(node), {})) return owned;
