@@ -1,4 +1,4 @@
-// What a ring remembers about its nodes' directories, beyond the current ones in its member table.
+// The history of a ring's node directories. The member table holds only the current ones.
 // docs/formats/stamps.md
 #pragma once
 

@@ -49,7 +49,7 @@ public:
     // Returns Errc::incompatible if claim() would fail because the record is damaged beyond recognition.
     KVILT_DECL Result<void> check_claimable() const;
 
-    // What the record says about the directory that is now at the store's path.
+    // The recorded state of the directory that is now at the store's path.
     enum class Vote : std::uint8_t { none, is_owner, has_displaced_owner };
     KVILT_DECL Vote vote() const;
 

@@ -15,7 +15,7 @@ enum class NodePhase : std::uint8_t {
     stopped, // by the operator, who alone restarts it
 };
 
-// What the node's directory held when the ring last looked.
+// The state of the node's files when they were last examined.
 enum class NodeFiles : std::uint8_t {
     intact,
     damaged,

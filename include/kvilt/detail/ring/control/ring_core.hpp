@@ -1,4 +1,4 @@
-// What the requests and the control plane of a ring share: the slots, the network, the gate and the locks.
+// State shared by a ring's requests and its control plane: the slots, the network, the gate and the locks.
 #pragma once
 
 #include <kvilt/detail/env/in_process_network.hpp>

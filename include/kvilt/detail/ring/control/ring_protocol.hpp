@@ -1,4 +1,4 @@
-// What the control plane needs from the policies of a ring.
+// The properties of a ring's policies that the control plane uses.
 #pragma once
 
 #include <kvilt/detail/ring/control/replica.hpp>
@@ -21,7 +21,7 @@ struct RingTraits {
     MaintenanceSchedule maintenance{};
 };
 
-// What the conflict policy knows about a stored cell.
+// The conflict policy's view of a stored cell.
 struct CellFacts {
     bool has_value = false;
     Deadline deadline = no_deadline;

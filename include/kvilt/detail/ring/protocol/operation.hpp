@@ -8,7 +8,7 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
-// What a repair operation has done so far.
+// The progress of a repair operation.
 struct RepairTotals {
     std::uint64_t bytes = 0; // requests and replies
     std::uint64_t cells = 0; // copied in either direction
