@@ -28,8 +28,8 @@ void overwrite_all(Store& store, int round) {
     }
 }
 
-TEST_CASE_TEMPLATE("no request fails when one disk starts to return errors", Store, documented::ReadmeRing, Sloppy,
-                   presets::DynamoDb, presets::RedisCluster) {
+TEST_CASE_TEMPLATE("no request fails when one disk starts to return errors", Store, documented::ReadmeRing,
+                   presets::Riak, presets::DynamoDb, presets::RedisCluster) {
     for (const int code : {EIO, EROFS, ENOSPC, 0})
         for (const std::size_t place : {0U, 1U}) {
             CAPTURE(code);
@@ -57,7 +57,7 @@ TEST_CASE_TEMPLATE("no request fails when one disk starts to return errors", Sto
 
 TEST_CASE("a replica does not overwrite a sibling that it has stamped but failed to store") {
     MemoryWorld world;
-    Sloppy store = Sloppy::open("ring", small<Sloppy>(3), world.environment()).value();
+    auto store = presets::Riak::open("ring", small<presets::Riak>(3), world.environment()).value();
     const NodeId first = store.cluster().owners("k")[0];
     fail_writes(world, directory(first), EIO);
     store.put("k", "a").value();
@@ -75,7 +75,7 @@ TEST_CASE("a replica does not overwrite a sibling that it has stamped but failed
 TEST_CASE("a sloppy quorum passes over replicas and fallback nodes that cannot write") {
     for (const std::size_t bad_fallback : {0U, 1U, 2U}) {
         MemoryWorld world;
-        Sloppy store = Sloppy::open("ring", small<Sloppy>(6), world.environment()).value();
+        auto store = presets::Riak::open("ring", small<presets::Riak>(6), world.environment()).value();
         for (const NodeId node : store.cluster().owners("k")) fail_writes(world, directory(node), EIO);
         fail_writes(world, directory(non_replicas(store, "k")[bad_fallback]), EIO);
         CHECK(store.put("k", "a").value().hints == 2);
@@ -85,7 +85,7 @@ TEST_CASE("a sloppy quorum passes over replicas and fallback nodes that cannot w
 
 TEST_CASE("a hint whose sync has failed is counted and delivered") {
     MemoryWorld world;
-    Sloppy store = Sloppy::open("ring", small<Sloppy>(4), world.environment()).value();
+    auto store = presets::Riak::open("ring", small<presets::Riak>(4), world.environment()).value();
     const NodeId down = store.cluster().owners("k")[2], holder = non_replicas(store, "k")[0];
     store.cluster().stop(down).value();
     world.inject({.kind = CallKind::sync, .path = directory(holder)});

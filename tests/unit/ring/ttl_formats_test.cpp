@@ -54,7 +54,7 @@ TEST_CASE_TEMPLATE("an existing ring can start using TTLs, even if it then loses
 TEST_CASE("the first TTL changes the conflict format of a last-write-wins ring and of its nodes for good") {
     MemoryWorld world;
     const auto open = [&] {
-        return ring::Slotted::open("ring", ring::small<ring::Slotted>(3), world.environment()).value();
+        return ring::Careful::open("ring", ring::small<ring::Careful>(3), world.environment()).value();
     };
     open().put("stays", "value").value();
     CHECK(conflict_formats(world) == std::set<std::string>{"last_write_wins/1"});
