@@ -4,6 +4,9 @@
 #include <kvilt/destroy.hpp>
 #include <kvilt/detail/engine/directory_history.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
+#include <kvilt/detail/ring/open/replica_source.hpp>
+#include <kvilt/detail/ring/open/ring_directory.hpp>
+#include <kvilt/detail/ring/open/ring_identity.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::removal {
 
@@ -124,6 +127,8 @@ private:
         const auto manifest = Manifest::read(options_.environment, directory_);
         if (manifest) {
             identity_ = manifest->identity();
+            ring_id_ = ring::RingDirectory::restored_ring_id(files_, directory_);
+            if (ring_id_ == 0) ring_id_ = ring::RingDirectory::ring_id_in(manifest->state());
             nodes_expected_ = initial_node_count(manifest->state().formats);
             is_store_ = true;
             const bool is_one_node =
@@ -219,15 +224,46 @@ private:
         return {};
     }
 
-    // NodeOwner::check() accepts any copy of a node, because open() goes on to read whose data it has.
-    bool names_other_owner(const std::string& node) const {
+    // NodeOwner::check() is not enough, because it accepts any copy of a node.
+    bool names_this_owner(const std::string& node) const {
         const engine::NodeOwner owner(files_, directory_, identity_, lexically_normal(node));
         const std::string store = owner.recorded_store().value_or("");
-        if (store.empty() || owner.vote() == engine::NodeOwner::Vote::is_owner) return false;
+        if (store.empty()) return false;
+        if (owner.vote() == engine::NodeOwner::Vote::is_owner) return true;
         if (detail::yields(files_.identify(store), locked_.front()))
-            return identity_ % 2 != 0; // only a ring's substitute directory is known by its path alone
+            return identity_ % 2 == 0; // only a ring's substitute directory is known by its path alone
         const auto original = Manifest::read(options_.environment, store); // the whole store may have been copied
-        return !original || (identity_ != 0 && original->identity() != identity_);
+        return original && (identity_ == 0 || original->identity() == identity_);
+    }
+
+    // Returns 0 for a shard, and for a node whose record is damaged or in a compressed SSTable.
+    std::uint64_t ring_id_of(const std::string& node, const Result<Manifest>& manifest) const {
+        if (manifest ? !engine::has_format(manifest->state().formats, "replication") : ring_id_ == 0) return 0;
+        if (const std::uint64_t restored = ring::RingDirectory::restored_ring_id(files_, node)) return restored;
+        ring::ReplicaSource source(no_node, {.open_files = [&] { return files_.open_directory(node); },
+                                             .directory = node,
+                                             .has_tables = manifest && !manifest->state().tables.empty()});
+        source.salvage_metadata();
+        return ring::RingRecord::parse(source.identity(), {}).value_or(ring::RingRecord()).ring;
+    }
+
+    // Paths and inodes are reused, so a node must also have the ring's id, which in turn makes up for a damaged OWNER.
+    // If the manifest does not name the ring, its nodes must agree with each other.
+    Result<void> check_belongs(const std::string& node, const Result<Manifest>& manifest, bool needs_owner) {
+        const std::uint64_t ring = ring_id_of(node, manifest);
+        if (ring != 0 && ring_id_ != 0 && ring != ring_id_)
+            return failure(Errc::incompatible, "destroy store",
+                           node + " and the rest of " + directory_ +
+                               " belong to different rings: unmount the wrong disk, or destroy() it separately");
+        const bool is_confirmed =
+            ring != 0 && ring == ring_id_ &&
+            files_.exists(detail::join_path(node, engine::NodeOwner::file_name)).value_or(false) &&
+            detail::yields(engine::NodeOwner(files_, directory_, 0, node).recorded_store(), "");
+        if (needs_owner && !is_confirmed && !names_this_owner(node))
+            return failure(Errc::incompatible, "destroy store",
+                           node + " does not name " + directory_ + " as its owner: destroy() it separately");
+        if (ring != 0) ring_id_ = ring;
+        return {};
     }
 
     Result<void> add_node(const std::string& node, bool is_inside) {
@@ -236,12 +272,10 @@ private:
             return {};
         KVILT_TRY(names);
         KVILT_TRY(Manifest::check_not_foreign(files_, node));
-        if (!is_inside && (!History::has(*names, engine::NodeOwner::file_name) || names_other_owner(node))) {
-            if (std::count(names->begin(), names->end(), "CURRENT") == 0) return {};
-            return failure(Errc::incompatible, "destroy store",
-                           node + " does not name " + directory_ + " as its owner: destroy() it separately");
-        }
-        if (const auto manifest = Manifest::read(options_.environment, node)) {
+        const auto manifest = Manifest::read(options_.environment, node);
+        if (auto belongs = check_belongs(node, manifest, !is_inside); !belongs)
+            return History::has(*names, "CURRENT") ? belongs : Result<void>();
+        if (manifest) {
             if (!is_distributed(manifest->state().formats)) return {}; // a separate store that is named like a shard
             nodes_expected_ = std::max(nodes_expected_, initial_node_count(manifest->state().formats));
         }
@@ -319,6 +353,7 @@ private:
     std::size_t nodes_expected_ = 0;
     std::size_t nodes_found_ = 0; // distinct directories that hold data
     std::uint64_t identity_ = 0;  // 0 unless the manifest is readable
+    std::uint64_t ring_id_ = 0;   // 0 until the manifest or a node has named the ring
     std::vector<Node> nodes_{};
     std::vector<Node> departed_{}; // the member tables that departed nodes have left behind
     std::vector<FileId> locked_{};

@@ -279,6 +279,37 @@ TEST_CASE_FIXTURE(Leaderless, "destroy() spares a file copy of another ring's no
     destroy("/disk0/ring", all).value();
 }
 
+TEST_CASE_FIXTURE(Leaderless, "destroy() tells a ring's nodes by their records, whatever their OWNER says") {
+    try_open("-other").value().close().value();
+    Files own = read(path(1)), other = read(path(1) + "-other");
+    SUBCASE("an earlier ring had the same paths and inodes") { other["OWNER"] = own["OWNER"]; }
+    SUBCASE("and its manifest is damaged") { other["OWNER"] = own["OWNER"], other["CURRENT"] = "damaged"; }
+    SUBCASE("the file is truncated") { own["OWNER"].resize(20), other["OWNER"].resize(20); }
+    write(path(1), other);
+    const DestroyOptions all{.node_directories = {path(1), path(0), path(2)}, .environment = world.environment()};
+    const Result<void> refused = destroy("/disk0/ring", all);
+    CHECK((!refused && refused.error() == Errc::incompatible));
+    CHECK(read(path(1)) == other);
+    write(path(1), own);
+    destroy("/disk0/ring", all).value();
+    CHECK(!read(path(1)).contains("CURRENT"));
+}
+
+TEST_CASE_FIXTURE(Leaderless, "destroy() of a ring that was restored in place spares the original's disks") {
+    Backups backups("/backups", world.environment());
+    open();
+    backups.add(*store).value();
+    close();
+    write("/disk0/ring", {});
+    backups.restore("/disk0/ring").value();
+    SUBCASE("before it has opened") {}
+    SUBCASE("afterwards") { reopen_often(); }
+    const Files original = read(path(1));
+    CHECK(!destroy("/disk0/ring", {.node_directories = {path(1)}, .environment = world.environment()}));
+    destroy("/disk0/ring", {.environment = world.environment()}).value();
+    CHECK(read(path(1)) == original);
+}
+
 // Like etcd, a restore starts a new cluster: https://github.com/etcd-io/etcd/issues/15548
 TEST_CASE_FIXTURE(Leaderless, "a disk of the original is foreign to a restored ring") {
     Backups backups("/backups", world.environment());

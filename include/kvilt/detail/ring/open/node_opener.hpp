@@ -444,9 +444,8 @@ private:
     // Whether the node was restored as part of this ring, and its record may still have the id of the original.
     bool awaits_ring_id(NodeId node) const {
         const auto files = root_->files_at(directory_of(node));
-        const std::string marker = detail::join_path(directory_of(node), detail::restored_name);
-        const std::string first_line = std::to_string(ring_identity_->ring_id()) + "\n";
-        return files && detail::read_head(**files, marker, 64).value_or("").starts_with(first_line);
+        const std::uint64_t ring = files ? RingDirectory::restored_ring_id(**files, directory_of(node)) : 0;
+        return ring != 0 && ring == ring_identity_->ring_id();
     }
     Result<RingRecord> with_ring_id(NodeId node, Result<RingRecord> record) const {
         if (record && record->ring != 0 && record->ring != ring_identity_->ring_id() && awaits_ring_id(node))
@@ -461,8 +460,7 @@ private:
     }
     RingRecord salvage_record(NodeId node) const {
         ReplicaSource source = source_of(node, nullptr);
-        const auto stop = [](const Record&) -> Result<void> { return std::unexpected(Error()); };
-        (void)source.read({Range{"\1", {}}}, stop); // the metadata comes first
+        source.salvage_metadata();
         return record_in(source).value_or(RingRecord());
     }
     Result<void> identify(NodeId node) const {

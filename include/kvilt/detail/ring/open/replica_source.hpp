@@ -55,6 +55,11 @@ public:
         });
     }
 
+    // Reads only as much of the files as identity() and metadata() need. Errors leave them unknown.
+    void salvage_metadata() {
+        (void)read({Range{"\1", {}}}, [](const Record&) -> Result<void> { return std::unexpected(Error()); });
+    }
+
     // Returns the record, an empty string if there is none, or nullopt if it is lost.
     std::optional<std::string> metadata(Bytes name) const {
         if (const auto found = metadata_.find(name); found != metadata_.end()) return found->second;

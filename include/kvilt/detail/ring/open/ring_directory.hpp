@@ -41,6 +41,9 @@ public:
 
     // The id of the ring according to the manifest, or 0. Releases before 0.27.0 did not record it.
     std::uint64_t ring_id() const noexcept { return manifest_ ? ring_id_in(*manifest_) : 0; }
+    KVILT_DECL static std::uint64_t ring_id_in(const engine::ManifestState& manifest) noexcept;
+    // The new id that a restore has assigned to the ring or node in `directory`, or 0. It supersedes the stored one.
+    KVILT_DECL static std::uint64_t restored_ring_id(FileSystem& files, const std::string& directory);
 
     // Removes the file `confirmation_name`, and returns whether it was there.
     KVILT_DECL bool take_confirmation() const;
@@ -102,7 +105,6 @@ private:
     KVILT_DECL Result<void> read(const Environment& environment, const OpenOptions& options,
                                  const engine::Formats& formats);
     KVILT_DECL bool is_outvoted(const Environment& environment) const; // invariant 4
-    KVILT_DECL static std::uint64_t ring_id_in(const engine::ManifestState& manifest) noexcept;
     KVILT_DECL Result<void> recreate(const Environment& environment);
 
     std::shared_ptr<FileSystem> files_{}; // holds the directory open, if that was possible

@@ -104,6 +104,11 @@ KVILT_DECL std::uint64_t RingDirectory::ring_id_in(const engine::ManifestState& 
     return 0;
 }
 
+KVILT_DECL std::uint64_t RingDirectory::restored_ring_id(FileSystem& files, const std::string& directory) {
+    const auto marker = detail::read_head(files, detail::join_path(directory, detail::restored_name), 64);
+    return marker ? std::strtoull(marker->c_str(), nullptr, 10) : 0;
+}
+
 KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, const OpenOptions& options,
                                             const engine::Formats& formats) {
     engine::StoreDirectory disk{.environment = environment, .directory = path()};
