@@ -54,6 +54,9 @@ public:
     // backup or a newer format version, and Errc::corruption if CURRENT or the manifest is damaged or has been lost.
     KVILT_DECL static Result<Manifest> read(const Environment& environment, const std::string& directory);
 
+    // Returns whether the manifest has a format version or a required flag that keeps this release from writing.
+    KVILT_DECL static bool is_too_new(FileSystem& files, const std::string& directory);
+
     // Returns Errc::incompatible if the directory is a backup, holds backups, or belongs to LevelDB or RocksDB. Changes
     // nothing, and ignores I/O errors.
     KVILT_DECL static Result<void> check_not_foreign(FileSystem& files, const std::string& directory);

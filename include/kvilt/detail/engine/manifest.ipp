@@ -18,6 +18,13 @@ KVILT_DECL Result<Manifest> Manifest::read(const Environment& environment, const
     return manifest;
 }
 
+KVILT_DECL bool Manifest::is_too_new(FileSystem& files, const std::string& directory) {
+    const auto manifest = read({.files = &files}, directory);
+    if (manifest) return !manifest->state().required.check_write(directory);
+    // Backups and other databases are incompatible too, but their CURRENT names no manifest.
+    return manifest.error() == Errc::incompatible && Manifest({.files = &files}, directory).read_current().ok();
+}
+
 KVILT_DECL Result<void> Manifest::check_not_foreign(FileSystem& files, const std::string& directory) {
     const auto current = detail::read_head(files, current_path(directory), 64);
     if (current && *current == backup)

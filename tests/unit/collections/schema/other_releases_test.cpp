@@ -41,6 +41,17 @@ inline void flag_manifest(MemoryWorld& world, const std::string& directory, bool
     file->write_at(at.offset, {frame, edit.bytes()}).value();
 }
 
+inline void raise_manifest_version(MemoryWorld& world, const std::string& directory) {
+    using namespace kvilt::detail::engine;
+    const std::string path =
+        directory + "/" + manifest_name(parse_current(world.contents(directory + "/CURRENT").value()).value());
+    std::string bytes = world.contents(path).value();
+    auto header = ext::FileHeader::read(bytes, "man").value();
+    header.version = 1'000;
+    header.write(bytes.data(), "man");
+    world.replace(path, bytes).value();
+}
+
 // Wraps the root, or the entry of "m", as another process or a replica's source would.
 inline void flag_catalogue(Database& db, bool is_root, bool to_read) {
     const auto catalogue = kvilt::detail::collections::catalogue_of(db).value();
@@ -85,18 +96,32 @@ TEST_CASE_ON(disk, "a manifest with an unknown flag is neither changed nor copie
     }
 }
 
-TEST_CASE_ON(shards | mirrored, "an unknown flag in any manifest keeps a store of several directories closed") {
+TEST_CASE_ON(shards | mirrored, "a newer format in any manifest keeps a store of several directories closed") {
     const bool is_ring = site.kind() == databases::mirrored;
-    for (const bool to_read : {false, true})
+    for (const Bytes change : {"write flag", "read flag", "version"})
         for (const char* directory : {is_ring ? "store/ring" : "store", is_ring ? "store/disk1" : "store/shard-1"}) {
-            INFO(std::string(directory));
+            INFO(std::string(directory), ": ", change);
             MemoryWorld world;
             site.open_in(world).put("key", "value").value();
-            flag_manifest(world, directory, to_read);
+            if (change == "version") raise_manifest_version(world, directory);
+            if (change != "version") flag_manifest(world, directory, change == "read flag");
             const auto before = golden::files_in(world, directory);
             CHECK_THROWS(site.open_in(world));
             CHECK(golden::files_in(world, directory) == before);
         }
+}
+
+TEST_CASE_ON(mirrored, "a foreign disk with a newer format has no veto") {
+    MemoryWorld world;
+    site.open_in(world).put("key", "value").value();
+    site.open_in(world, "other").close().value();
+    raise_manifest_version(world, "other/disk1");
+    world.files().rename("store/disk1", "store/away").value();
+    world.files().create_directory("store/disk1").value();
+    const auto names = world.files().list("other/disk1").value();
+    for (const std::string& name : names)
+        world.replace("store/disk1/" + name, world.contents("other/disk1/" + name).value()).value();
+    CHECK(site.open_in(world).get("key").value() == "value");
 }
 
 TEST_CASE_ON(every_store, "a collection with an unknown flag is not written and keeps the flag") {

@@ -242,6 +242,14 @@ public:
                !engine::has_format(manifest->state().formats, "replication");
     }
 
+    // Returns whether this store's node has a manifest that only a newer release may write.
+    bool needs_newer_release(NodeId node) const {
+        const auto files = root_->files_at(of(node));
+        if (!files || holds_other_store(node)) return false;
+        const bool is_ours = root_->owner_of(**files, of(node)).vote() == engine::NodeOwner::Vote::is_owner;
+        return (is_ours || is_within(of(node), store_)) && engine::Manifest::is_too_new(**files, of(node));
+    }
+
     // Removes only the node's own files, because its directory may be the root of a disk. Returns Errc::locked, and
     // removes nothing, if another store has the directory open.
     Result<void> remove_files(NodeId node) const {

@@ -430,9 +430,8 @@ private:
         const bool root_votes = foreign.size() == 1 && root_->ring_id() != 0;
         const std::size_t votes = opened().size() + (root_votes ? 1 + damaged_nodes() : 0);
         for (const NodeId node : foreign) {
-            if (votes <= foreign.size()) return std::unexpected(*down_reason(node));
-            // A newer release has begun to upgrade this ring, so this one must not write to the other nodes either.
-            if (down_reason(node)->subject.contains("a newer release") && !directories_.holds_other_store(node))
+            // If a newer release has begun to upgrade this ring, this one must not write to the other nodes either.
+            if (votes <= foreign.size() || directories_.needs_newer_release(node))
                 return std::unexpected(*down_reason(node));
             if ((root_->manifest() && external > foreign.size()) || directories_.holds_other_store(node)) continue;
             const Result<void> owned = directories_.check_owner(node);
