@@ -357,6 +357,7 @@ public:
             if constexpr (!Ring::has_leader && sites_of<typename Ring::Replication> == 1)
                 nodes_.template prefetch<declared_reads<typename Ring::Replication>>(shard, key,
                                                                                      engine::LookupPurpose::read);
+            KVILT_TRY(nodes_.check_readable(shard, level));
             typename Ring::Read operation(coordinator, key, level, shard);
             if constexpr (purpose == ReadFor::removal && !Ring::has_leader) operation.require_witnesses();
             if (const auto& done = nodes_.run(operation, ClientRequest::Kind::read); !done)

@@ -164,6 +164,37 @@ TEST_CASE("empty fallback nodes do not confirm the answer of a stale replica") {
     CHECK(store.erase("k").error() == Errc::unavailable);
 }
 
+TEST_CASE("level all does not overlook a write that only fallback nodes have") {
+    MemoryWorld world;
+    auto store = Sloppy::open("ring", small<Sloppy>(5), world.environment()).value();
+    const auto replicas = store.cluster().owners("k");
+    const auto fallbacks = non_replicas(store, "k");
+    const auto directory = [](NodeId node) { return "ring/node-" + std::to_string(node.number); };
+    for (const NodeId node : replicas) store.cluster().stop(node).value();
+    store.put("k", "v").value();
+    for (const NodeId node : fallbacks) store.cluster().stop(node).value();
+    for (const NodeId node : replicas) store.cluster().start(node).value();
+    for (const NodeId node : fallbacks) world.files().rename(directory(node), directory(node) + "-away").value();
+    SUBCASE("in the same run") {}
+    SUBCASE("after a restart") {
+        (void)store.close();
+        store = Sloppy::open("ring", small<Sloppy>(5), world.environment()).value();
+    }
+    store.cluster().maintain();
+    CHECK(!store.erase("k", {.level = ConsistencyLevel::all}).ok());
+    CHECK(!store.get("k", level::all).ok());
+    CHECK(!store.scan(all(), [](Bytes, Bytes) {}, {.level = ConsistencyLevel::all}));
+
+    world.files().rename(directory(fallbacks[0]) + "-away", directory(fallbacks[0])).value();
+    store.cluster().start(fallbacks[0]).value();
+    CHECK(store.get("k", level::all).value() == "v");
+    store.erase("k", {.level = ConsistencyLevel::all}).value();
+    world.files().rename(directory(fallbacks[1]) + "-away", directory(fallbacks[1])).value();
+    store.cluster().start(fallbacks[1]).value();
+    store.cluster().repair().value();
+    CHECK(store.get("k").value() == std::nullopt);
+}
+
 TEST_CASE("the late reply of a replica counts once, although a fallback node has answered in its place") {
     MemoryWorld world;
     auto store = open(world);

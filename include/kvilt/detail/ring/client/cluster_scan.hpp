@@ -207,6 +207,7 @@ private:
         for (typename RingNodes<Ring>::Attempts attempts(*nodes_);;) {
             typename Gate::Pass pass(nodes_->gate());
             if (ordered && !find_shard(cursor)) return Page();
+            KVILT_TRY(nodes_->check_readable(cursor.shard, level_));
             typename Ring::Pages operation(*coordinator_, {cursor.shard, *cursor.from, reverse_, page_bytes_, level_});
             if (const Result<void>& done = nodes_->run(operation, ClientRequest::Kind::read); !done) {
                 pass.end();

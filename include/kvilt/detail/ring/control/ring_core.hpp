@@ -108,6 +108,23 @@ public:
                !(traits_.has_leader && slot(node).liveness() == Liveness::suspect); // leaders skip a suspect
     }
 
+    // Fallback nodes can acknowledge a write by themselves. While such a write may wait in their hints, not even all
+    // replicas of the shard together can tell what it holds.
+    [[KVILT_COLD]] Result<void> check_none_only_in_hints(ShardId shard) const {
+        if (!traits_.write.uses_fallback_nodes) return {};
+        for (const NodeId replica : placement_.replicas(shard))
+            if (is_current(replica)) return {};
+        std::size_t holders = 0;
+        for (const NodeId node : members()) {
+            const ReplicaState state = slot(node).read_state();
+            holders += !placement_.is_replica(shard, node) && (state.run() == 0 || state.counters().hints != 0);
+            if (holders == promised_copies())
+                return failure(Errc::unavailable, "read at level all",
+                               name_of(node) + " may hold writes that no replica has: start all nodes, and repair()");
+        }
+        return {};
+    }
+
     [[KVILT_COLD]] std::unexpected<Error> note_failed_write(ShardId shard, const Error& why) const {
         for (const NodeId node : placement_.replicas(shard))
             if (why == Errc::outcome_unknown) slot(node).report()->on_partial_write();

@@ -55,6 +55,13 @@ public:
         int repeats_ = 0;
     };
 
+    // Call before a read, with a gate pass.
+    [[KVILT_ALWAYS_INLINE]] Result<void> check_readable(ShardId shard, ConsistencyLevel level) const {
+        constexpr bool may_be_sloppy =
+            !Ring::has_leader && !Ring::Replication::provides.has(Capability::reads_see_writes);
+        return may_be_sloppy && level == ConsistencyLevel::all ? check_none_only_in_hints(shard) : Result<void>();
+    }
+
     // Runs the operation behind a client's call. The caller must hold a gate pass.
     template <class Op>
     [[KVILT_ALWAYS_INLINE]] const Result<void>& run(Op& operation, [[maybe_unused]] ClientRequest::Kind kind) const {

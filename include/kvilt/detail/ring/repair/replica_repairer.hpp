@@ -54,11 +54,13 @@ public:
         return {};
     }
 
-    // Starts a node that is down, and sends it the writes that it has missed, as far as they are known.
+    // Starts a node that is down, and sends it the writes that it has missed, as far as they are known. It also
+    // delivers its own hints, which may be the only copies of their writes.
     Result<void> restart(NodeId node) const {
         KVILT_TRY(lifecycle_.start(node));
         RepairWork work;
         if (ring_.traits().has_leader) (void)repair_followers(node, work); // or else after its group's next election
+        (void)deliver_hints(node, no_node, work);                          // a failure would be another node's
         return deliver_hints(no_node, node, work);
     }
 
