@@ -126,6 +126,21 @@ TEST_CASE("a scrub finds an SSTable that was deleted under a running node") {
     }
 }
 
+TEST_CASE("verify() tells a deleted SSTable from one that has yet to be renamed") {
+    DamagedRing<Careful> ring;
+    ring.open();
+    REQUIRE(ring.store->verify().ok()); // opens all files
+    FileSystem& files = ring.world->files();
+    const std::vector<std::string> names = files.list("ring/node-0").value();
+    const std::string path =
+        "ring/node-0/" + *std::ranges::find_if(names, [](Bytes name) { return name.starts_with("table-"); });
+    files.rename(path, path + ".new").value();
+    CHECK(ring.store->verify().ok());
+    files.remove(path + ".new").value();
+    CHECK(!ring.store->verify().ok());
+    CHECK(ring.store->cluster().health().at(0).kind == HealthProblem::Kind::node_damaged);
+}
+
 TEST_CASE("a repair copies the intact keys in batches") {
     int writes = 0;
     DamagedRing<Careful> ring;

@@ -235,7 +235,7 @@ KVILT_DECL Result<void> ControlPlane::resume() {
 KVILT_DECL Result<std::uint64_t> ControlPlane::verify() const {
     std::uint64_t bytes = 0;
     const auto verify_one = [&](NodeEngine& engine) -> Result<void> {
-        KVILT_TRY_ASSIGN(checked, engine.verify());
+        KVILT_TRY_ASSIGN(checked, verify_files(engine));
         bytes += checked;
         return {};
     };

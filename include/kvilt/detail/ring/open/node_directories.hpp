@@ -2,6 +2,7 @@
 // them.
 #pragma once
 
+#include <kvilt/detail/ring/node/node_engine.hpp>
 #include <kvilt/detail/ring/open/directory_move.hpp>
 #include <kvilt/detail/ring/open/ring_directory.hpp>
 #include <kvilt/detail/ring/placement/shard_placement.hpp>
@@ -329,6 +330,13 @@ inline Result<void> check_tables_present(const engine::StoreDirectory* disk) {
                 if (still.number == table.number)
                     return failure(Errc::corruption, "verify", path + " has been deleted");
     return {};
+}
+
+// Like NodeEngine::verify(), but also finds deleted SSTables.
+inline Result<std::uint64_t> verify_files(const NodeEngine& engine) {
+    Result<std::uint64_t> bytes = engine.verify();
+    if (bytes.ok() || bytes.error() == Errc::not_found) KVILT_TRY(check_tables_present(engine.disk()));
+    return bytes;
 }
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

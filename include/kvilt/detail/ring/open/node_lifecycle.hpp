@@ -159,13 +159,9 @@ public:
             return {};
         }
         (void)slot.read_state(); // the verification disproves only the errors that have been counted so far
-        NodeEngine& storage = slot.replica()->storage();
-        const auto read = storage.verify();
-        Result<void> verified =
-            read.ok() || read.error() == Errc::not_found ? check_tables_present(storage.disk()) : Result<void>();
-        if (verified && !read.ok()) verified = std::unexpected(read.error());
-        verified ? slot.report()->on_verified() : slot.report()->on_error(verified.error());
-        return verified;
+        const auto verified = verify_files(slot.replica()->storage());
+        verified.ok() ? slot.report()->on_verified() : slot.report()->on_error(verified.error());
+        return verified.ok() ? Result<void>() : std::unexpected(verified.error());
     }
 
     // Starts a node from its files. It is then missing the writes since it stopped.
