@@ -145,6 +145,7 @@ private:
 
     Result<void> restore(NodeId node, bool is_damaged) {
         const auto reserve = opener_.use_reserve();
+        KVILT_ASSERT(!is_damaged || !relocate_);
         if (!relocate_) KVILT_TRY(ring_.check_none_congested());
         if (!relocate_) KVILT_TRY(opener_.check_not_hung(node));
         if (const Replica* const running = ring_.slot(node).replica();
@@ -165,8 +166,11 @@ private:
             plan = patch(node, lost, true);
         // A refill needs neither free space nor current files. But a directory without files may be a bare mount point.
         if (is_damaged && !plan && (plan.error() == Errc::full || plan.error() == Errc::not_found) &&
-            !opener_.has_lost_files(node))
-            plan = NodeRestorer(*this, tables_, DataLoss::refuse).refill(node);
+            !opener_.has_lost_files(node)) {
+            const DataLoss given = std::exchange(loss_, DataLoss::refuse); // it covers the holes, not the intact keys
+            plan = refill(node);
+            loss_ = given;
+        }
         KVILT_TRY(plan);
         KVILT_ASSERT(ring_.is_running(node));
         KVILT_ASSERT(loss_ == DataLoss::accept || plan->shards_short + plan->shards_empty == 0);
@@ -302,7 +306,7 @@ private:
     }
 
     // Durably merges the readable cells and hints of a node into their replicas among `peers`, or into its successor.
-    // Returns whether that has saved all of them. Errors are those of the receivers.
+    // Returns false if any record was unreadable or had no receiver, and fails if a receiver does.
     Result<bool> hand_over(NodeId node, NodeEngine& storage, const std::vector<NodeId>& peers, Replica* successor) {
         const PlacementBase& placement = ring_.placement();
         const auto short_timeout = ring_.scoped_timeout();
