@@ -184,3 +184,17 @@ TEST_CASE("health() marks replicas dirty after power loss until anti-entropy has
     again.cluster().repair().value();
     CHECK(kinds(again).empty());
 }
+
+TEST_CASE("a paused round of anti-entropy does not undo what repair() has proved since") {
+    MemoryWorld world;
+    auto store = Strict::open("ring", small<Strict>(3), world.environment()).value();
+    auto cluster = store.cluster();
+    for (int n = 0; n < 100; ++n) store.put(key(n), value(n)).value();
+    while (cluster.maintain({.bytes_max = 1, .anti_entropy_interval = 1us}).comparisons == 0) world.clock().advance(1s);
+    cluster.faults().crash(NodeId{0}).value();
+    cluster.start(NodeId{0}).value();
+    cluster.repair().value();
+    do {
+        REQUIRE(cluster.health().empty());
+    } while (cluster.maintain({.bytes_max = 1}).more);
+}
