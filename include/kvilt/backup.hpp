@@ -39,7 +39,7 @@ struct Backup {
     std::uint64_t written_bytes = 0;
     /// False if the backup's file list is damaged, in which case it cannot be restored.
     bool readable = true;
-    /// The nodes of a ring that were left out. Set only by Backups::add() and Backups::restore().
+    /// The nodes of a ring that Backups::add() has left out, or that Backups::restore() has skipped as damaged.
     std::vector<NodeId> lost_nodes{};
     /// The directory of the store that was backed up. Empty for backups made by kvilt 0.6.0.
     std::string source{};
@@ -78,7 +78,7 @@ public:
     /// @retval Errc::locked Another operation is using the backup directory.
     /// @retval Errc::invalid_argument The backup directory is inside the store's directory, or `store` is a Database
     ///     that wraps a remote store.
-    /// @retval Errc::unavailable No node of the ring is running.
+    /// @retval Errc::unavailable So many nodes of the ring are down that the others may lack acknowledged writes.
     /// @retval Errc::read_only The store has no WAL and must be flushed, but an earlier write failed; or `store` is a
     ///     secondary.
     /// @retval Errc::full There is not enough disk space. The partial backup is removed.
@@ -118,8 +118,8 @@ public:
 
     /// Restores a backup to a new directory, verifying each file. The directory can then be opened as a store.
     ///
-    /// For a ring, nodes whose files are damaged are skipped and listed in Backup::lost_nodes. After opening the ring,
-    /// call `cluster().rebuild()` for those nodes and for any that the backup did not include. All nodes are
+    /// For a ring, nodes whose files are damaged are skipped and listed in Backup::lost_nodes. Once the ring is open,
+    /// its `health()` reports those nodes, and any that the backup did not include. All nodes are
     /// restored inside `to`. Opening the ring moves them to the directories in its options if all of those exist and
     /// are empty. Otherwise, it runs inside `to`, leaves the original's data alone, and reports
     /// HealthProblem::Kind::node_misplaced.

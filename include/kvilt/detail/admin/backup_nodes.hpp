@@ -8,6 +8,7 @@
 #include <kvilt/detail/engine/store_copies.hpp>
 #include <kvilt/detail/ring/open/members_file.hpp>
 
+#include <algorithm>
 #include <charconv>
 #include <cstdint>
 #include <memory>
@@ -140,6 +141,19 @@ public:
     }
 
 private:
+    // An incomplete backup would become the latest, and be restored instead of an earlier one that has the writes.
+    // Even with W = 1, a single bad disk must not stop the backups, as long as its keys have another replica.
+    Result<void> check_complete_without(const std::vector<NodeId>& absent) const {
+        const std::size_t acks =
+            std::min(ring_.placement().copies(), std::max<std::size_t>(ring_.nodes().promised_copies(), 2));
+        const auto is_present = [&](NodeId node) {
+            return std::find(absent.begin(), absent.end(), node) == absent.end();
+        };
+        for (ShardId shard = 0; absent.size() >= acks && shard < ring_.placement().shards(); ++shard)
+            KVILT_TRY(ring_.nodes().check_writes_present("back up", shard, acks, is_present));
+        return {};
+    }
+
     Result<void> run_without(NodeId left_out, WriteBackup write) {
         if constexpr (!Cluster::Ring::P::durable) KVILT_TRY(ring_.flush());
         const auto short_timeout = ring_.nodes().scoped_timeout();
@@ -148,6 +162,7 @@ private:
         std::unique_lock others(ring_.nodes().operator_mutex());
         const OpenNodes nodes(ring_, left_out);
         if (nodes.engines().empty()) return failure(Errc::unavailable, "back up", "no node is running");
+        KVILT_TRY(check_complete_without(nodes.places().left_out));
         const auto& root = ring_.control().root();
         engine::StoreFiles files{.root = &ring_.disk()};
         for (const auto* const one : nodes.engines()) files.engines.push_back(&one->disk());

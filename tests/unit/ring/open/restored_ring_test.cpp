@@ -118,6 +118,26 @@ TEST_CASE_TEMPLATE("a restored ring moves to the directories in the options once
     check_moved<S>(world);
 }
 
+TEST_CASE_TEMPLATE("a stale disk does not become the latest backup", S, Siblings, presets::Mirrored) {
+    MemoryWorld world;
+    Backups backups("backups", world.environment());
+    auto store = open<S>(world, "ring");
+    store.cluster().stop(NodeId{2}).value();
+    store.put("key", "new").value();
+    store.cluster().stop(NodeId{1}).value();
+    CHECK(backups.add(store).value().lost_nodes.size() == 2); // the remaining node is current
+    store.cluster().stop(NodeId{0}).value();
+    for (const char* disk : {"a", "b"}) lose_disk(world, disk);
+    SUBCASE("in the same run") { store.cluster().start(NodeId{2}).value(); }
+    SUBCASE("after a restart") {
+        (void)store.close();
+        store = open<S>(world, "ring");
+    }
+    const auto refused = backups.add(store);
+    CHECK((!refused && refused.error() == Errc::unavailable));
+    CHECK(backups.list().value().size() == 1);
+}
+
 TEST_CASE("the move of a restored ring survives a crash at any point") {
     for (const bool has_joined : {false, true}) {
         MemoryWorld world;

@@ -108,21 +108,28 @@ public:
                !(traits_.has_leader && slot(node).liveness() == Liveness::suspect); // leaders skip a suspect
     }
 
-    // Fallback nodes can acknowledge a write by themselves. While such a write may wait in their hints, not even all
-    // replicas of the shard together can tell what it holds.
-    [[KVILT_COLD]] Result<void> check_none_only_in_hints(ShardId shard) const {
-        if (!traits_.write.uses_fallback_nodes) return {};
+    // Fails if a write to the shard that `acks` nodes have acknowledged may be on none of the present nodes.
+    Result<void> check_writes_present(const char* operation, ShardId shard, std::size_t acks,
+                                      detail::FunctionRef<bool(NodeId)> is_present) const {
         for (const NodeId replica : placement_.replicas(shard))
-            if (is_current(replica)) return {};
-        std::size_t holders = 0;
+            if (is_present(replica) && !placement_.may_lack(shard, replica) && is_current(replica)) return {};
         for (const NodeId node : members()) {
+            if (is_present(node)) continue;
             const ReplicaState state = slot(node).read_state();
-            holders += !placement_.is_replica(shard, node) && (state.run() == 0 || state.counters().hints != 0);
-            if (holders == promised_copies())
-                return failure(Errc::unavailable, "read at level all",
-                               name_of(node) + " may hold writes that no replica has: start all nodes, and repair()");
+            const bool may_be_fallback =
+                traits_.write.uses_fallback_nodes && (state.run() == 0 || state.counters().hints != 0);
+            if ((may_be_fallback || placement_.holds(shard, node)) && --acks == 0)
+                return failure(Errc::unavailable, operation,
+                               name_of(node) +
+                                   " may have writes that the available replicas lack: see the ring's health()");
         }
         return {};
+    }
+    // Fallback nodes can acknowledge a write by themselves, and then not even all replicas together know of it.
+    [[KVILT_COLD]] Result<void> check_none_only_in_hints(ShardId shard) const {
+        const auto holds = [&](NodeId node) { return placement_.holds(shard, node); };
+        return traits_.write.uses_fallback_nodes ? check_writes_present("read", shard, promised_copies(), holds)
+                                                 : Result<void>();
     }
 
     [[KVILT_COLD]] std::unexpected<Error> note_failed_write(ShardId shard, const Error& why) const {
