@@ -151,6 +151,16 @@ TEST_CASE_FIXTURE(Leaderless, "a locked disk does not keep a ring closed") {
     check_left_alone(0, Errc::locked, files);
 }
 
+TEST_CASE_FIXTURE(Leaderless, "consent to a loss does not outlast the next open()") {
+    const char* const consent = "/disk0/ring/KVILT-ACCEPT-STALE";
+    for (const bool has_disks : {true, false}) {
+        for (std::uint32_t node = 0; !has_disks && node < 3; ++node) unplug(node);
+        world.replace(consent, "").value();
+        CHECK(try_open().has_value() == has_disks);
+        CHECK(!world.files().exists(consent).value());
+    }
+}
+
 TEST_CASE_FIXTURE(Leaderless, "disks of another ring do not take over a store") {
     try_open("-other").value().close().value();
     for (const std::uint32_t node : {0U, 1U}) write(path(node), read(path(node) + "-other"));

@@ -165,7 +165,10 @@ KVILT_DECL Result<void> ControlPlane::open_directory(NodeList& listed) { return 
 
 KVILT_DECL Result<void> ControlPlane::open(RingCore& ring, RingProtocol& protocol) {
     parts_ = std::make_unique<Parts>(*(ring_ = &ring), protocol, *opener_);
-    return parts_->open();
+    Result<void> opened = parts_->open();
+    // Consent holds for one open(), also if that fails or does not need it. It must not cover a later loss.
+    if (const RingDirectory* const root = opener_->root(); root && root->disk().lock) (void)root->take_confirmation();
+    return opened;
 }
 
 KVILT_DECL Result<void> ControlPlane::close() {
