@@ -21,7 +21,7 @@ struct WriteSummary {
     std::size_t hints = 0;
 };
 
-/// One problem reported by ClusterAdmin::health().
+/// One problem reported by ClusterAdmin::health(). docs/guides/ring_recovery.md has the remedy for each kind.
 struct HealthProblem {
     /// The kinds of problem that ClusterAdmin::health() reports.
     enum class Kind : std::uint8_t {
@@ -49,8 +49,8 @@ struct HealthProblem {
                             ///< error.
         directory_failed,   ///< The ring opened without the store's own directory, and maintenance still cannot use it.
 
-        /// The node cannot start, and its disk or another missing one may hold the only copy of some writes. Bring such
-        /// a disk back. Until then, the node can be rebuilt, replaced or removed only with DataLoss::accept.
+        /// The node cannot start or be repaired, and missing or damaged files may hold the only copy of some writes.
+        /// Bring a missing disk back. Until then, it can be rebuilt, replaced or removed only with DataLoss::accept.
         node_needed,
         node_foreign, ///< The node's directory holds something else, which the ring leaves untouched.
 

@@ -197,6 +197,7 @@ TEST_CASE_TEMPLATE("a key without an intact copy stays unreadable, and no node i
     CHECK(ring.problems().contains("node 2 has encountered corrupt data"));
     ring.maintain();
     CHECK(ring.problems().contains("have no intact replica"));
+    CHECK(ring.store->cluster().health().at(0).kind == HealthProblem::Kind::node_needed);
     CHECK(ring.store->cluster().rebuild(NodeId{0}).error() == Errc::unavailable);
     for (const NodeStatus& node : ring.store->cluster().nodes()) CHECK(node.is_up);
     CHECK(!ring.store->get(key(100)).ok());

@@ -59,8 +59,6 @@ private:
             find_data_for(problem, bay);
             break;
         default:
-            if (problem.kind == Kind::node_damaged && problem.text.contains("DataLoss::accept"))
-                return find_data_for(problem, bay);
             story_.play({Action::maintain});
             if (problem.node != no_node && persists(problem)) story_.play({Action::recover, bay});
         }

@@ -61,6 +61,8 @@ private:
 
     void check_running(NodeId node, const ReplicaState& state, const Replica& replica) {
         if (check_disk(node, state)) return;
+        if (const auto& why = state.retry().last_error(); why && Bytes(why->operation) == judge_restore)
+            return note(Kind::node_needed, node, "is running, but cannot be repaired: " + why->reason());
         if (const auto writable = replica.storage().check_writable(); !writable)
             note(Kind::node_read_only, node,
                  "is read-only: " + writable.error().subject + "; " + maintenance() + " tries to resume or repair it" +

@@ -168,8 +168,8 @@ private:
             else if (node != target_ && of(node).is_member && of(node).files != NodeFiles::intact)
                 text +=
                     "; " + name_of(node) + (of(node).files == NodeFiles::damaged ? " is damaged" : " is also missing");
-        return text + ": bring a missing disk back and start() its node. If they are all gone for good, restore a "
-                      "backup, or give up the writes that only they had by passing DataLoss::accept to rebuild()";
+        return text + ": if a disk is missing, bring it back and start() its node. If none can return, restore a "
+                      "backup, or give up the lost writes by passing DataLoss::accept to rebuild()";
     }
 
     const RestoreFacts& facts_;
