@@ -30,7 +30,7 @@ namespace kvilt::inline KVILT_ABI {
 /// Shards move in batches while the store continues to serve requests. All other nodes must be running, except that
 /// remove() and replace() tolerate nodes whose data is lost. If a change fails or the process exits partway through,
 /// the ring remains usable, and continue_moves(), maintain() or the next membership change moves the remaining shards.
-/// The ring persists its membership, so always reopen it with the options that you created it with.
+/// The ring persists its membership, so the options must keep listing as many nodes as it was created with.
 template <class Ring>
 class ClusterAdmin {
 public:
@@ -112,12 +112,12 @@ public:
 
     /// Starts a node from the data in its directory and brings it up to date.
     ///
-    /// Other nodes deliver the hints that they have stored for it. In a ring with leaders, the node catches up from the
-    /// leaders instead. Starting a running node does nothing.
+    /// It receives the hints that other nodes have stored for it, and delivers its own. In a ring with leaders, the
+    /// node catches up from the leaders instead. Starting a running node does nothing.
     ///
     /// @retval Errc::invalid_argument The ring has no such node.
-    /// @retval Errc::not_found The node's data is missing or out of date, or the ring is in memory. Call rebuild().
-    /// @retval Errc::corruption The node's data is damaged. Call rebuild().
+    /// @retval Errc::not_found The node's data is missing or out of date, or the ring is in memory. See health().
+    /// @retval Errc::corruption The node's data is damaged. See health().
     /// @retval Errc::incompatible The directory belongs to another node, ring or composition.
     /// @retval Errc::conflict The node's history has diverged from that of the running nodes. See health().
     /// @retval Errc::locked Another store has the node's directory open.
