@@ -61,6 +61,19 @@ void use(MemoryWorld& world, const std::string& directory, const typename S::Opt
     CHECK(store.verify().ok());
 }
 
+// Releases before 0.27.0 could close a ring without noticing that a follower lacked writes.
+TEST_CASE("no node counts as current on the word of an earlier release") {
+    MemoryWorld world;
+    load(world, "mirrored", KVILT_GOLDEN_DIR "/v19/rings");
+    auto store = presets::Mirrored::open("mirrored", {}, world.environment()).value();
+    CHECK(store.cluster().health().size() == 3);
+    store.cluster().maintain({.time_max = never});
+    store.close().value();
+    store = presets::Mirrored::open("mirrored", {}, world.environment()).value();
+    CHECK(store.cluster().health().empty());
+    CHECK(store.cluster().differences().value() == 0);
+}
+
 TEST_CASE("rings written by 0.14.0 keep their data") {
     MemoryWorld world;
     for (const char* const name : {"readme", "cassandra", "dynamodb"}) load(world, name);

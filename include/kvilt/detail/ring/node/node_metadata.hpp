@@ -27,6 +27,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 //   expiry        1 if the ring has ever stored a value with a TTL, and 2 once the node's manifest is up to date
 //                 as well: see TtlState
 //   unsettled     the u32 numbers of the nodes that may have lacked writes when this node last shut down
+//   witness       the node's generation when it wrote `unsettled`. Earlier releases may omit nodes from that list
 //   probe         written to find out whether the node accepts writes again, and never read
 //   whole         1 if the node has all keys that it replicates. An unfinished rebuild leaves no such record, and the
 //                 node must then not serve requests

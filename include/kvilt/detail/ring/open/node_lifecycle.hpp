@@ -67,8 +67,9 @@ public:
         if (silent_nodes() < ring_.promised_copies() || ring_.slot(source.node).read_state().run() != 0) return;
         const std::uint64_t end = NodeMetadata::end_of_run(ring_.clock(), source.number("incarnation").value_or(0));
         const auto unsettled = source.metadata("unsettled");
-        hear(source.node, unsettled && (source.number("closed") == 1U || (end != 0 && source.number("ended") == end)),
-             unsettled.value_or(""));
+        const bool was_orderly = source.number("closed") == 1U || (end != 0 && source.number("ended") == end);
+        const bool is_latest = source.number("witness") == opener_.ring_identity().generation(source.node);
+        hear(source.node, unsettled && was_orderly && is_latest, unsettled.value_or(""));
     }
 
     // Stops running nodes in an orderly way, and returns the first error. Unless it `closes` them, it only records the
@@ -86,7 +87,9 @@ public:
             if (replicas[at] == nullptr) return {};
             ReplicaSlot& slot = ring_.slot(nodes[at]);
             NodeMetadata& metadata = replicas[at]->metadata();
-            const bool is_orderly = slot.dropped_writes() == dropped[at] && metadata.write_own("unsettled", unsettled);
+            const bool is_orderly = slot.dropped_writes() == dropped[at] &&
+                                    metadata.write_own("unsettled", unsettled) &&
+                                    metadata.write("witness", opener_.ring_identity().generation(nodes[at]));
             if (!closes) return is_orderly ? metadata.mark_ended(ring_.clock()) : Result<void>();
             KVILT_TRY(is_orderly ? replicas[at]->close() : replicas[at]->storage().close());
             slot.note_synced_elsewhere(slot.crashed_run());
@@ -378,7 +381,10 @@ private:
             if (Replica* const replica = ring_.slot(node).replica()) {
                 const NodeMetadata& metadata = replica->metadata();
                 const auto unsettled = metadata.read_text("unsettled");
-                hear(node, unsettled && (metadata.lost_nothing() || metadata.is_first_run()), unsettled.value_or(""));
+                // Opening has begun the next generation.
+                const bool is_witness = metadata.lost_nothing() && metadata.read("witness").value_or(0) + 1 ==
+                                                                       opener_.ring_identity().generation(node);
+                hear(node, unsettled && (is_witness || metadata.is_first_run()), unsettled.value_or(""));
                 is_settled = is_settled && unsettled.value_or("").empty() && replica->counters().hints == 0;
             }
         if (is_settled && silent_nodes() == 0)

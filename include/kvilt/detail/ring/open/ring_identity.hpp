@@ -223,6 +223,7 @@ public:
                 " is older than the other nodes expect, as if it had been restored from a backup: " + advice);
     }
 
+    std::uint64_t generation(NodeId node) const { return node.number < own_.size() ? own_[node.number].generation : 0; }
     std::uint64_t ring_id() const noexcept { return current_.ring; }
     void set_ring_id(std::uint64_t ring) noexcept { current_.ring = ring; }
     void assign_ring_id(Random& random) {
