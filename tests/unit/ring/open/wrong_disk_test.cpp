@@ -19,11 +19,11 @@ struct Disks {
 
     static std::string path(std::uint32_t node) { return "/disk" + std::to_string(node) + "/node"; }
 
-    Result<S> try_open(const std::string& suffix = "") {
+    Result<S> try_open(const std::string& suffix = "", MemoryWorld* copy = nullptr) {
         auto options = ring::small<S>();
         options.partition.nodes = {
             {.directory = path(0) + suffix}, {.directory = path(1) + suffix}, {.directory = path(2) + suffix}};
-        return S::open("/disk0/ring" + suffix, options, world.environment());
+        return S::open("/disk0/ring" + suffix, options, (copy ? *copy : world).environment());
     }
     void create() {
         open();
@@ -272,6 +272,34 @@ TEST_CASE_FIXTURE(WithLeaders, "disks that come and go in any order are not take
         if (run % 3 == 0) store->cluster().start(chosen).value();
         if (absent == 0) store->cluster().rebuild(chosen).value();
         run % 2 == 0 ? close() : store.reset();
+    }
+}
+
+TEST_CASE_TEMPLATE("the only disk that knows of a membership change may return late", S, ring::Siblings,
+                   ring::RangedLeaders) {
+    Disks<S> disks;
+    disks.open();
+    std::vector<std::unique_ptr<MemoryWorld>> killed;
+    disks.world.on_call([&](const Call& call) {
+        if (call.done && call.kind == CallKind::sync && call.path.contains("/node/log-"))
+            killed.push_back(disks.world.kill());
+    });
+    std::uint32_t late = 0; // the first to store the new table
+    SUBCASE("join") { disks.store->cluster().join({.directory = "/new"}).value(); }
+    SUBCASE("replace") { late = 1, disks.store->cluster().replace(NodeId{0}, {.directory = "/new"}).value(); }
+    disks.world.on_call({});
+    for (const auto& world : killed) {
+        world->files().rename(disks.path(late), disks.path(late) + "-away").value();
+        auto store = disks.try_open("", world.get()).value();
+        world->files().rename(disks.path(late) + "-away", disks.path(late)).value();
+        store.cluster().start(NodeId{late}).value();
+        for (int round = 0; round < 3; ++round, world->clock().advance(1h))
+            store.cluster().maintain({.time_max = never, .rebuild_after = 1s});
+        for (const HealthProblem& problem : store.cluster().health()) FAIL_CHECK(problem.text);
+        store.close().value();
+        store = disks.try_open("", world.get()).value();
+        CHECK(store.cluster().health().empty());
+        CHECK(store.get("key").value() == "old");
     }
 }
 

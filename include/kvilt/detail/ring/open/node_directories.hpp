@@ -19,7 +19,7 @@ public:
     NodeDirectories() = default; // for in-memory rings
     explicit NodeDirectories(RingDirectory& root) : root_(&root), store_(root.path()) {}
 
-    const std::string& of(NodeId node) const noexcept { return paths_[node.number]; }
+    const std::string& of(NodeId node) const { return paths_.at(node.number); }
     // See engine::NodeOwner.
     Result<void> check_owner(NodeId node) const {
         KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
@@ -68,9 +68,10 @@ public:
         for (const MemberTable::Member& member : placement.members().members)
             paths_.push_back(path_of(NodeId{static_cast<std::uint32_t>(paths_.size())}, member.spec));
     }
-    void set(NodeId node, const NodeSpec& spec) {
+    // Returns whether the path has changed.
+    bool set(NodeId node, const NodeSpec& spec) {
         paths_.resize(std::max<std::size_t>(paths_.size(), node.number + 1));
-        paths_[node.number] = path_of(node, spec);
+        return std::exchange(paths_[node.number], path_of(node, spec)) != path_of(node, spec);
     }
 
     // Recovers the membership after the store's directory was lost. The initial nodes, and later ones too, may have

@@ -326,14 +326,25 @@ private:
         KVILT_TRY(opener_.ring_identity().advance_generation(node, *engine));
         // An interrupted change may have reached only this node. A table from another ring makes it refuse to start.
         KVILT_TRY_ASSIGN(table, read_member_table(NodeMetadata(*engine)));
-        if (table && table->version > ring_.placement().members_version() && ring_.placement().accepts(*table)) {
-            const RequestGate::Closed closed(ring_.gate());
-            ring_.grow(table->members.size());
-            ring_.placement().adopt(*table);
-            protocol_.fence_epoch(table->version);
-            (void)share_members(closed);
-        }
+        if (table && table->version > ring_.placement().members_version() && ring_.placement().accepts(*table))
+            adopt_members(*table);
         return open_replica(node, std::move(engine));
+    }
+    // A node that the table puts in another directory goes down, as it would at the next open().
+    void adopt_members(const MemberTable& table) {
+        std::optional<RequestGate::Closed> closed(ring_.gate());
+        ring_.grow(table.members.size());
+        ring_.placement().adopt(table);
+        protocol_.fence_epoch(table.version);
+        (void)share_members(*closed);
+        closed.reset();
+        (void)opener_.root()->save_members(table); // the nodes have it
+        for (const NodeId node : ring_.members()) {
+            if (!opener_.find_directory(node)) continue;
+            (void)ring_.slot(node).detach();
+            ring_.slot(node).report()->on_directory_change(opener_.directory_of(node));
+            (void)examine(node);
+        }
     }
     Result<std::unique_ptr<Replica>> open_replica(NodeId node, std::unique_ptr<NodeEngine> engine) {
         KVILT_TRY_ASSIGN(replica, prepare(node, std::move(engine)));

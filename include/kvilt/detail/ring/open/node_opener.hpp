@@ -251,15 +251,15 @@ public:
     // Checks whether prepare_directory() would be allowed. Changes nothing.
     Result<void> check_directory(NodeId node, const NodeSpec& spec) {
         if (!root_) return {};
-        ring_identity_->grow(node.number + 1);
         directories_.set(node, spec);
         const Result<void> free = check_free(node, spec);
         find_directory(node);
         return free;
     }
-    // Resets the node's directory to the one in the member table, after a failed change.
-    void find_directory(NodeId node) {
-        if (placement_->is_member(node)) directories_.set(node, placement_->members().members[node.number].spec);
+    // Sets the node's directory to the one in the member table, and returns whether that has changed it.
+    bool find_directory(NodeId node) {
+        ring_identity_->grow(node.number + 1);
+        return placement_->is_member(node) && directories_.set(node, placement_->members().members[node.number].spec);
     }
 
     // Removes all files of a node, which must be down. One that `has_left` keeps a file that lists the members.
