@@ -181,6 +181,20 @@ TEST_CASE("a restored ring keeps its new directories when its members change, an
     check_moved<Siblings>(world);
 }
 
+TEST_CASE("replace() does not wipe a remounted disk that has the only copy of a write") {
+    MemoryWorld world;
+    auto store = open<presets::Cassandra>(world, "ring");
+    for (const std::uint32_t node : {1U, 2U}) store.cluster().stop(NodeId{node}).value();
+    store.put("key", "1").value();
+    store.close().value();
+    world.files().rename("a", "remounted").value();
+    store = open<presets::Cassandra>(world, "ring");
+    CHECK(!store.cluster().replace(NodeId{0}, {.directory = "remounted"}));
+    world.files().rename("remounted", "a").value();
+    store.cluster().start(NodeId{0}).value();
+    CHECK(store.get("key", level::all).value() == "1");
+}
+
 TEST_CASE("two spellings of one directory never hold two nodes") {
     MemoryWorld world;
     const Siblings::Options twice{

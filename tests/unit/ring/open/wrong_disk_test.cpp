@@ -151,6 +151,18 @@ TEST_CASE_FIXTURE(Leaderless, "a locked disk does not keep a ring closed") {
     check_left_alone(0, Errc::locked, files);
 }
 
+TEST_CASE_FIXTURE(Leaderless, "replace() needs to lock the new directory, but not the old one") {
+    world.files().create_directory("/new").value();
+    world.inject({.kind = CallKind::lock, .os_code = EACCES, .for_ever = true, .path = "/new"});
+    open();
+    CHECK(!store->cluster().replace(NodeId{1}, {.directory = "/new"}));
+    CHECK(down_reason(1) == std::nullopt);
+    world.clear_faults();
+    store->cluster().stop(NodeId{1}).value();
+    const auto lock = world.files().lock(path(1), LockMode::exclusive).value();
+    store->cluster().replace(NodeId{1}, {.directory = "/new"}).value();
+}
+
 TEST_CASE_FIXTURE(Leaderless, "consent to a loss does not outlast the next open()") {
     const char* const consent = "/disk0/ring/KVILT-ACCEPT-STALE";
     for (const bool has_disks : {true, false}) {

@@ -81,8 +81,8 @@ public:
         return restorer(loss).rebuild({node}, [&](const std::vector<NodeId>& lost) -> Result<void> {
             MemberChange change{MemberChange::Kind::replace, node, spec};
             bool settled = false;
-            KVILT_TRY(opener_.prepare_directory(node, spec));
-            auto changed = change_table(change, settled, lost);
+            Result<void> changed = opener_.prepare_directory(node, spec);
+            if (changed) changed = change_table(change, settled, lost);
             if (!changed) opener_.find_directory(node);
             ring_.slot(node).report()->on_directory_change(opener_.directory_of(node));
             return changed;

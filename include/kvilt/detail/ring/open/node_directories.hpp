@@ -226,13 +226,15 @@ public:
                        detail::join_path(parent, "") + " does not exist: mount the disk or create the directory first");
     }
 
-    // Creates the directory of a node that is added to an existing ring, with the ring's owner and mode.
+    // Creates the directory of a node that is added to an existing ring, with the ring's owner and mode, and checks
+    // that it is writable. Without permissions, the engine creates it.
     Result<void> create(NodeId node) const {
         KVILT_TRY(check_parent(node));
         KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
         auto permissions = root_->permissions();
-        if (!permissions || files->status(of(node))) return {}; // the engine needs no help
-        return permissions->create_directory(*files, of(node));
+        if (permissions && !files->status(of(node))) KVILT_TRY(permissions->create_directory(*files, of(node)));
+        const auto lock = files->lock(of(node), LockMode::exclusive);
+        return lock || lock.error() == Errc::not_found ? Result<void>() : std::unexpected(lock.error());
     }
 
     // Returns whether the node's directory holds a store that is not a node of any ring.

@@ -246,7 +246,8 @@ public:
     Result<void> prepare_directory(NodeId node, const NodeSpec& spec) {
         KVILT_TRY(check_directory(node, spec));
         directories_.set(node, spec);
-        return root_ ? directories_.remove_files(node) : Result<void>();
+        if (root_) KVILT_TRY(directories_.remove_files(node));
+        return root_ ? directories_.create(node) : Result<void>();
     }
     // Checks whether prepare_directory() would be allowed. Changes nothing.
     Result<void> check_directory(NodeId node, const NodeSpec& spec) {
@@ -303,10 +304,18 @@ private:
         KVILT_TRY_ASSIGN(free, directories_.is_free(node));
         if (free) return directories_.check_owner(node);
         if (spec.directory.empty() && !placement_->is_member(node)) return {}; // no one else uses this name
-        if (const auto left = read_record(node); left && left->ring == ring_identity_->ring_id())
-            if (left->node == node.number || !placement_->is_member(NodeId{left->node})) return {};
+        if (const auto left = read_record(node); left && is_leftover(node, *left)) return {};
         return failure(Errc::exists, "prepare node",
                        directory_of(node) + " is not empty: choose another directory for the node, or empty this one");
+    }
+
+    // Whether files in the new directory of `node` may go. Those of a failed join hold nothing. Those of a former disk
+    // may hold the only copy of a write if W is 1, or if their history has diverged.
+    bool is_leftover(NodeId node, const RingRecord& left) const {
+        const NodeId owner{left.node};
+        if (left.ring != ring_identity_->ring_id() || (owner != node && placement_->is_member(owner))) return false;
+        return owner.number >= placement_->nodes() ||
+               (ring_identity_->written() > 1 && ring_identity_->check(owner, left, {}));
     }
 
     // Returns whether any directory holds a node that has run before. The nodes of a new ring first run only after all

@@ -244,7 +244,7 @@ private:
         const Result<void> intact = lifecycle_.examine(node);
         if (intact) return opener_.reopen_engine(node).value_or(nullptr);
         // Files that belong to another node, or that another store has open, are not lost.
-        if (intact.error() == Errc::locked || (intact.error() == Errc::incompatible && !relocate_)) KVILT_TRY(intact);
+        if (!relocate_ && (intact.error() == Errc::locked || intact.error() == Errc::incompatible)) KVILT_TRY(intact);
         return nullptr;
     }
 
