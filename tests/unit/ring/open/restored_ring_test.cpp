@@ -195,6 +195,29 @@ TEST_CASE("replace() does not wipe a remounted disk that has the only copy of a 
     CHECK(store.get("key", level::all).value() == "1");
 }
 
+TEST_CASE("a ring whose nodes have all been replaced can lose its members file") {
+    MemoryWorld world;
+    Siblings::Options options{.partition = {.nodes = 3}};
+    const auto reopen = [&] { return Siblings::open("ring", options, world.environment()).value(); };
+    SUBCASE("that were inside it") {}
+    SUBCASE("that were restored inside it") { restore_after_disaster(world, reopen()); }
+    SUBCASE("whose disks are now empty") {
+        options.partition.nodes = {{.directory = "a"}, {.directory = "b"}, {.directory = "c"}};
+    }
+    auto store = reopen();
+    for (const std::uint32_t node : {0U, 1U, 2U})
+        store.cluster().replace(NodeId{node}, {.directory = "new-" + std::to_string(node)}).value();
+    store.close().value();
+    for (const char* disk : {"a", "b", "c"}) lose_disk(world, disk);
+    reopen().put("key", "1").value();
+    const auto names = world.files().list("ring").value();
+    for (const std::string& name : names)
+        if (name.starts_with("MEMBERS-")) world.replace("ring/" + name, "").value();
+    CHECK(reopen().get("key", level::all).value() == "1");
+    lose_disk(world, "ring");
+    CHECK(reopen().get("key", level::all).value() == "1");
+}
+
 TEST_CASE("two spellings of one directory never hold two nodes") {
     MemoryWorld world;
     const Siblings::Options twice{

@@ -99,12 +99,13 @@ public:
         return MembersFile::for_departed_node(**files, directory, store_).read().value_or(std::nullopt);
     }
 
-    // A restored backup has all nodes below the store's directory and no members file. Its table still names the
-    // original directories, which may be in use, so the restored ones take precedence.
+    // For a restored ring without a members file. The table in its nodes may still name the original's directories,
+    // which may be in use. The restored nodes take precedence, unless this ring has moved them itself.
     void prefer_nodes_below(MemberTable& table) const {
+        const History::Paths used = History::read(*root_->disk().environment.files, store_).value_or(History()).used;
         for (std::uint32_t number = 0; number < table.members.size(); ++number) {
             std::string& directory = table.members[number].spec.directory;
-            if (!directory.empty() && has_manifest(path_of(NodeId{number}, {}))) directory.clear();
+            if (!History::has(used, directory) && has_manifest(path_of(NodeId{number}, {}))) directory.clear();
         }
     }
 
@@ -149,17 +150,19 @@ public:
                 }
             }
         }
-        if (!has_moved) return {};
-        if (table.version != 0) {
+        if (has_moved && table.version != 0) {
             table.version = next_version;
             KVILT_TRY(root_->save_members(table));
         }
-        for (std::uint32_t node = 0; node < root_->listed().size(); ++node) // so that the options lead to the ring
-            if (const std::string& path = root_->listed()[node]; !table.is_member(NodeId{node}))
-                if (const auto files = root_->files_at(path);
-                    files && DirectoryMove{**files, "", path}.check(root_->owner_of(**files, path)))
-                    (void)MembersFile::for_departed_node(**files, path, store_).write(table);
-        return copied ? root_->end_restore() : Result<void>();
+        // The options must lead to the ring even without the store's directory, or else they would create a new one.
+        const auto& given = root_->listed();
+        const bool leads = std::ranges::any_of(given, [&](const std::string& path) { return has_manifest(path); });
+        for (std::uint32_t node = 0; node < given.size(); ++node)
+            if (has_moved ? !table.is_member(NodeId{node}) : !leads && History::has(history.used, given[node]))
+                if (const auto files = root_->files_at(given[node]);
+                    files && DirectoryMove{**files, "", given[node]}.check(root_->owner_of(**files, given[node])))
+                    (void)MembersFile::for_departed_node(**files, given[node], store_).write(table);
+        return has_moved && copied ? root_->end_restore() : Result<void>();
     }
 
     // Returns what is wrong with a node's being in `directory`, and the remedy, or "". Thread-safe after settle().

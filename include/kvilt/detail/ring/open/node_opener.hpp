@@ -535,7 +535,7 @@ private:
         for (std::uint32_t checked = 0; checked < engines_.size();) {
             KVILT_TRY_ASSIGN(table, table_at(NodeId{checked++}));
             if (!table || table->version <= placement_->members_version()) continue;
-            if (!root_->members() && !root_->is_dispensable()) directories_.prefer_nodes_below(*table);
+            if (!root_->members() && root_->is_restored()) directories_.prefer_nodes_below(*table);
             KVILT_TRY(adopt(*table));
             const std::vector<std::string> before = directories_.all();
             directories_.follow(*placement_);
