@@ -4,9 +4,7 @@
 #include <kvilt/destroy.hpp>
 #include <kvilt/detail/engine/directory_history.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
-#include <kvilt/detail/ring/open/replica_source.hpp>
 #include <kvilt/detail/ring/open/ring_directory.hpp>
-#include <kvilt/detail/ring/open/ring_identity.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::removal {
 
@@ -236,21 +234,11 @@ private:
         return original && (identity_ == 0 || original->identity() == identity_);
     }
 
-    // Returns 0 for a shard, and for a node whose record is damaged or in a compressed SSTable.
-    std::uint64_t ring_id_of(const std::string& node, const Result<Manifest>& manifest) const {
-        if (manifest ? !engine::has_format(manifest->state().formats, "replication") : ring_id_ == 0) return 0;
-        if (const std::uint64_t restored = ring::RingDirectory::restored_ring_id(files_, node)) return restored;
-        ring::ReplicaSource source(no_node, {.open_files = [&] { return files_.open_directory(node); },
-                                             .directory = node,
-                                             .has_tables = manifest && !manifest->state().tables.empty()});
-        source.salvage_metadata();
-        return ring::RingRecord::parse(source.identity(), {}).value_or(ring::RingRecord()).ring;
-    }
-
     // Paths and inodes are reused, so a node must also have the ring's id, which in turn makes up for a damaged OWNER.
     // If the manifest does not name the ring, its nodes must agree with each other.
     Result<void> check_belongs(const std::string& node, const Result<Manifest>& manifest, bool needs_owner) {
-        const std::uint64_t ring = ring_id_of(node, manifest);
+        const bool is_replica = manifest ? engine::has_format(manifest->state().formats, "replication") : ring_id_ != 0;
+        const std::uint64_t ring = is_replica ? ring::RingDirectory::ring_id_of_node(files_, node) : 0;
         if (ring != 0 && ring_id_ != 0 && ring != ring_id_)
             return failure(Errc::incompatible, "destroy store",
                            node + " and the rest of " + directory_ +

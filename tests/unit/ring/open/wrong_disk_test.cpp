@@ -198,6 +198,31 @@ TEST_CASE_FIXTURE(Leaderless, "the first disk of another ring is outvoted togeth
     CHECK(store->cluster().health().empty());
 }
 
+TEST_CASE_FIXTURE(Leaderless, "the store's own directory has no veto") {
+    SUBCASE("if it is another ring's") {
+        try_open("-other").value().close().value();
+        move("/disk0/ring", "/disk0/away");
+        move("/disk0/ring-other", "/disk0/ring");
+    }
+    SUBCASE("if it is not accessible") {
+        world.inject({.kind = CallKind::open, .os_code = EACCES, .for_ever = true, .path = "/disk0/ring"});
+    }
+    SUBCASE("if it is damaged while restored nodes are inside it") {
+        Backups backups("/backups", world.environment());
+        open();
+        backups.add(*store).value();
+        close();
+        for (const char* disk : {"/disk0", "/disk1", "/disk2"}) remove_tree(world.files(), disk).value();
+        backups.restore("/disk0/ring").value();
+        reopen_often();
+        world.replace("/disk0/ring/CURRENT", "").value();
+    }
+    open();
+    CHECK(store->get("key", level::all).value() == "old");
+    maintain();
+    CHECK(!store->cluster().health().empty());
+}
+
 TEST_CASE("the disk that has a write which an old copy has forgotten is not rolled back") {
     for (const std::uint32_t r : {0U, 2U})
         for (const Bytes how : {"at open", "while running", "after a rebuild", "after a late start"}) {

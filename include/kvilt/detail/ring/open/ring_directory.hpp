@@ -44,6 +44,8 @@ public:
     KVILT_DECL static std::uint64_t ring_id_in(const engine::ManifestState& manifest) noexcept;
     // The new id that a restore has assigned to the ring or node in `directory`, or 0. It supersedes the stored one.
     KVILT_DECL static std::uint64_t restored_ring_id(FileSystem& files, const std::string& directory);
+    // The id in a closed node of any composition, or 0 if its record is damaged or in a compressed SSTable.
+    KVILT_DECL static std::uint64_t ring_id_of_node(FileSystem& files, const std::string& node);
 
     // Removes the file `confirmation_name`, and returns whether it was there.
     KVILT_DECL bool take_confirmation() const;

@@ -1,8 +1,9 @@
 // Definitions for ring_directory.hpp.
 #pragma once
 
-#include <kvilt/detail/env/os/error_codes.hpp>
+#include <kvilt/detail/ring/open/replica_source.hpp>
 #include <kvilt/detail/ring/open/ring_directory.hpp>
+#include <kvilt/detail/ring/open/ring_identity.hpp>
 
 #include <cstdlib>
 
@@ -50,12 +51,12 @@ KVILT_DECL Result<void> RingDirectory::open(const OpenOptions& options, const en
     for (const auto& disks : {node_disks_, own_disks_})
         if (disks != nullptr) disks->rebase(files_);
     if (opened && !manifest_) KVILT_TRY(found); // the unreadable directory may hold a node
-    ring_exists_ = ring_exists_ || manifest_;
+    ring_exists_ = ring_exists_ || manifest_ || is_restored_;
     if (opened) return {};
     const Errc code = opened.error().code;
     const bool is_disk_fault = code == Errc::io || code == Errc::full || code == Errc::not_found ||
                                code == Errc::read_only || (code == Errc::corruption && !is_unfinished_copy_);
-    if (!ring_exists_ || !is_disk_fault || opened.error().os_code == os::access_denied) return opened;
+    if (!ring_exists_ || !is_disk_fault) return opened;
     failure_ = opened.error();
     return {};
 }
@@ -93,9 +94,15 @@ KVILT_DECL bool RingDirectory::is_outvoted(const Environment& environment) const
         if (vote != Owner::Vote::has_displaced_owner && 2 * ++not_against >= listed_.size()) return false;
         has_own_node = has_own_node || vote == Owner::Vote::is_owner;
     }
-    if (has_own_node) return !environment.files->exists(join_path(path(), detail::restored_name)).value_or(true);
+    if (environment.files->exists(join_path(path(), detail::restored_name)).value_or(true)) return false;
     const auto manifest = engine::Manifest::read(environment, path());
-    return manifest && !engine::has_format(manifest->state().formats, "replication");
+    if (has_own_node || !manifest) return has_own_node;
+    const std::uint64_t ring = ring_id_in(manifest->state());
+    std::size_t others = 0;
+    for (const std::string& node : listed_)
+        if (const auto files = files_at(node); files && ring != 0)
+            if (const std::uint64_t stored = ring_id_of_node(**files, node)) others += stored != ring;
+    return 2 * others > listed_.size() || !engine::has_format(manifest->state().formats, "replication");
 }
 
 KVILT_DECL std::uint64_t RingDirectory::ring_id_in(const engine::ManifestState& manifest) noexcept {
@@ -107,6 +114,13 @@ KVILT_DECL std::uint64_t RingDirectory::ring_id_in(const engine::ManifestState& 
 KVILT_DECL std::uint64_t RingDirectory::restored_ring_id(FileSystem& files, const std::string& directory) {
     const auto marker = detail::read_head(files, detail::join_path(directory, detail::restored_name), 64);
     return marker ? std::strtoull(marker->c_str(), nullptr, 10) : 0;
+}
+
+KVILT_DECL std::uint64_t RingDirectory::ring_id_of_node(FileSystem& files, const std::string& node) {
+    if (const std::uint64_t restored = restored_ring_id(files, node)) return restored;
+    ReplicaSource source(no_node, {.open_files = [&] { return files.open_directory(node); }, .directory = node});
+    source.salvage_metadata();
+    return RingRecord::parse(source.identity(), {}).value_or(RingRecord()).ring;
 }
 
 KVILT_DECL Result<void> RingDirectory::read(const Environment& environment, const OpenOptions& options,
