@@ -1,11 +1,13 @@
-// Counts the calls in flight in a node, so that closing the node can wait for them.
+// Counts the calls in flight in a node or a ring, so that closing it can wait for them.
 #pragma once
 
 #include <kvilt/core/storage/epoch.hpp>
 #include <kvilt/core/threads.hpp>
 
 #include <atomic>
+#include <mutex>
 #include <thread>
+#include <utility>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
@@ -26,10 +28,15 @@ public:
     class [[nodiscard]] CallGuard {
     public:
         explicit CallGuard(InFlightCalls& in_flight) : pin_(in_flight.enter()) {}
+        // Waits instead of failing, unless it is nested. Whoever closes must hold `closing` until it has reopened.
+        CallGuard(InFlightCalls& in_flight, std::mutex& closing) {
+            while ((pin_ = in_flight.enter(/*admits_nested=*/true)) == nullptr) const std::lock_guard wait(closing);
+        }
         CallGuard(const CallGuard&) = delete;
         CallGuard& operator=(const CallGuard&) = delete;
-        ~CallGuard() {
-            if (pin_ != nullptr) Pins::leave(*pin_);
+        ~CallGuard() { end(); }
+        void end() noexcept {
+            if (pin_ != nullptr) Pins::leave(*std::exchange(pin_, nullptr));
         }
         explicit operator bool() const noexcept { return pin_ != nullptr; }
 
@@ -55,12 +62,20 @@ public:
         for (unsigned polls = 0; pins_.oldest(none) != none;) pause_between_polls(polls);
     }
 
+    // Waits briefly for the calls in flight, without holding up new ones. Returns whether they have all ended.
+    bool wait_for_earlier_calls() {
+        const ReclaimEpoch now = entered_.fetch_add(1) + 1;
+        for (int polls = 0; polls < 20; ++polls, std::this_thread::sleep_for(std::chrono::microseconds(200)))
+            if (pins_.oldest(none) >= now) return true;
+        return false;
+    }
+
 private:
     // A caller publishes its pin before reading `closed_`, and close() sets `closed_` before scanning the pins, so at
     // least one side sees the other. Each thread has its own pin, so calls do not contend for a cache line.
-    Pins::Slot* enter() {
+    Pins::Slot* enter(bool admits_nested = false) {
         auto& pin = pins_.enter(entered_);
-        if (!closed_.load()) [[likely]]
+        if (!closed_.load() || (admits_nested && pins_.held_by_this_thread() > 1)) [[likely]]
             return &pin;
         Pins::leave(pin);
         return nullptr;
@@ -69,7 +84,7 @@ private:
     static constexpr ReclaimEpoch none = ~ReclaimEpoch{0};
 
     std::atomic<bool> closed_{true};
-    const std::atomic<ReclaimEpoch> entered_{1};
+    std::atomic<ReclaimEpoch> entered_{1};
     Pins pins_{};
 };
 

@@ -1,7 +1,6 @@
 // Holds requests back during a fence or a shard move, so that they wait instead of failing.
 #pragma once
 
-#include <kvilt/core/storage/epoch.hpp>
 #include <kvilt/core/threads.hpp>
 #include <kvilt/detail/env/exclusive_use.hpp>
 #include <kvilt/detail/ring/control/in_flight_calls.hpp>
@@ -9,8 +8,6 @@
 #include <atomic>
 #include <cstdint>
 #include <mutex>
-#include <thread>
-#include <utility>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
@@ -29,38 +26,18 @@ protected:
 // A reader-writer gate. Requests hold a Pass while they contact nodes. The gate closes for fences and membership
 // changes; while it is closed, no request is in flight and new ones wait. Thread-safe.
 class RequestGate {
-    using Pins = detail::ShortPins<threads::Many>;
-
 public:
     // Unless `is_used`, requests pass an OpenGate instead, and closing has no effect.
-    explicit RequestGate(bool is_used) : is_used_(is_used) {}
+    explicit RequestGate(bool is_used) : is_used_(is_used) { requests_.open(); }
 
     void set_observer(GateObserver& observer) noexcept { observer_ = is_used_ ? &observer : nullptr; }
 
     // Waits briefly for the requests in flight, without holding up new ones. Returns whether they have all ended.
-    bool wait_for_earlier_requests() {
-        if (!is_used_) return false;
-        const ReclaimEpoch now = entered_.fetch_add(1) + 1;
-        for (int polls = 0; polls < 20; ++polls, std::this_thread::sleep_for(std::chrono::microseconds(200)))
-            if (pins_.oldest(none) >= now) return true;
-        return false;
-    }
+    bool wait_for_earlier_requests() { return is_used_ && requests_.wait_for_earlier_calls(); }
 
     // Reentrant: a thread that already holds a pass does not wait.
-    class [[nodiscard]] Pass {
-    public:
-        explicit Pass(RequestGate& gate) : pin_(&gate.enter()) {}
-        Pass(const Pass&) = delete;
-        Pass& operator=(const Pass&) = delete;
-        ~Pass() { end(); }
-
-        // Releases the pass early.
-        void end() noexcept {
-            if (pin_ != nullptr) Pins::leave(*std::exchange(pin_, nullptr));
-        }
-
-    private:
-        Pins::Slot* pin_;
+    struct [[nodiscard]] Pass : InFlightCalls::CallGuard {
+        explicit Pass(RequestGate& gate) : CallGuard(gate.requests_, gate.closing_) {}
     };
 
     // Keeps the gate closed for its lifetime. A thread that holds a pass must not create one.
@@ -69,12 +46,11 @@ public:
         explicit Closed(RequestGate& gate) : gate_(gate), lock_(gate.closing_) {
             if (!gate_.is_used_) return;
             if (gate_.observer_ != nullptr) gate_.observer_->before_closing();
-            gate_.closed_.store(true);
-            for (unsigned polls = 0; gate_.pins_.oldest(none) != none;) pause_between_polls(polls);
+            gate_.requests_.close();
             if (gate_.observer_ != nullptr) gate_.observer_->after_closing();
         }
         ~Closed() {
-            gate_.closed_.store(false, std::memory_order_release);
+            gate_.requests_.open();
             if (gate_.observer_ != nullptr) gate_.observer_->after_opening();
         }
 
@@ -121,25 +97,9 @@ public:
     };
 
 private:
-    static constexpr ReclaimEpoch none = ~ReclaimEpoch{0};
-
-    // A request publishes its pin before reading `closed_`, and Closed sets `closed_` before scanning the pins, so at
-    // least one side sees the other.
-    Pins::Slot& enter() {
-        for (;;) {
-            auto& pin = pins_.enter(entered_);
-            if (!closed_.load() || pins_.held_by_this_thread() > 1) [[likely]]
-                return pin;
-            Pins::leave(pin);
-            const std::lock_guard lock(closing_); // blocks until the gate reopens
-        }
-    }
-
     bool is_used_;
     GateObserver* observer_ = nullptr;
-    std::atomic<bool> closed_{false};
-    std::atomic<ReclaimEpoch> entered_{1};
-    Pins pins_{};
+    InFlightCalls requests_{};
     std::mutex closing_{};
     std::atomic<std::uint64_t> receptions_{0}; // counts starts and ends: odd while nodes receive shards
 };
