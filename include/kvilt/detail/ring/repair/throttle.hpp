@@ -13,21 +13,18 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // for the same work again.
 class Throttle {
 public:
-    Throttle() = default; // never sleeps
+    explicit Throttle(const std::atomic<bool>& closing) : closing_(closing) {}
     Throttle(const Throttle&) = delete;
-    Throttle& operator=(const Throttle&) = delete;
 
-    // Starts measuring work. With a null clock, the throttle never sleeps but still observes `closing`.
-    void begin(Clock* clock, const std::atomic<bool>& closing) {
+    // Starts measuring work. Without a clock, the throttle never sleeps.
+    void begin(Clock* clock) {
         clock_ = clock;
-        closing_ = &closing;
         if (clock_ != nullptr) began_us_ = to_us(clock_->monotonic_time());
     }
 
     // Call this after each slice of work. Errc::closed: the ring is closing, and the caller must stop.
     Result<void> pace() {
-        if (closing_ != nullptr && closing_->load(std::memory_order_relaxed))
-            return failure(Errc::closed, "copy data", "the store is being closed");
+        if (closing_.load()) return failure(Errc::closed, "copy data", "the store is being closed");
         if (clock_ == nullptr) return {};
         const std::uint64_t worked_us = to_us(clock_->monotonic_time()) - began_us_;
         if (worked_us < slice_us_min) return {};
@@ -40,7 +37,7 @@ private:
     static constexpr std::uint64_t slice_us_min = 10'000; // shorter slices are not worth a context switch
 
     Clock* clock_ = nullptr;
-    const std::atomic<bool>* closing_ = nullptr;
+    const std::atomic<bool>& closing_;
     std::uint64_t began_us_ = 0;
 };
 

@@ -259,7 +259,7 @@ private:
                                name_of(hoped.lost.front()) + " first");
         // If one more failure would lose data, finishing quickly matters more than request latency.
         const bool sleeps = ring_.traits().has_threads && !has_leader && !hoped.is_urgent;
-        throttle_.begin(sleeps ? &ring_.clock() : nullptr, ring_.upkeep().closing);
+        throttle_.begin(sleeps ? &ring_.clock() : nullptr);
         KVILT_TRY(lifecycle_.share_members_if_needed(node));
         repairer_.deliver_all_hints(&throttle_); // a hint may be the only other copy of a write that the node had
         return while_stopped(node, [&, &peers = hoped.sources](std::unique_ptr<Replica>& old) -> Result<RestorePlan> {
@@ -346,7 +346,7 @@ private:
     ReplicaRepairer repairer_{*this};
     DataLoss loss_;
     Relocate relocate_{};
-    Throttle throttle_{};
+    Throttle throttle_{ring_.upkeep().closing};
     RebuildReport report_{};
 };
 

@@ -43,7 +43,6 @@ public:
             facts.nodes[source.node.number].source = &source;
             if (source.is_distrusted()) facts.loss = DataLoss::refuse; // it may have the keys that would be given up
         }
-        throttle_.begin(nullptr, ring_.upkeep().closing); // the node is down, so speed matters most
         KVILT_TRY(own().read({all()}, [this](const Record&) { return throttle_.pace(); })); // finds the holes
         KVILT_TRY(fence(lost));
         KVILT_TRY_ASSIGN(plan, plan_restore(facts));
@@ -164,8 +163,8 @@ private:
 
     const PlacementBase& placement_ = ring_.placement();
     NodeId node_;
-    Throttle throttle_{};
-    std::list<ReplicaSource> sources_{}; // the node itself comes first
+    Throttle throttle_{ring_.upkeep().closing}; // never sleeps, because the node is down
+    std::list<ReplicaSource> sources_{};        // the node itself comes first
     std::uint64_t cells_ = 0;
 };
 
