@@ -56,7 +56,7 @@ struct DestroyOptions {
 /// @retval Errc::corruption The directory has files or subdirectories that are named like a store's, but nothing
 ///     confirms that they are. Delete them by hand.
 /// @retval Errc::invalid_argument A shard or node was not found, because `options` does not list its directory, or its
-///     disk is lost or not mounted.
+///     disk is lost or not mounted. Also if a listed node exists, but the store's own directory is missing or empty.
 /// @retval Errc::full The file system cannot even create an empty file.
 /// @retval Errc::io A file operation failed.
 [[nodiscard]] KVILT_DECL Result<void> destroy(const Path& directory, const DestroyOptions& options = {});

@@ -52,8 +52,9 @@ public:
 
     Result<void> run() {
         KVILT_TRY_ASSIGN(there, files_.exists(directory_));
-        if (!there) return {};
+        if (!there) return check_no_orphans();
         KVILT_TRY(inspect()); // first without the lock, which would create a file in someone else's directory
+        if (!is_store_) KVILT_TRY(check_no_orphans());
         if (!is_store_ && !names_.empty() && names_ != Names{"LOCK"}) return {};
         if (auto locked = lock(directory_); !locked)
             return !files_.exists(directory_).value_or(true) ? Result<void>()
@@ -150,6 +151,19 @@ private:
         if (is_store_ || (!has("CURRENT") && !has_own_records() && !has_node_with_data())) return {};
         return failure(Errc::corruption, "destroy store",
                        directory_ + " has no manifest, so its contents may not belong to a store: delete them by hand");
+    }
+
+    // A ring outlives its own directory, so its data would be back at the next open().
+    Result<void> check_no_orphans() const {
+        for (const std::string& node : options_.node_directories) {
+            const auto owner = engine::NodeOwner(files_, directory_, 0, node).recorded_store();
+            if (owner && History::has({*owner}, directory_) && Manifest::exists(files_, node).value_or(true))
+                return failure(Errc::invalid_argument, "destroy store",
+                               directory_ + " holds no store, but " + node +
+                                   " still holds a part of it: mount the "
+                                   "store's disk or, if it is lost, destroy() each node's directory separately");
+        }
+        return {};
     }
 
     Result<void> lock(const std::string& directory) {

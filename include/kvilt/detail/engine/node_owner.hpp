@@ -36,6 +36,7 @@ public:
     struct KnownStore {
         FileId id{};                // zero if the directory could not be examined
         bool is_substitute = false; // see invariant 5
+        bool is_missing = false;    // it may have been set aside, and must then no longer pass as the owner
     };
 
     // `identity` comes from the manifest in the directory `store`, and is 0 if there is no manifest yet.

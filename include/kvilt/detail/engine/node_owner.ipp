@@ -53,7 +53,8 @@ KVILT_DECL Result<void> NodeOwner::claim() const {
     KVILT_TRY_ASSIGN(node, files_.identify(node_));
     const Ownership wanted{is_substitute() ? 0 : store.inode, node.inode, store_, node_};
     KVILT_TRY_ASSIGN(recorded, read());
-    if (recorded == wanted || (store == FileId() && recorded && recorded->store == store_)) return {};
+    const bool is_unknown = store == FileId() && !(known_ && known_->is_missing);
+    if (recorded == wanted || (is_unknown && recorded && recorded->store == store_)) return {};
     return write(wanted);
 }
 

@@ -385,6 +385,22 @@ TEST_CASE_FIXTURE(Leaderless, "destroy() of a ring that was restored in place sp
     CHECK(read(path(1)) == original);
 }
 
+TEST_CASE_FIXTURE(Leaderless, "destroy() follows a ring that has lost its own directory") {
+    const DestroyOptions all{.node_directories = {path(0), path(1), path(2)}, .environment = world.environment()};
+    move("/disk0/ring", "/disk0/aside");
+    CHECK(!destroy("/disk0/ring", all));
+    SUBCASE("node by node") {
+        for (const Path& node : all.node_directories) destroy(node, {.environment = all.environment}).value();
+    }
+    SUBCASE("after it has run without it") {
+        open();
+        close();
+        CHECK(!destroy("/disk0/aside", all));
+    }
+    destroy("/disk0/ring", all).value();
+    CHECK(!try_open().value().contains("key").value());
+}
+
 // Like etcd, a restore starts a new cluster: https://github.com/etcd-io/etcd/issues/15548
 TEST_CASE_FIXTURE(Leaderless, "a disk of the original is foreign to a restored ring") {
     Backups backups("/backups", world.environment());

@@ -58,6 +58,7 @@ KVILT_DECL Result<void> RingDirectory::open(const OpenOptions& options, const en
                                code == Errc::read_only || (code == Errc::corruption && !is_unfinished_copy_);
     if (!ring_exists_ || !is_disk_fault) return opened;
     failure_ = opened.error();
+    owner_.is_missing = code == Errc::not_found;
     return {};
 }
 
