@@ -218,6 +218,18 @@ TEST_CASE("a ring whose nodes have all been replaced can lose its members file")
     CHECK(reopen().get("key", level::all).value() == "1");
 }
 
+TEST_CASE("with W = 1, a restart does not stand in for consent") {
+    MemoryWorld world;
+    auto store = open<presets::Cassandra>(world, "ring");
+    const auto reopen = [&] { (void)store.close(), store = open<presets::Cassandra>(world, "ring"); };
+    for (const std::uint32_t node : {1U, 2U}) store.cluster().stop(NodeId{node}).value();
+    store.put("key", "1").value();
+    store.cluster().stop(NodeId{0}).value();
+    world.files().rename("a", "away").value();
+    for (const std::uint32_t node : {1U, 2U}) store.cluster().start(NodeId{node}).value();
+    for (int run = 0; run < 3; ++run, reopen()) CHECK(!store.cluster().rebuild(NodeId{0}));
+}
+
 TEST_CASE("two spellings of one directory never hold two nodes") {
     MemoryWorld world;
     const Siblings::Options twice{

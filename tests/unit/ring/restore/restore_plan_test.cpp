@@ -70,6 +70,11 @@ TEST_CASE("the planner's exceptions") {
         facts.promised_copies = 1;
         facts.nodes = {{.is_member = true, .files = NodeFiles::outdated}, current, current};
     }
+    SUBCASE("with one acknowledgement, intact files are not left behind unread") {
+        facts.promised_copies = 1, facts.keeps_files = true;
+        facts.nodes[0].files = NodeFiles::intact;
+        facts.nodes[1].is_current_since_open = true;
+    }
     SUBCASE("consent does not cover a node that could be started") {
         facts.nodes[1].is_running = false;
         facts.loss = kvilt::DataLoss::accept, expected = Errc::unavailable;

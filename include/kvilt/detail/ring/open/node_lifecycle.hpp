@@ -78,9 +78,12 @@ public:
         std::vector<std::uint64_t> dropped;
         for (const NodeId node : nodes) dropped.push_back(ring_.slot(node).dropped_writes());
         std::string unsettled;
-        for (const NodeId node : ring_.members())
-            if (!ring_.is_current(node) || !ring_.slot(node).read_state().has_all(Writes::reachable))
-                coding::append(unsettled, node.number);
+        for (const NodeId node : ring_.members()) {
+            const ReplicaState state = ring_.slot(node).read_state();
+            if (!ring_.is_current(node) || !state.has_all(Writes::reachable)) coding::append(unsettled, node.number);
+            if (ring_.promised_copies() == 1 && !state.has_all(Writes::since_open))
+                coding::append(unsettled, ~node.number);
+        }
         std::vector<std::unique_ptr<Replica>> replicas;
         for (const NodeId node : nodes) replicas.push_back(ring_.slot(node).detach());
         const auto end_one = [&](std::size_t at) -> Result<void> {
@@ -381,7 +384,10 @@ private:
     }
     void hear(NodeId node, bool is_witness, Bytes unsettled) {
         for (const std::uint32_t number : payload::decode_numbers<std::uint32_t>(unsettled))
-            if (ring_.known(NodeId{number})) ring_.slot(NodeId{number}).report()->on_missed_before_open();
+            if (ring_.known(NodeId{number}))
+                ring_.slot(NodeId{number}).report()->on_missed_before_open();
+            else if (ring_.known(NodeId{~number})) // a restart must not make a refused rebuild look safe
+                ring_.slot(NodeId{~number}).report()->on_missed_write();
         is_witness ? void(witnesses_.insert(node)) : ring_.slot(node).report()->on_missed_before_open();
         if (silent_nodes() < ring_.promised_copies())
             for (const NodeId each : ring_.members()) ring_.slot(each).report()->on_vouched_for(Writes::promised);

@@ -306,7 +306,8 @@ private:
         if (spec.directory.empty() && !placement_->is_member(node)) return {}; // no one else uses this name
         if (const auto left = read_record(node); left && is_leftover(node, *left)) return {};
         return failure(Errc::exists, "prepare node",
-                       directory_of(node) + " is not empty: choose another directory for the node, or empty this one");
+                       directory_of(node) + " is not empty: choose another directory for the node, or empty this one "
+                                            "unless it is a disk of the ring that has moved");
     }
 
     // Whether files in the new directory of `node` may go. Those of a failed join hold nothing. Those of a former disk

@@ -94,7 +94,8 @@ private:
         if (is_any_current || (key && facts_.has_leader) || missing < facts_.promised_copies) return Loss::none;
         const bool is_gone =
             key ? own_->is_intact_at({}) || own_->is_intact_at("\xff") // or else it withholds everything
-                : (facts_.keeps_files || files == NodeFiles::missing) && is_any_current_since_open;
+                : (facts_.keeps_files ? files != NodeFiles::intact : files == NodeFiles::missing) &&
+                      is_any_current_since_open;
         return missing == 1 && is_gone ? Loss::none : Loss::some_writes;
     }
 
