@@ -67,6 +67,8 @@ TEST_CASE("no node counts as current on the word of an earlier release") {
     load(world, "mirrored", KVILT_GOLDEN_DIR "/v19/rings");
     auto store = presets::Mirrored::open("mirrored", {}, world.environment()).value();
     CHECK(store.cluster().health().size() == 3);
+    const auto manifest = kvilt::detail::engine::Manifest::read(world.environment(), "mirrored").value();
+    CHECK(kvilt::detail::ring::RingDirectory::ring_id_in(manifest.state()) != 0);
     store.cluster().maintain({.time_max = never});
     store.close().value();
     store = presets::Mirrored::open("mirrored", {}, world.environment()).value();

@@ -80,6 +80,7 @@ public:
     KVILT_DECL bool leads_to(const engine::StoreDirectory& node) const;
 
     // Gives the directory a manifest if it has none. Can fail only for a new ring. `ring` is the id in the nodes.
+    // The last of `formats` records it, and is also added to a manifest that lacks it.
     KVILT_DECL Result<void> create_manifest(engine::Formats formats, std::uint64_t ring, bool all_nodes_opened);
 
     KVILT_DECL bool has_ttl_marker() const noexcept;
@@ -107,6 +108,7 @@ private:
     KVILT_DECL Result<void> read(const Environment& environment, const OpenOptions& options,
                                  const engine::Formats& formats);
     KVILT_DECL bool is_outvoted(const Environment& environment) const; // invariant 4
+    KVILT_DECL Result<void> save_formats() const;
     KVILT_DECL Result<void> recreate(const Environment& environment);
 
     std::shared_ptr<FileSystem> files_{}; // holds the directory open, if that was possible

@@ -207,6 +207,11 @@ KVILT_DECL bool RingDirectory::leads_to(const engine::StoreDirectory& node) cons
 
 KVILT_DECL Result<void> RingDirectory::create_manifest(engine::Formats formats, std::uint64_t ring,
                                                        bool all_nodes_opened) {
+    if (manifest_ && ring_id() == 0 && all_nodes_opened) { // from a release before 0.27.0
+        std::erase_if(manifest_->formats, [](const auto& format) { return format.first == engine::node_format; });
+        manifest_->formats.push_back(formats.back());
+        (void)save_formats(); // the next open() tries again
+    }
     if (manifest_) return {};
     manifest_.emplace().formats = std::move(formats);
     // An even identity marks a substitute. It is the same in every run, so that their backups form one series.
@@ -250,6 +255,10 @@ KVILT_DECL bool RingDirectory::has_ttl_marker() const noexcept {
 KVILT_DECL Result<void> RingDirectory::add_ttl_marker() {
     if (!manifest_ || has_ttl_marker()) return {};
     if (!engine::mark_expiring_lww(manifest_->formats)) manifest_->formats.emplace_back(engine::expiry_format, "1");
+    return save_formats();
+}
+
+KVILT_DECL Result<void> RingDirectory::save_formats() const {
     if (disk_.lock == nullptr) return {};
     return with_time_limit([&](const Environment& environment) -> Result<void> {
         KVILT_TRY_ASSIGN(manifest, engine::Manifest::read(environment, path()));
