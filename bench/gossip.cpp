@@ -164,7 +164,7 @@ void measure_quiet(Ring& ring, std::uint32_t nodes, double hours) {
         2 + 4 * helpers * direct + 1e6 / static_cast<double>(detail::to_us(protocol.exchange_interval));
     print("packets a second and node", packets, "(2 + 4 k p) / T + 1 / X", expected_packets);
     print("bytes a second and node", (after.bytes - before.bytes) / node_seconds + header_bytes * packets,
-          "39 for each packet", (header_bytes + 11) * expected_packets);
+          "38 for each packet", (header_bytes + 10) * expected_packets);
     const double expected = nodes * 3600.0 * direct * std::pow(helped, helpers);
     print("false suspicions an hour, of all nodes", static_cast<double>(ring.suspicions - suspicions) / hours,
           "3600 n p r^k / T", expected);

@@ -80,20 +80,11 @@ struct Simulation {
         return disagreement(PeerStatus::alive);
     }
 
-    // Somebody has new data; the others copy it as soon as they hear of it.
     void settle() {
-        NodeId first{};
-        while (network.down(first)) ++first.number;
-        nodes.act(first, [](SwimProtocol& protocol, std::uint64_t now_us, SwimOutput&) { protocol.hold(5, now_us); });
         const std::uint64_t begin_us = queue.now_us();
         settled_us = 0;
         for (std::uint64_t passed_us = second; passed_us <= settling_us; passed_us += second) {
             queue.run_until(begin_us + passed_us);
-            for (std::uint32_t node = 0; node < model.nodes(); ++node)
-                if (!network.down({node}))
-                    nodes.act({node}, [](SwimProtocol& protocol, std::uint64_t now_us, SwimOutput&) {
-                        protocol.hold(protocol.newest().version, now_us);
-                    });
             if (!disagreement(PeerStatus::suspect).empty()) settled_us = passed_us;
         }
         // Packets that are lost or late make a node suspect for a moment, but not after they have stopped.
@@ -113,10 +104,6 @@ struct Simulation {
                        (network.down({of}) ? ", which is down, " : ", which is running, ") + "has the status " +
                        std::to_string(static_cast<int>(status));
             }
-        for (std::uint32_t at = 0; at < model.nodes(); ++at)
-            if (!network.down({at}) &&
-                nodes.detector({at}).use([](const SwimProtocol& protocol) { return protocol.newest().version; }) != 5)
-                return "node " + std::to_string(at) + " does not know the newest version";
         return {};
     }
 

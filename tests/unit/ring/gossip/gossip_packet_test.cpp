@@ -14,8 +14,7 @@ constexpr NodeId self{3};
 constexpr std::uint64_t ring = 42;
 
 std::string example() {
-    GossipWriter writer(
-        {.kind = GossipKind::ping_request, .from = {1}, .data_version = 9, .number = 300, .target = {7}}, 500);
+    GossipWriter writer({.kind = GossipKind::ping_request, .from = {1}, .number = 300, .target = {7}}, 500);
     CHECK(writer.add({{4'095}, {1'000, PeerStatus::suspect}, {2}}));
     CHECK(writer.add({{5}, {0, PeerStatus::alive}, {}}));
     return std::move(writer).finish(ring, self);
@@ -25,11 +24,10 @@ std::string example() {
 
 TEST_CASE("a gossip packet round-trips") {
     const std::string bytes = example();
-    CHECK(bytes.size() == 17);
+    CHECK(bytes.size() == 16);
     const auto packet = read_gossip_packet(bytes, ring, self).value();
     CHECK(packet.header.kind == GossipKind::ping_request);
     CHECK(packet.header.from == NodeId{1});
-    CHECK(packet.header.data_version == 9);
     CHECK(packet.header.number == 300);
     CHECK(packet.header.target == NodeId{7});
     REQUIRE(packet.updates.size() == 2);
@@ -39,12 +37,12 @@ TEST_CASE("a gossip packet round-trips") {
     CHECK(packet.updates[1].state == PeerState{0, PeerStatus::alive});
 }
 
-TEST_CASE("a list of a thousand never-suspected nodes takes 11 bytes") {
+TEST_CASE("a list of a thousand never-suspected nodes takes 10 bytes") {
     GossipWriter writer({.kind = GossipKind::members, .from = {1}}, 500);
     writer.begin_members({0});
     CHECK(writer.add_run(1'000, {0, PeerStatus::alive}));
     const std::string bytes = std::move(writer).finish(ring, self);
-    CHECK(bytes.size() == 11);
+    CHECK(bytes.size() == 10);
     CHECK(read_gossip_packet(bytes, ring, self).value().updates.size() == 1'000);
 }
 

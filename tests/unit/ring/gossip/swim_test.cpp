@@ -1,5 +1,6 @@
 // Tests the rules of the SWIM membership protocol on a single node.
-#include <kvilt/detail/ring/gossip/swim.hpp>
+#include <kvilt/detail/ring/gossip/failure_detector.hpp>
+#include <kvilt/detail/ring/gossip/swim_protocol.hpp>
 
 #include <doctest/doctest.h>
 
@@ -88,7 +89,7 @@ TEST_CASE("a node's view of a peer does not depend on the order of updates") {
 
 TEST_CASE("a node refutes being suspect or dead with a higher incarnation") {
     OneNode node(3);
-    for (const auto status : {PeerStatus::suspect, PeerStatus::dead, PeerStatus::left}) {
+    for (const auto status : {PeerStatus::suspect, PeerStatus::dead}) {
         const std::uint64_t before = node.incarnation();
         node.hear_news(target, update_of(self, before + 3, status));
         CHECK(node.incarnation() == before + 4);
@@ -296,56 +297,15 @@ TEST_CASE("updates are retransmitted a bounded number of times and newest first 
     for (const auto& [node, times] : sent) CHECK(times == 7);
 }
 
-TEST_CASE("every packet reveals whether its sender has the latest version of the ring's data") {
-    OneNode node(3);
-    CHECK(node.protocol.newest().node == no_node);
-    const auto hear_version = [&](NodeId from, std::uint64_t version) {
-        GossipWriter packet({.from = from, .data_version = version}, 500);
-        node.protocol.receive(std::move(packet).finish(0, self), node.now_us, node.output);
-    };
-    hear_version(NodeId{2}, 5);
-    hear_version(target, 4);
-    CHECK(node.protocol.newest().version == 5);
-    CHECK(node.protocol.newest().node == NodeId{2});
-    node.run_until(node.now_us + 3 * second);
-    node.output.packets.clear();
-    node.protocol.hold(5, node.now_us);
-    CHECK(node.protocol.newest().node == self);
-    const auto packets = node.run_until(node.now_us + second / 5); // it does not wait for the next probe
-    REQUIRE(!packets.empty());
-    CHECK(node.read(packets.at(0)).header.data_version == 5);
-    node.protocol.hold(4, node.now_us); // is old
-    CHECK(node.protocol.newest().version == 5);
-}
-
-TEST_CASE("a leaving node announces it and a removed node is no longer probed") {
-    OneNode node(3);
-    node.hear_news(target, update_of(target, 0, PeerStatus::left));
-    CHECK(node.status(target) == PeerStatus::left);
-    node.protocol.remove(NodeId{2}, node.now_us, node.output);
-    CHECK(node.protocol.running() == 1);
-    node.run_until(node.now_us + 2 * second);
-    CHECK(node.run_until(node.now_us + 60 * second).empty());
-    OneNode leaving(3);
-    leaving.protocol.leave(leaving.now_us);
-    std::set<NodeId> told;
-    for (const auto& packet : leaving.run_until(leaving.now_us + 2 * second))
-        for (const PeerUpdate& update : leaving.read(packet).updates)
-            if (update.node == self && update.state.status == PeerStatus::left) told.insert(packet.to);
-    CHECK(told.size() == 2);
-    CHECK(!leaving.protocol.has_news());
-}
-
 TEST_CASE("a coordinator avoids nodes that gossip does not consider alive") {
-    Swim<threads::Many> detector(self, {}, 1, 0);
+    SwimProtocol protocol(self, {}, 1, 0);
     const std::vector<NodeId> contacts{target};
-    detector.use([&](SwimProtocol& protocol) { protocol.join(contacts, 0); });
-    const FailureDetector& seen = detector;
-    CHECK(seen.liveness(self) == Liveness::alive);
-    CHECK(seen.liveness(target) == Liveness::alive);
-    CHECK(seen.liveness(NodeId{9}) == Liveness::alive); // nobody has said anything bad about it
+    protocol.join(contacts, 0);
+    const auto seen = [&](NodeId node) { return liveness_of(protocol.state(node).status); };
+    CHECK(seen(self) == Liveness::alive);
+    CHECK(seen(target) == Liveness::alive);
+    CHECK(seen(NodeId{9}) == Liveness::alive); // nobody has said anything bad about it
     SwimOutput output;
-    for (std::uint64_t now_us = 0; now_us < 3 * second; now_us += second / 10)
-        detector.use([&](SwimProtocol& protocol) { protocol.tick(now_us, output); });
-    CHECK(seen.liveness(target) == Liveness::suspect);
+    for (std::uint64_t now_us = 0; now_us < 3 * second; now_us += second / 10) protocol.tick(now_us, output);
+    CHECK(seen(target) == Liveness::suspect);
 }

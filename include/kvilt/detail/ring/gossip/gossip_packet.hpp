@@ -27,17 +27,15 @@ enum class GossipKind : std::uint8_t {
 struct GossipHeader {
     GossipKind kind = GossipKind::news;
     NodeId from{};
-    std::uint64_t data_version = 0; // version of the sender's data: see SwimProtocol::hold()
-    std::uint64_t number = 0;       // probe sequence number; in `compare`, the digest of all states
-    NodeId target{};                // ping_request only
+    std::uint64_t number = 0; // probe sequence number; in `compare`, the digest of all states
+    NodeId target{};          // ping_request only
 };
 
 // A state is encoded as one varint, 8 * incarnation + status. The limit keeps a peer from making a node's own
 // incarnation overflow.
-inline constexpr std::uint64_t incarnation_max = std::uint64_t{1}
-                                                 << 48; // so that nobody can make a node's own overflow
+inline constexpr std::uint64_t incarnation_max = std::uint64_t{1} << 48;
 
-// Packet layout: checksum (4 bytes), 16 + kind (1 byte), then varints: sender, data version, and `number` and `target`
+// Packet layout: checksum (4 bytes), 16 + kind (1 byte), then varints: sender, and `number` and `target`
 // for the kinds that use them. The rest of the packet is one of:
 // - updates: node, state and, for a suspect node, the node that suspects it;
 // - a run-length encoded member list: the first node number, then the length and state of each run.

@@ -10,7 +10,6 @@ KVILT_DECL GossipWriter::GossipWriter(const GossipHeader& header, std::size_t by
     coding::append(bytes_, std::uint32_t{0});
     bytes_.push_back(static_cast<char>(format | static_cast<std::uint8_t>(header.kind)));
     coding::append_varint(bytes_, header.from.number);
-    coding::append_varint(bytes_, header.data_version);
     if (header.kind <= GossipKind::compare) coding::append_varint(bytes_, header.number);
     if (header.kind == GossipKind::ping_request) coding::append_varint(bytes_, header.target.number);
 }
@@ -56,7 +55,7 @@ KVILT_DECL bool GossipPacket::lists_members() const noexcept {
 KVILT_DECL bool read_state(coding::Reader& reader, PeerState& state) noexcept {
     const std::uint64_t bits = reader.varint();
     state = {bits >> 3, static_cast<PeerStatus>(bits & 7)};
-    return reader.ok() && state.status <= PeerStatus::left && state.incarnation <= incarnation_max;
+    return reader.ok() && state.status <= PeerStatus::dead && state.incarnation <= incarnation_max;
 }
 
 KVILT_DECL bool read_node(coding::Reader& reader, NodeId& node) noexcept {
@@ -98,7 +97,6 @@ KVILT_DECL std::optional<GossipPacket> read_gossip_packet(Bytes bytes, std::uint
     packet.header.kind = static_cast<GossipKind>(kind & 0x0f);
     if ((kind & 0xf0) != GossipWriter::format || packet.header.kind > GossipKind::members_request) return std::nullopt;
     if (!read_node(reader, packet.header.from)) return std::nullopt;
-    packet.header.data_version = reader.varint();
     if (packet.header.kind <= GossipKind::compare) packet.header.number = reader.varint();
     if (packet.header.kind == GossipKind::ping_request && !read_node(reader, packet.header.target)) return std::nullopt;
     const bool complete = packet.lists_members() ? read_members(reader, packet) : read_updates(reader, packet);

@@ -157,7 +157,6 @@ public:
     void announce_self() { news_.add({self_, own(), self_}); }
     // Announces a new incarnation with this status.
     KVILT_DECL void declare_self(PeerStatus status);
-    KVILT_DECL void leave();
 
     struct MergeContext {
         std::uint64_t now_us;

@@ -31,11 +31,6 @@ KVILT_DECL void Membership::declare_self(PeerStatus status) {
     announce_self();
 }
 
-KVILT_DECL void Membership::leave() {
-    member(self_).status = PeerStatus::left;
-    announce_self();
-}
-
 KVILT_DECL bool Membership::learn(const PeerUpdate& update, const MergeContext& at, bool is_news) {
     if (update.node == self_) return refute(update.state);
     const PeerState known = state(update.node);

@@ -13,7 +13,6 @@ enum class PeerStatus : std::uint8_t {
     alive,
     suspect, // failed a probe; declared dead unless it refutes the suspicion in time
     dead,
-    left, // announced its own shutdown, or was removed
 };
 
 // Only the node itself increments its incarnation, in order to refute claims about it. States are ordered by

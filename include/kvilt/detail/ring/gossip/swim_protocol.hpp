@@ -6,7 +6,6 @@
 
 #include <kvilt/detail/ring/gossip/membership.hpp>
 
-#include <optional>
 #include <span>
 #include <string>
 #include <utility>
@@ -25,7 +24,7 @@ struct SwimOutput {
 };
 
 // A state machine without I/O or a clock. Pass it incoming packets, and call tick() once the monotonic clock reaches
-// next_us(). After a pause, deliver the queued packets before calling tick(). Not thread-safe; see Swim.
+// next_us(). After a pause, deliver the queued packets before calling tick(). Not thread-safe.
 //
 // In each interval a node probes one peer. Without an ack it asks other nodes to probe the peer indirectly. If that
 // fails too, it marks the peer suspect and gossips the suspicion. The peer either refutes it with a higher incarnation
@@ -43,17 +42,10 @@ public:
     // Supplies seed nodes. Any seed that answers sends its full member list; until one does, the request is repeated.
     KVILT_DECL void join(std::span<const NodeId> contacts, std::uint64_t now_us);
 
-    // Announces that this node is shutting down. Keep calling tick() for a few intervals, or until has_news() is false;
-    // otherwise the peers only notice through probes and conclude that the node has failed.
-    KVILT_DECL void leave(std::uint64_t now_us);
-
     // Reports the local health of this node. While it is unhealthy, the node calls itself suspect instead of refuting
     // suspicions. It renews that claim in every interval, so it is declared dead only if it also becomes unreachable.
     KVILT_DECL void set_healthy(bool healthy, std::uint64_t now_us);
     bool is_healthy() const noexcept { return members_.own().status != PeerStatus::suspect; }
-
-    // Announces that a dead node will not return, so that peers stop contacting it.
-    KVILT_DECL void remove(NodeId node, std::uint64_t now_us, SwimOutput& output);
 
     KVILT_DECL std::uint64_t next_us() const noexcept;
 
@@ -62,22 +54,11 @@ public:
     // Corrupt or misaddressed packets and stale updates have no effect.
     KVILT_DECL void receive(Bytes bytes, std::uint64_t now_us, SwimOutput& output);
 
-    // ---- version of data that all nodes should agree on, such as a ring's member table
-
-    // Records that this node has `version`. Every packet advertises it, so a peer with an older version knows where to
-    // fetch the data.
-    KVILT_DECL void hold(std::uint64_t version, std::uint64_t now_us);
-    struct DataHolder {
-        std::uint64_t version = 0;
-        NodeId node = no_node; // the most recent node to advertise it
-    };
-    DataHolder newest() const noexcept { return newest_; }
-
     // ---- local view
 
     PeerState state(NodeId node) const noexcept { return members_.state(node); }
     std::size_t running() const noexcept { return members_.running(); }
-    bool has_news() const noexcept { return !members_.news().empty() || version_news_ != 0; }
+    bool has_news() const noexcept { return !members_.news().empty(); }
     std::size_t health() const noexcept { return health_; }     // Lifeguard score: 0 is healthy; higher slows probes
     std::uint64_t refused() const noexcept { return refused_; } // number of rejected packets
 
@@ -154,9 +135,6 @@ private:
     std::uint64_t number_; // sequence number of the latest probe or relay
     std::size_t health_ = 0;
     bool must_join_ = false;
-    std::uint64_t held_version_ = 0;
-    DataHolder newest_{};
-    std::size_t version_news_ = 0; // remaining gossip rounds that advertise the version
     std::uint64_t next_probe_us_;
     std::uint64_t next_exchange_us_;
     std::uint64_t next_gossip_us_ = 0;

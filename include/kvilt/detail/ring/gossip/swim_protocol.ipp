@@ -13,19 +13,10 @@ KVILT_DECL void SwimProtocol::join(std::span<const NodeId> contacts, std::uint64
     next_exchange_us_ = now_us;
 }
 
-KVILT_DECL void SwimProtocol::leave(std::uint64_t now_us) {
-    members_.leave();
-    next_gossip_us_ = now_us;
-}
-
 KVILT_DECL void SwimProtocol::set_healthy(bool healthy, std::uint64_t now_us) {
-    if (healthy == is_healthy() || members_.own().status == PeerStatus::left) return;
+    if (healthy == is_healthy()) return;
     members_.declare_self(healthy ? PeerStatus::alive : PeerStatus::suspect);
     next_gossip_us_ = now_us;
-}
-
-KVILT_DECL void SwimProtocol::remove(NodeId node, std::uint64_t now_us, SwimOutput& output) {
-    members_.learn({node, {state(node).incarnation, PeerStatus::left}, self_}, at(now_us, output));
 }
 
 KVILT_DECL std::uint64_t SwimProtocol::next_us() const noexcept {
@@ -52,21 +43,11 @@ KVILT_DECL void SwimProtocol::receive(Bytes bytes, std::uint64_t now_us, SwimOut
         return;
     }
     const GossipHeader& header = packet->header;
-    if (header.data_version != 0 && header.data_version >= newest_.version)
-        newest_ = {header.data_version, header.from};
     const Membership::MergeContext context = at(now_us, output);
     for (const PeerUpdate& update : packet->updates)
         if (packet->lists_members() ? members_.learn_from_list(update, context) : members_.learn(update, context))
             worsen_health(1);
     answer(header, now_us, output);
-}
-
-KVILT_DECL void SwimProtocol::hold(std::uint64_t version, std::uint64_t now_us) {
-    if (version <= held_version_) return;
-    held_version_ = version;
-    if (version >= newest_.version) newest_ = {version, self_};
-    version_news_ = options_.transmissions_of(running());
-    next_gossip_us_ = std::max(next_gossip_us_, now_us);
 }
 
 KVILT_DECL Membership::MergeContext SwimProtocol::at(std::uint64_t now_us, SwimOutput& output) noexcept {
@@ -82,7 +63,6 @@ KVILT_DECL std::uint64_t SwimProtocol::next_timer_us() const noexcept {
 
 KVILT_DECL void SwimProtocol::begin_probe(std::uint64_t now_us, SwimOutput& output) {
     next_probe_us_ = now_us + to_us(options_.probe_interval) * (health_ + 1);
-    if (members_.own().status == PeerStatus::left) return;
     if (!is_healthy()) members_.declare_self(PeerStatus::suspect);
     if (must_join_) request_members(output);
     const NodeId target = members_.next_probe_target(random_, &is_running);
@@ -168,7 +148,6 @@ KVILT_DECL void SwimProtocol::handle_local_stall(std::uint64_t now_us) {
 
 KVILT_DECL void SwimProtocol::send(GossipHeader header, NodeId to, SwimOutput& output) {
     header.from = self_;
-    header.data_version = held_version_;
     GossipWriter packet(header, options_.packet_bytes_max);
     if (const PeerState known = state(to); known.status > PeerStatus::alive) packet.add({to, known, self_});
     members_.news().write_to(packet, options_.transmissions_of(running()));
@@ -177,7 +156,6 @@ KVILT_DECL void SwimProtocol::send(GossipHeader header, NodeId to, SwimOutput& o
 
 KVILT_DECL void SwimProtocol::gossip(std::uint64_t now_us, SwimOutput& output) {
     next_gossip_us_ = now_us + to_us(options_.gossip_interval);
-    version_news_ -= version_news_ != 0;
     for (const NodeId node : members_.draw(options_.gossip_nodes, random_, &is_running))
         send({.kind = GossipKind::news}, node, output);
 }
@@ -199,7 +177,7 @@ KVILT_DECL void SwimProtocol::request_members(SwimOutput& output) {
 KVILT_DECL void SwimProtocol::send_members(GossipKind kind, NodeId to, SwimOutput& output) {
     const std::vector<PeerState>& all = members_.all();
     for (std::size_t next = 0; next < all.size();) {
-        GossipWriter packet({.kind = kind, .from = self_, .data_version = held_version_}, options_.packet_bytes_max);
+        GossipWriter packet({.kind = kind, .from = self_}, options_.packet_bytes_max);
         packet.begin_members(NodeId{static_cast<std::uint32_t>(next)});
         while (next < all.size()) {
             std::size_t end = next + 1;

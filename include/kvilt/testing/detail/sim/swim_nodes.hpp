@@ -2,7 +2,8 @@
 // docs/design/testing.md.
 #pragma once
 
-#include <kvilt/detail/ring/gossip/swim.hpp>
+#include <kvilt/detail/ring/gossip/failure_detector.hpp>
+#include <kvilt/detail/ring/gossip/swim_protocol.hpp>
 #include <kvilt/testing/detail/sim/network.hpp>
 
 #include <deque>
@@ -60,15 +61,15 @@ public:
     }
 
     // The reference stays valid when the node restarts.
-    const ring::Swim<>& detector(NodeId self) const { return *nodes_[self.number].protocol; }
-    ring::PeerState state(NodeId at, NodeId of) const {
-        return detector(at).use([&](const ring::SwimProtocol& protocol) { return protocol.state(of); });
-    }
+    const ring::FailureDetector& detector(NodeId self) const { return nodes_[self.number]; }
+    ring::PeerState state(NodeId at, NodeId of) const { return nodes_[at.number].protocol->state(of); }
     const Sent& sent(NodeId self) const { return nodes_[self.number].sent; }
 
 private:
-    struct Node {
-        std::optional<ring::Swim<>> protocol{};
+    struct Node final : ring::FailureDetector {
+        Liveness liveness(NodeId of) const override { return ring::liveness_of(protocol->state(of).status); }
+
+        std::optional<ring::SwimProtocol> protocol{};
         std::vector<NodeId> contacts{};
         std::uint64_t crashes = 0;
         EventQueue::Timer timer{};
@@ -112,7 +113,7 @@ private:
 
     template <class Act>
     void act_and_send(NodeId self, Node& node, Act what) {
-        node.protocol->use([&](ring::SwimProtocol& protocol) { what(protocol, now_us(), output_); });
+        what(*node.protocol, now_us(), output_);
         for (ring::SwimOutput::Packet& packet : output_.packets) {
             ++node.sent.packets;
             node.sent.bytes += packet.bytes.size();
@@ -123,7 +124,7 @@ private:
         if (options_.on_change)
             for (const ring::PeerChange& change : output_.changes) options_.on_change(self, change);
         output_.changes.clear();
-        wake_at(node.protocol->use([](const ring::SwimProtocol& protocol) { return protocol.next_us(); }), self, node);
+        wake_at(node.protocol->next_us(), self, node);
     }
 
     // Schedules the node's next tick. If its timer is already set for an earlier time, that timer is kept, because
