@@ -79,7 +79,7 @@ public:
     // Checks that the ring can do without the node for good. Returns the other nodes that are lost, and stops them.
     Result<std::vector<NodeId>> plan_removal(NodeId node) {
         KVILT_TRY(prepare(node));
-        if (ring_.slot(node).read_state().files() == NodeFiles::missing)
+        if (!ring_.is_running(node) && ring_.slot(node).read_state().files() != NodeFiles::intact)
             (void)lifecycle_.examine(node); // it may be back
         KVILT_TRY_ASSIGN(plan, plan_refill(node, /*keeps_files=*/true, /*is_handed_over=*/false));
         if (plan.shards_empty != 0)
