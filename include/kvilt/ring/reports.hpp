@@ -55,7 +55,8 @@ struct HealthProblem {
         node_foreign, ///< The node's directory holds something else, which the ring leaves untouched.
 
         /// The node is not in the directory that you named: a restored ring could not move it there, the options have
-        /// changed, or the directory was deleted, renamed or mounted over while the node was running.
+        /// changed, or the directory was deleted, renamed or mounted over while the node was running. With `no_node`,
+        /// the options list a directory that no node uses.
         node_misplaced,
     };
 

@@ -63,6 +63,9 @@ public:
     // Returns the path at which the owner last opened the node, or "" if there is no valid record.
     KVILT_DECL Result<std::string> recorded_store() const;
 
+    // Whether this store has claimed the node at its present path, which is not true of a copy.
+    KVILT_DECL bool was_claimed_here() const;
+
 private:
     struct Ownership {
         std::uint64_t store_inode = 0;

@@ -71,6 +71,11 @@ KVILT_DECL Result<std::string> NodeOwner::recorded_store() const {
     return recorded ? recorded->store : std::string();
 }
 
+KVILT_DECL bool NodeOwner::was_claimed_here() const {
+    const std::optional<Ownership> recorded = read().value_or(std::nullopt);
+    return recorded && lexically_normal(recorded->node) == lexically_normal(node_) && recorded->store == store_;
+}
+
 KVILT_DECL bool NodeOwner::is_store_path(const std::string& path) const {
     std::string one = lexically_normal(path), other = lexically_normal(store_);
     while (one != other) { // a symbolic link may lead to a common ancestor

@@ -296,6 +296,43 @@ TEST_CASE("options that name a directory which the ring has never used are repor
     check_complete(store);
 }
 
+TEST_CASE("an unused directory is reported at any position in the options, with or without the history") {
+    namespace fs = std::filesystem;
+    const TemporaryDirectory root;
+    const auto options = [&](const std::array<std::string, 3>& names) {
+        std::vector<NodeSpec> nodes;
+        for (const std::string& name : names) nodes.push_back({.directory = root / name.c_str()});
+        return Slotted::Options{.partition = {.nodes = NodeList(nodes)}};
+    };
+    auto store = Slotted::open(root / "ring", options({"a", "b", "c"})).value();
+    fill(store);
+    store.cluster().replace(NodeId{1}, {.directory = root / "d"}).value();
+    store.cluster().join({.directory = root / "e"}).value();
+    store.cluster().leave(NodeId{0}).value();
+    store.close().value();
+    for (const char* failed : {"a", "b"}) fs::remove_all(root / failed);
+    copy_directory(root / "e", root / "copy");
+    fs::create_directory(root / "empty");
+    for (const char* lost : {"nothing", "ring/KVILT-DIRECTORIES", "ring"})
+        for (const std::size_t position : {0U, 1U, 2U})
+            for (const std::string unused : {"copy", "empty", "absent"}) {
+                INFO(std::string(lost), " ", position, " ", unused);
+                std::array<std::string, 3> names{"e", "d", "c"};
+                names[position] = unused;
+                fs::remove_all(root / lost);
+                for (int run = 0; run < 2; ++run) {
+                    auto opened = Slotted::open(root / "ring", options(names));
+                    const auto problems = opened.value().cluster().health();
+                    REQUIRE(problems.size() == 1);
+                    CHECK(problems[0].text.contains(root / unused.c_str()));
+                    CHECK((problems[0].node == no_node) == (position == 0));
+                    opened->close().value();
+                }
+                check_opens_complete(root / "ring", options({"a", "b", "c"}));
+            }
+    check_opens_complete(root / "ring", options({"c", "d", "e"}));
+}
+
 TEST_CASE("destroy empties the directories that nodes have left, unless they belong to others now") {
     const TemporaryDirectory root;
     const auto open = [&](const char* ring, const char* first) {

@@ -170,6 +170,29 @@ TEST_CASE_TEMPLATE("a restored ring finds the places of nodes that had joined or
     check_moved<S>(world);
 }
 
+TEST_CASE("a restored ring uses all directories in the options, whichever nodes have left") {
+    for (const std::string names : {"dbc", "bcd", "xbc", "xyz"}) {
+        CAPTURE(names);
+        MemoryWorld world;
+        auto store = open<Siblings>(world, "ring");
+        store.cluster().join({.directory = "d"}).value();
+        store.cluster().leave(NodeId{0}).value();
+        restore_after_disaster(world, std::move(store));
+        std::vector<NodeSpec> nodes;
+        for (const char name : names) nodes.push_back({.directory = std::string(1, name)});
+        for (const NodeSpec& node : nodes) world.files().create_directory(node.directory).value();
+        for (int run = 0; run < 2; ++run) {
+            store = Siblings::open("ring", {.partition = {.nodes = NodeList(nodes)}}, world.environment()).value();
+            CHECK(misplaced(store) == 0);
+            for (const NodeStatus& node : store.cluster().nodes()) CHECK(names.contains(node.directory.back()));
+            CHECK(store.get("before", level::all).value() == "1");
+            store.close().value();
+            if (run == 0) CHECK(misplaced(open<Siblings>(world, "ring")) == (names == "xyz" ? 3 : 1));
+            lose_disk(world, "ring");
+        }
+    }
+}
+
 TEST_CASE("a restored ring keeps its new directories when its members change, and rebuilds a lost node there") {
     MemoryWorld world;
     restore_after_disaster(world, open<Siblings>(world, "ring"));
@@ -228,6 +251,29 @@ TEST_CASE("with W = 1, a restart does not stand in for consent") {
     world.files().rename("a", "away").value();
     for (const std::uint32_t node : {1U, 2U}) store.cluster().start(NodeId{node}).value();
     for (int run = 0; run < 3; ++run, reopen()) CHECK(!store.cluster().rebuild(NodeId{0}));
+}
+
+TEST_CASE("with W = 1, remove() does not give up a disk that has come back") {
+    for (const int error : {ENOENT, EIO, EACCES}) {
+        CAPTURE(error);
+        MemoryWorld world;
+        auto store = open<presets::Cassandra>(world, "ring");
+        store.cluster().join({.directory = "d"}).value();
+        store.cluster().repair().value();
+        store.close().value();
+        for (const char* other : {"b/", "c/", "d/"}) world.inject({.for_ever = true, .path = other});
+        store = open<presets::Cassandra>(world, "ring");
+        int written = 0;
+        while (!store.put(key(written), "1")) ++written;
+        store.close().value();
+        world.clear_faults();
+        world.inject({.os_code = error, .for_ever = true, .path = "a/"});
+        store = open<presets::Cassandra>(world, "ring");
+        world.clear_faults();
+        REQUIRE(!store.cluster().remove(NodeId{0}));
+        store.cluster().start(NodeId{0}).value();
+        CHECK(store.get(key(written), level::all).value() == "1");
+    }
 }
 
 TEST_CASE("two spellings of one directory never hold two nodes") {

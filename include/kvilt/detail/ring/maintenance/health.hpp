@@ -13,6 +13,7 @@ public:
         : ring_(ring), directories_(directories), scheduler_(scheduler), is_changing_(is_changing) {}
 
     std::vector<HealthProblem> run() {
+        std::vector<std::string> occupied;
         for (const NodeId node : ring_.members()) {
             const std::size_t first = problems_.size();
             const auto replica = ring_.slot(node).enter();
@@ -20,10 +21,13 @@ public:
             replica ? check_running(node, state, *replica) : check_down(node, state);
             if (const auto& why = state.retry().last_error())
                 add_failure(first, node, "the last maintenance of " + name_of(node), *why);
-            if (const std::string wrong = directories_.misplacement(node, state.directory()); !wrong.empty())
-                note(Kind::node_misplaced, node,
-                     wrong + (ring_.traits().members_can_change ? ", or replace() the node" : ""));
+            occupied.push_back(state.directory());
         }
+        for (const auto& [node, wanted, reason, actual] : directories_.misplacements())
+            if (!History::has(occupied, wanted) && (actual.empty() || History::has(occupied, actual)))
+                add(Kind::node_misplaced, ring_.known(node) ? node : no_node,
+                    (ring_.known(node) ? name_of(node) + " is not in " : "no node is in ") + wanted + ", because " +
+                        reason + (ring_.traits().members_can_change ? ", or move a node there with replace()" : ""));
         if (const auto compared = scheduler_.outcome(Task::anti_entropy); !compared)
             add_failure(problems_.size(), no_node, "anti-entropy", compared.error());
         // A directory that is merely missing needs no attention: the next open() with all nodes creates it.
@@ -41,6 +45,7 @@ public:
     }
 
 private:
+    using History = engine::DirectoryHistory;
     using Kind = HealthProblem::Kind;
     using Task = RepairScheduler::Task;
 

@@ -109,34 +109,56 @@ public:
         }
     }
 
-    // Call while the ring opens. Finds the nodes that are not in the directories that the user named. A restored ring
-    // moves them there if it can: it then calls close(), and updates `table`, which gets `next_version` if it has one.
-    // `original` is as for RingDirectory::remember().
-    Result<void> settle(MemberTable& table, const MemberTable& original, std::uint64_t next_version,
-                        detail::FunctionRef<void()> close) {
-        const History history = root_->remember(table, original);
-        opened_in_ = paths_;
-        misplacements_.assign(paths_.size(), "");
+    // A directory that should hold a node, but did not when the ring opened.
+    struct Misplacement {
+        NodeId node; // the one at that position in the options, which need not be a member
+        std::string wanted, reason;
+        std::string actual{}; // if set, it is enough that the node leaves this directory
+    };
+    // Thread-safe after settle().
+    const std::vector<Misplacement>& misplacements() const noexcept { return misplacements_; }
+
+    // The record `listed` for a new node of `ring`. Unlike the history, it survives the loss of the store's directory.
+    std::string listed_record(std::uint64_t ring) const {
+        std::string record;
+        for (const std::string& named : root_->accepted()) record += fingerprint(named, ring);
+        return record;
+    }
+
+    // Call while the ring opens. Finds the directories in the options that hold no node. A restored ring moves its
+    // nodes there if it can: it then calls close(), and updates `table`, which gets `next_version` if it has one.
+    // `original` is as for RingDirectory::remember(), and `records` is the concatenation of the nodes' listed_record().
+    Result<void> settle(MemberTable& table, const MemberTable& original, Bytes records, std::uint64_t ring,
+                        std::uint64_t next_version, detail::FunctionRef<void()> close) {
+        History history = root_->remember(table, original);
+        history.original.resize(paths_.size());
+        const auto awaits_move = [&](std::uint32_t node) {
+            return root_->is_restored() && table.is_member(NodeId{node}) && table.members[node].spec.directory.empty();
+        };
+        for (std::uint32_t node = 0; node < root_->listed().size(); ++node) {
+            const std::string named = root_->named(node), path = root_->listed()[node];
+            const auto is_alias = [&](const std::string& other) { return !check_distinct({path, other}); };
+            if (named.empty()) continue;
+            if (awaits_move(node) || records.contains(fingerprint(named, ring)) || has_held_node(node, history))
+                root_->accept(named);
+            else if (std::ranges::none_of(paths_, is_alias))
+                misplacements_.push_back({NodeId{node}, path, cannot_move});
+        }
         std::vector<std::string> listed(paths_.size()), joined(paths_.size()); // the targets of restored nodes
         for (std::uint32_t node = 0; node < paths_.size(); ++node) {
-            if (!table.is_member(NodeId{node})) continue;
-            const std::string named = root_->named(node), path = detail::load_path(store_, named);
-            if (root_->is_restored() && table.members[node].spec.directory.empty()) {
-                if (named.empty() && node < history.original.size() &&
-                    detail::load_path(store_, history.original[node]) != paths_[node])
-                    joined[node] = history.original[node];
-                listed[node] = named;
-            } else if (!named.empty() && !history.stores.empty() && !History::has(history.used, named) &&
-                       !History::has(history.declined, named) && check_distinct({path, paths_[node]})) {
-                misplacements_[node] = path + ", because options cannot move a node once the membership has changed: "
-                                              "list its actual directory";
+            if (!awaits_move(node) || !(listed[node] = root_->named(node)).empty()) continue;
+            if (!misplacements_.empty()) { // the options name it at the position of a node that has left
+                joined[node] = root_->stored_path(misplacements_.front().wanted);
+                misplacements_.erase(misplacements_.begin());
+            } else if (detail::load_path(store_, history.original[node]) != paths_[node]) {
+                joined[node] = history.original[node];
             }
         }
         Result<void> copied;
         bool has_moved = false;
         for (const auto& targets : {listed, joined}) {
             if (copied) copied = copy_nodes(targets, close);
-            for (std::size_t node = 0; node < targets.size(); ++node) {
+            for (std::uint32_t node = 0; node < targets.size(); ++node) {
                 if (targets[node].empty()) continue;
                 const std::string path = detail::load_path(store_, targets[node]);
                 if (copied) {
@@ -144,9 +166,9 @@ public:
                     paths_[node] = path;
                     has_moved = true;
                 } else {
-                    misplacements_[node] = path + ", because the restored ring cannot move it (" +
-                                           copied.error().reason() +
-                                           "): provide an empty directory for each such node, and reopen the store";
+                    const std::string reason = "the restored ring cannot move it (" + copied.error().reason() +
+                                               "): provide an empty directory for each such node, and reopen the store";
+                    misplacements_.push_back({NodeId{node}, path, reason, paths_[node]});
                 }
             }
         }
@@ -154,22 +176,8 @@ public:
             table.version = next_version;
             KVILT_TRY(root_->save_members(table));
         }
-        // The options must lead to the ring even without the store's directory, or else they would create a new one.
-        const auto& given = root_->listed();
-        const bool leads = std::ranges::any_of(given, [&](const std::string& path) { return has_manifest(path); });
-        for (std::uint32_t node = 0; node < given.size(); ++node)
-            if (has_moved ? !table.is_member(NodeId{node}) : !leads && History::has(history.used, given[node]))
-                if (const auto files = root_->files_at(given[node]);
-                    files && DirectoryMove{**files, "", given[node]}.check(root_->owner_of(**files, given[node])))
-                    (void)MembersFile::for_departed_node(**files, given[node], store_).write(table);
+        point_to_members(table, root_->remember(table), has_moved);
         return has_moved && copied ? root_->end_restore() : Result<void>();
-    }
-
-    // Returns what is wrong with a node's being in `directory`, and the remedy, or "". Thread-safe after settle().
-    std::string misplacement(NodeId node, const std::string& directory) const {
-        if (node.number >= opened_in_.size() || opened_in_[node.number] != directory) return {};
-        const std::string& wanted = misplacements_[node.number];
-        return wanted.empty() ? "" : "is in " + directory + " instead of " + wanted;
     }
 
     // See RingDirectory::leads_to(). `running` is null for a node in memory.
@@ -286,6 +294,35 @@ public:
 private:
     using History = engine::DirectoryHistory;
 
+    static constexpr const char* cannot_move =
+        "options cannot move a node once the membership has changed: list the directories that nodes() gives";
+
+    static std::string fingerprint(const std::string& named, std::uint64_t ring) {
+        return "(" + std::to_string(checksum64(lexically_normal(named), ring)) + ")";
+    }
+
+    // Whether there is proof that the directory at this position in the options is, or once was, a node's.
+    bool has_held_node(std::size_t position, const History& history) const {
+        const std::string named = root_->named(position), path = root_->listed()[position];
+        if (History::has(paths_, path) || History::has(history.used, named) || History::has(history.declined, named) ||
+            (root_->is_restored() && position < paths_.size() && history.original[position] == named))
+            return true;
+        const auto files = root_->files_at(path);
+        return files && root_->owner_of(**files, path).was_claimed_here();
+    }
+
+    // The options must lead to the ring even without the store's directory, or else they would create a new one.
+    void point_to_members(const MemberTable& table, const History& history, bool has_moved) const {
+        const auto& given = root_->listed();
+        const bool leads = std::ranges::any_of(given, [&](const std::string& path) { return has_manifest(path); });
+        for (const std::string& path : given)
+            if (has_moved ? History::has(history.declined, path) && !History::has(paths_, path)
+                          : !leads && History::has(history.used, path))
+                if (const auto files = root_->files_at(path);
+                    files && DirectoryMove{**files, "", path}.check(root_->owner_of(**files, path)))
+                    (void)MembersFile::for_departed_node(**files, path, store_).write(table);
+    }
+
     // Copies all nodes with a non-empty target, or none, so that the options never lead to a mixture of two rings.
     Result<void> copy_nodes(const std::vector<std::string>& targets, detail::FunctionRef<void()> close) const {
         std::vector<std::string> after = paths_;
@@ -314,7 +351,7 @@ private:
         return copied;
     }
 
-    std::vector<std::string> opened_in_{}, misplacements_{}; // by node number
+    std::vector<Misplacement> misplacements_{};
     RingDirectory* root_ = nullptr;
     std::string store_{}; // the store's own directory
     std::vector<std::string> paths_{};

@@ -207,7 +207,11 @@ public:
     }
     // Starts a node from create_empty() once it has all of its shards.
     Result<void> start_new(NodeId node, std::unique_ptr<Replica> replica, ReplicaState::Start how) {
-        if (ring_.traits().is_on_disk) KVILT_TRY(opener_.ring_identity().replace_node(node, replica->storage()));
+        if (ring_.traits().is_on_disk) {
+            const std::string listed = opener_.directories().listed_record(opener_.ring_identity().ring_id());
+            KVILT_TRY(replica->metadata().write_own("listed", listed));
+            KVILT_TRY(opener_.ring_identity().replace_node(node, replica->storage()));
+        }
         KVILT_TRY(replica->metadata().set_complete());
         ring_.slot(node).report()->on_release();
         ring_.slot(node).attach(std::move(replica), how);

@@ -525,7 +525,11 @@ private:
                 original = **own;
         }
         const std::vector<NodeId> admitted = opened();
-        KVILT_TRY(directories_.settle(table, original, epoch + 1, [&] { engines_.clear(); }));
+        std::string listed;
+        for (const NodeId node : admitted)
+            listed += NodeMetadata(*engines_[node.number]).read_text("listed").value_or("");
+        const auto close = [&] { engines_.clear(); };
+        KVILT_TRY(directories_.settle(table, original, listed, ring_identity_->ring_id(), epoch + 1, close));
         if (!engines_.empty()) return {};
         table.version != 0 ? placement_->adopt(table) : placement_->set_initial_members(table);
         return open_nodes(admitted, OpenMode::write);

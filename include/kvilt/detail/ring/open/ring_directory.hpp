@@ -89,8 +89,11 @@ public:
 
     // Fails only if the next open() would have no other way to find the nodes.
     KVILT_DECL Result<void> save_members(const MemberTable& table) const;
-    // Adds the directories in `table` to the history, as far as possible, and returns it. `original` is the table that
-    // the nodes of a restored ring have stored.
+    // The named() directories that hold or held a node, or are about to. Call accept() only while the ring opens.
+    const std::vector<std::string>& accepted() const noexcept { return accepted_; }
+    void accept(const std::string& named) { accepted_.push_back(named); }
+    // Adds these and the directories in `table` to the history, as far as possible, and returns it. `original` is the
+    // table that the nodes of a restored ring have stored.
     KVILT_DECL engine::DirectoryHistory remember(const MemberTable& table, const MemberTable& original = {}) const;
     // Call once all nodes of a restored ring are in their own directories.
     KVILT_DECL Result<void> end_restore();
@@ -122,7 +125,7 @@ private:
     std::optional<engine::ManifestState> manifest_{};
     std::optional<MemberTable> members_{};
     engine::NodeOwner::KnownStore owner_{};
-    std::vector<std::string> listed_{};
+    std::vector<std::string> listed_{}, accepted_{};
     bool lists_external_node_ = false;
     bool ring_exists_ = false;
     bool is_restored_ = false;

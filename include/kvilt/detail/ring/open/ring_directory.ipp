@@ -284,16 +284,14 @@ KVILT_DECL engine::DirectoryHistory RingDirectory::remember(const MemberTable& t
     (void)with_time_limit([&](const Environment& limited) -> Result<void> {
         KVILT_TRY_ASSIGN(before, History::read(*limited.files, path()));
         history = before;
-        const bool is_first = history.stores.empty(); // the options then count as those that created the ring
+        if (history.stores.empty())
+            for (const MemberTable::Member& member : original.members)
+                history.original.push_back(member.spec.directory);
         History::add(history.stores, path());
-        for (std::size_t node = 0; node < table.members.size(); ++node) {
-            const std::string& directory = table.members[node].spec.directory;
-            History::add(history.used, directory);
-            if (is_first || (is_restored_ && directory.empty()))
-                History::add(is_restored_ ? history.declined : history.used, named(node));
-            if (is_first && node < original.members.size())
-                history.original.push_back(original.members[node].spec.directory);
-        }
+        for (const MemberTable::Member& member : table.members) History::add(history.used, member.spec.directory);
+        for (const std::string& named : accepted_)
+            History::add(is_restored_ || History::has(history.declined, named) ? history.declined : history.used,
+                         named);
         return history == before ? Result<void>() : history.write(*limited.files, path());
     });
     return history;
