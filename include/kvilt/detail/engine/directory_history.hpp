@@ -15,7 +15,7 @@ struct DirectoryHistory {
 
     Paths stores{};   // every path of the store's own directory
     Paths used{};     // every directory that has held a node
-    Paths declined{}; // named by the options of a restored ring while their nodes were still inside it
+    Paths declined{}; // written by 0.27.0, and ignored since
     Paths original{}; // in a restored ring, by node number: the directory at the time of the backup
     friend bool operator==(const DirectoryHistory&, const DirectoryHistory&) = default;
 

@@ -307,14 +307,14 @@ TEST_CASE("an unused directory is reported at any position in the options, with 
     auto store = Slotted::open(root / "ring", options({"a", "b", "c"})).value();
     fill(store);
     store.cluster().replace(NodeId{1}, {.directory = root / "d"}).value();
-    store.cluster().join({.directory = root / "e"}).value();
+    const NodeId joined = store.cluster().join({.directory = root / "e"}).value().node;
     store.cluster().leave(NodeId{0}).value();
     store.close().value();
     for (const char* failed : {"a", "b"}) fs::remove_all(root / failed);
     copy_directory(root / "e", root / "copy");
     fs::create_directory(root / "empty");
     for (const char* lost : {"nothing", "ring/KVILT-DIRECTORIES", "ring"})
-        for (const std::size_t position : {0U, 1U, 2U})
+        for (const std::uint32_t position : {0U, 1U, 2U})
             for (const std::string unused : {"copy", "empty", "absent"}) {
                 INFO(std::string(lost), " ", position, " ", unused);
                 std::array<std::string, 3> names{"e", "d", "c"};
@@ -325,7 +325,7 @@ TEST_CASE("an unused directory is reported at any position in the options, with 
                     const auto problems = opened.value().cluster().health();
                     REQUIRE(problems.size() == 1);
                     CHECK(problems[0].text.contains(root / unused.c_str()));
-                    CHECK((problems[0].node == no_node) == (position == 0));
+                    CHECK(problems[0].node == (position == 0 ? joined : NodeId{position}));
                     opened->close().value();
                 }
                 check_opens_complete(root / "ring", options({"a", "b", "c"}));

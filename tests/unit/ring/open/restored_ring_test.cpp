@@ -53,6 +53,7 @@ void check_moved(MemoryWorld& world) {
     for (const HealthProblem& problem : store.cluster().health()) FAIL_CHECK(problem.text);
     store.close().value();
     for (const char* file : {"ring/node-0/CURRENT", "a/KVILT-MOVING"}) CHECK(!world.files().exists(file).value());
+    CHECK(world.files().exists("a/CURRENT").value());
     remove_tree(world.files(), "ring").value();
     store = open<S>(world, "ring");
     for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.is_up);
@@ -139,10 +140,11 @@ TEST_CASE_TEMPLATE("a stale disk does not become the latest backup", S, Siblings
 }
 
 TEST_CASE("the move of a restored ring survives a crash at any point") {
-    for (const bool has_joined : {false, true}) {
+    for (const int changes : {0, 1, 2}) {
         MemoryWorld world;
         auto store = open<Siblings>(world, "ring");
-        if (has_joined) store.cluster().join({.directory = "d"}).value();
+        if (changes > 0) store.cluster().join({.directory = "d"}).value();
+        if (changes > 1) store.cluster().leave(NodeId{0}).value();
         restore_after_disaster(world, std::move(store));
         std::vector<std::unique_ptr<MemoryWorld>> crashed;
         world.on_call([&](const Call& call) {
@@ -164,9 +166,10 @@ TEST_CASE_TEMPLATE("a restored ring finds the places of nodes that had joined or
     store.cluster().join({.directory = "d"}).value();
     store.cluster().leave(NodeId{2}).value();
     restore_after_disaster(world, std::move(store));
-    world.files().remove("d").value();
+    for (const char* disk : {"c", "d"}) world.files().remove(disk).value();
     for (int run = 0; run < 2; ++run) CHECK(misplaced(open<S>(world, "ring")) == 1);
-    world.files().create_directory("d").value();
+    SUBCASE("its previous directory") { world.files().create_directory("d").value(); }
+    SUBCASE("the directory of the node that has left") { world.files().create_directory("c").value(); }
     check_moved<S>(world);
 }
 
@@ -191,6 +194,35 @@ TEST_CASE("a restored ring uses all directories in the options, whichever nodes 
             lose_disk(world, "ring");
         }
     }
+}
+
+TEST_CASE("a restored node is misplaced until it moves, even if another node takes its directory") {
+    MemoryWorld world;
+    restore_after_disaster(world, open<Siblings>(world, "ring"));
+    world.files().remove("a").value();
+    auto store = open<Siblings>(world, "ring");
+    store.cluster().replace(NodeId{0}, {.directory = "b"}).value();
+    store.cluster().replace(NodeId{1}, {.directory = "c"}).value();
+    CHECK(misplaced(store) == 1);
+    store.close().value();
+    CHECK(misplaced(open<Siblings>(world, "ring")) == 1);
+    world.files().create_directory("a").value();
+    store = open<Siblings>(world, "ring");
+    CHECK(misplaced(store) == 0);
+    CHECK(store.cluster().nodes()[2].directory.ends_with("a"));
+}
+
+TEST_CASE("options that no longer lead to any node are reported") {
+    MemoryWorld world;
+    auto store = open<Siblings>(world, "ring");
+    for (const std::uint32_t node : {0U, 1U, 2U})
+        store.cluster().replace(NodeId{node}, {.directory = "new-" + std::to_string(node)}).value();
+    store.close().value();
+    for (const char* disk : {"a", "b", "c"}) {
+        CHECK(misplaced(open<Siblings>(world, "ring")) == 0);
+        remove_tree(world.files(), disk).value();
+    }
+    CHECK(misplaced(open<Siblings>(world, "ring")) == 1);
 }
 
 TEST_CASE("a restored ring keeps its new directories when its members change, and rebuilds a lost node there") {
@@ -301,7 +333,7 @@ TEST_CASE("the nodes of a restored ring can move to new disks, but not to the or
     restored.close().value();
     restored = open<S>(world, "restored");
     CHECK(restored.cluster().nodes()[0].directory.ends_with("new"));
-    CHECK(misplaced(restored) == 2);
+    CHECK(misplaced(restored) == 3); // the options still name the original's directories
     CHECK(restored.get("before", level::all).value() == "1");
     CHECK(open<S>(world, "ring").get("before", level::all).value() == "1");
 }

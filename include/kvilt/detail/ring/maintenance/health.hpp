@@ -24,7 +24,7 @@ public:
             occupied.push_back(state.directory());
         }
         for (const auto& [node, wanted, reason, actual] : directories_.misplacements())
-            if (!History::has(occupied, wanted) && (actual.empty() || History::has(occupied, actual)))
+            if (actual.empty() ? !History::has(occupied, wanted) : History::has(occupied, actual))
                 add(Kind::node_misplaced, ring_.known(node) ? node : no_node,
                     (ring_.known(node) ? name_of(node) + " is not in " : "no node is in ") + wanted + ", because " +
                         reason + (ring_.traits().members_can_change ? ", or move a node there with replace()" : ""));

@@ -111,9 +111,9 @@ public:
 
     // A directory that should hold a node, but did not when the ring opened.
     struct Misplacement {
-        NodeId node; // the one at that position in the options, which need not be a member
+        NodeId node; // no_node if the options list the directories of all members
         std::string wanted, reason;
-        std::string actual{}; // if set, it is enough that the node leaves this directory
+        std::string actual{}; // set for a restored node, which is misplaced for as long as it stays there
     };
     // Thread-safe after settle().
     const std::vector<Misplacement>& misplacements() const noexcept { return misplacements_; }
@@ -132,28 +132,13 @@ public:
                         std::uint64_t next_version, detail::FunctionRef<void()> close) {
         History history = root_->remember(table, original);
         history.original.resize(paths_.size());
-        const auto awaits_move = [&](std::uint32_t node) {
-            return root_->is_restored() && table.is_member(NodeId{node}) && table.members[node].spec.directory.empty();
-        };
-        for (std::uint32_t node = 0; node < root_->listed().size(); ++node) {
-            const std::string named = root_->named(node), path = root_->listed()[node];
-            const auto is_alias = [&](const std::string& other) { return !check_distinct({path, other}); };
-            if (named.empty()) continue;
-            if (awaits_move(node) || records.contains(fingerprint(named, ring)) || has_held_node(node, history))
-                root_->accept(named);
-            else if (std::ranges::none_of(paths_, is_alias))
-                misplacements_.push_back({NodeId{node}, path, cannot_move});
-        }
         std::vector<std::string> listed(paths_.size()), joined(paths_.size()); // the targets of restored nodes
-        for (std::uint32_t node = 0; node < paths_.size(); ++node) {
-            if (!awaits_move(node) || !(listed[node] = root_->named(node)).empty()) continue;
-            if (!misplacements_.empty()) { // the options name it at the position of a node that has left
-                joined[node] = root_->stored_path(misplacements_.front().wanted);
-                misplacements_.erase(misplacements_.begin());
-            } else if (detail::load_path(store_, history.original[node]) != paths_[node]) {
+        const auto is_recorded = [&](const std::string& named) { return records.contains(fingerprint(named, ring)); };
+        match_options(table, history, is_recorded, listed);
+        for (std::uint32_t node = 0; node < paths_.size(); ++node)
+            if (awaits_move(table, NodeId{node}) && listed[node].empty() &&
+                detail::load_path(store_, history.original[node]) != paths_[node])
                 joined[node] = history.original[node];
-            }
-        }
         Result<void> copied;
         bool has_moved = false;
         for (const auto& targets : {listed, joined}) {
@@ -164,6 +149,7 @@ public:
                 if (copied) {
                     table.members[node].spec.directory = targets[node];
                     paths_[node] = path;
+                    root_->accept(targets[node]);
                     has_moved = true;
                 } else {
                     const std::string reason = "the restored ring cannot move it (" + copied.error().reason() +
@@ -295,32 +281,83 @@ private:
     using History = engine::DirectoryHistory;
 
     static constexpr const char* cannot_move =
-        "options cannot move a node once the membership has changed: list the directories that nodes() gives";
+        "options cannot move a node once the membership has changed: give that entry of .nodes a directory from "
+        "nodes(), or none";
 
     static std::string fingerprint(const std::string& named, std::uint64_t ring) {
         return "(" + std::to_string(checksum64(lexically_normal(named), ring)) + ")";
     }
 
-    // Whether there is proof that the directory at this position in the options is, or once was, a node's.
-    bool has_held_node(std::size_t position, const History& history) const {
+    bool awaits_move(const MemberTable& table, NodeId node) const {
+        return root_->is_restored() && table.is_member(node) && table.members[node.number].spec.directory.empty();
+    }
+    bool can_move_to(const std::string& path) const {
+        const auto files = root_->files_at(path);
+        return files && DirectoryMove{**files, "", path}.check(root_->owner_of(**files, path));
+    }
+
+    // Whether there is proof that the directory at this position in the options was once a node's.
+    bool has_held_node(std::uint32_t position, const MemberTable& table, const History& history) const {
         const std::string named = root_->named(position), path = root_->listed()[position];
-        if (History::has(paths_, path) || History::has(history.used, named) || History::has(history.declined, named) ||
-            (root_->is_restored() && position < paths_.size() && history.original[position] == named))
-            return true;
+        if (History::has(history.used, named)) return true;
+        if (root_->is_restored()) // an OWNER file would be the original's, or that of an unfinished move
+            return position < paths_.size() && !table.is_member(NodeId{position}) &&
+                   history.original[position] == named;
         const auto files = root_->files_at(path);
         return files && root_->owner_of(**files, path).was_claimed_here();
     }
 
+    // Pairs the listed directories that hold no member with the members that are in no listed directory. Positions
+    // only break ties, because they mean little once nodes have joined and left. Every such directory ends up as the
+    // target of a restored node, as the former directory of a node, or as a misplacement.
+    void match_options(const MemberTable& table, const History& history,
+                       detail::FunctionRef<bool(const std::string&)> is_recorded, std::vector<std::string>& targets) {
+        const std::vector<std::string>& given = root_->listed();
+        std::vector<NodeId> unlisted;
+        std::vector<std::uint32_t> vacant;
+        for (NodeId node{0}; node.number < paths_.size(); ++node.number)
+            if (table.is_member(node) && !History::has(given, of(node))) unlisted.push_back(node);
+        for (std::uint32_t at = 0; at < given.size(); ++at) {
+            const auto is_alias = [&](NodeId node) { return !check_distinct({given[at], of(node)}); };
+            if (root_->named(at).empty()) continue;
+            if (table.version == 0 && awaits_move(table, NodeId{at})) // only positions will find the nodes again
+                targets[at] = root_->named(at);
+            else if (History::has(paths_, given[at]))
+                root_->accept(root_->named(at));
+            else if (std::erase_if(unlisted, is_alias) == 0)
+                vacant.push_back(at);
+        }
+        const auto is_own = [&](std::uint32_t at) { return std::ranges::count(unlisted, NodeId{at}) != 0; };
+        std::ranges::sort(vacant, {}, [&](std::uint32_t at) { return std::pair(!is_own(at), at); });
+        std::ranges::sort(unlisted, {}, [&](NodeId node) { return std::pair(!awaits_move(table, node), node); });
+        for (const std::uint32_t at : vacant) {
+            const std::string named = root_->named(at);
+            const NodeId node = is_own(at) ? NodeId{at} : unlisted.empty() ? no_node : unlisted.front();
+            const bool is_former = is_recorded(named) || has_held_node(at, table, history);
+            if (awaits_move(table, node) &&
+                (!is_former || !root_->named(node.number).empty() || can_move_to(given[at]))) {
+                targets[node.number] = named;
+            } else if (is_former) {
+                root_->accept(named);
+                if (!is_own(at)) continue;
+            } else {
+                misplacements_.push_back({node, given[at], cannot_move});
+            }
+            std::erase(unlisted, node);
+        }
+    }
+
     // The options must lead to the ring even without the store's directory, or else they would create a new one.
-    void point_to_members(const MemberTable& table, const History& history, bool has_moved) const {
+    void point_to_members(const MemberTable& table, const History& history, bool has_moved) {
         const auto& given = root_->listed();
         const bool leads = std::ranges::any_of(given, [&](const std::string& path) { return has_manifest(path); });
         for (const std::string& path : given)
-            if (has_moved ? History::has(history.declined, path) && !History::has(paths_, path)
-                          : !leads && History::has(history.used, path))
-                if (const auto files = root_->files_at(path);
-                    files && DirectoryMove{**files, "", path}.check(root_->owner_of(**files, path)))
+            if (History::has(history.used, path) && (has_moved ? !History::has(paths_, path) : !leads))
+                if (const auto files = root_->files_at(path); files && can_move_to(path))
                     (void)MembersFile::for_departed_node(**files, path, store_).write(table);
+        const auto points = [&](const std::string& path) { return is_within(path, store_) || table_left_in(path); };
+        if (!leads && misplacements_.empty() && std::ranges::none_of(given, points))
+            misplacements_.push_back({no_node, given.front(), cannot_move});
     }
 
     // Copies all nodes with a non-empty target, or none, so that the options never lead to a mixture of two rings.

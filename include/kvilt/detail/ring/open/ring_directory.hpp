@@ -89,7 +89,7 @@ public:
 
     // Fails only if the next open() would have no other way to find the nodes.
     KVILT_DECL Result<void> save_members(const MemberTable& table) const;
-    // The named() directories that hold or held a node, or are about to. Call accept() only while the ring opens.
+    // The named() directories that hold or held a node. Call accept() only while the ring opens.
     const std::vector<std::string>& accepted() const noexcept { return accepted_; }
     void accept(const std::string& named) { accepted_.push_back(named); }
     // Adds these and the directories in `table` to the history, as far as possible, and returns it. `original` is the

@@ -289,9 +289,7 @@ KVILT_DECL engine::DirectoryHistory RingDirectory::remember(const MemberTable& t
                 history.original.push_back(member.spec.directory);
         History::add(history.stores, path());
         for (const MemberTable::Member& member : table.members) History::add(history.used, member.spec.directory);
-        for (const std::string& named : accepted_)
-            History::add(is_restored_ || History::has(history.declined, named) ? history.declined : history.used,
-                         named);
+        for (const std::string& named : accepted_) History::add(history.used, named);
         return history == before ? Result<void>() : history.write(*limited.files, path());
     });
     return history;
