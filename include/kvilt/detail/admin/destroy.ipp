@@ -4,6 +4,7 @@
 #include <kvilt/destroy.hpp>
 #include <kvilt/detail/engine/directory_history.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
+#include <kvilt/detail/ring/open/replica_source.hpp>
 #include <kvilt/detail/ring/open/ring_directory.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::removal {
@@ -190,10 +191,37 @@ private:
             if (detail::yields(id, locked_[n])) locks_[n].reset();
     }
 
+    // A ring runs on if its directory cannot record a membership change, so its nodes may have a newer table. Adds the
+    // directories that have led to that table to `former`.
+    void follow_newer_tables(std::optional<ring::MemberTable>& table, Names& former) const {
+        if (ring_id_ == 0) return;
+        Names nodes;
+        for (const std::string& path : options_.node_directories) History::add(nodes, files_.absolute(path));
+        for (const std::string& name : names_)
+            if (is_node(name)) History::add(nodes, detail::join_path(directory_, name));
+        for (std::size_t next = 0;; ++next) {
+            for (std::size_t node = 0; table && node < table->members.size(); ++node)
+                if (const std::string& path = table->members[node].spec.directory; !path.empty())
+                    History::add(nodes, detail::load_path(directory_, path));
+            if (next == nodes.size()) return;
+            const std::string& node = nodes[next];
+            ring::ReplicaSource source(no_node,
+                                       {.open_files = [&] { return files_.open_directory(node); }, .directory = node});
+            source.salvage_metadata();
+            const auto own = ring::MemberTable::decode(source.metadata("members").value_or(""));
+            if (!own || (table ? own->version <= table->version : has(detail::restored_name))) continue;
+            if (ring::RingDirectory::ring_id_of_node(files_, node) != ring_id_) continue;
+            table = own;
+            former = nodes;
+        }
+    }
+
     // Finds, checks and locks the directories of the shards or nodes.
     Result<void> find_nodes() {
         Names chosen;
         KVILT_TRY_ASSIGN(table, ring::MembersFile(files_, directory_).read());
+        Names former;
+        follow_newer_tables(table, former);
         std::size_t members = 0;
         if (table)
             for (const ring::MemberTable::Member& member : table->members) {
@@ -204,6 +232,8 @@ private:
             }
         KVILT_TRY_ASSIGN(history, History::read(files_, directory_));
         for (std::string& path : history.used) path = detail::load_path(directory_, path);
+        for (const std::string& path : former) History::add(history.used, path);
+        History::add(history.stores, directory_);
         for (const std::string& path : options_.node_directories)
             if (!table || !History::has(history.used, files_.absolute(path))) chosen.push_back(files_.absolute(path));
         for (const std::string& name : names_)
@@ -214,7 +244,10 @@ private:
             if (!History::has(chosen, path)) (void)add_former_node(path, history.stores); // its disk may have failed
         if (table) nodes_expected_ = members;
         // A node that is left behind would bring its data back when a ring is created in the same place.
-        if (found >= nodes_expected_ || is_resumed_ || options_.ignore_missing_nodes) return {};
+        if (found >= nodes_expected_ || is_resumed_ || options_.ignore_missing_nodes) {
+            if (!former.empty()) (void)ring::MembersFile(files_, directory_).write(*table); // for a resumed call
+            return {};
+        }
         return failure(Errc::invalid_argument, "destroy store",
                        "found only " + std::to_string(found) + " of the " + std::to_string(nodes_expected_) +
                            " shards or nodes of " + directory_ +

@@ -225,6 +225,25 @@ TEST_CASE("options that no longer lead to any node are reported") {
     CHECK(misplaced(open<Siblings>(world, "ring")) == 1);
 }
 
+TEST_CASE_TEMPLATE("destroy() finds the nodes that the store's directory failed to record", S, Siblings,
+                   presets::Mirrored) {
+    MemoryWorld world;
+    auto store = open<S>(world, "ring");
+    SUBCASE("in its first table") {}
+    SUBCASE("in a later table") { store.cluster().replace(NodeId{1}, {.directory = "d"}).value(); }
+    world.inject({.kind = CallKind::write, .os_code = ENOSPC, .for_ever = true, .path = "ring/"});
+    store.cluster().replace(NodeId{0}, {.directory = "e"}).value();
+    store.cluster().join({.directory = "f"}).value();
+    store.close().value();
+    const DestroyOptions options{.node_directories = {"a", "b", "c"}, .environment = world.environment()};
+    world.files().rename("e", "unmounted").value();
+    CHECK(!destroy("ring", options));
+    world.files().rename("unmounted", "e").value();
+    destroy("ring", options).value();
+    for (const std::string disk : {"a", "b", "c", "d", "e", "f"})
+        CHECK(!world.files().exists(disk + "/CURRENT").value());
+}
+
 TEST_CASE("a restored ring keeps its new directories when its members change, and rebuilds a lost node there") {
     MemoryWorld world;
     restore_after_disaster(world, open<Siblings>(world, "ring"));
