@@ -55,6 +55,9 @@ KVILT_DECL Result<void> compare_formats(const std::string& directory, const Form
             if (name == slot) return "\"" + format + "\"";
         return "nothing";
     };
+    const auto without_nodes = [](const std::string& layout) { // partition::Single omits a default list
+        return layout == "nothing" ? "\"" : layout.substr(0, layout.rfind("nodes/"));
+    };
     std::string difference;
     bool is_other_composition = false;
     const auto compare = [&](const std::string& slot) {
@@ -69,7 +72,7 @@ KVILT_DECL Result<void> compare_formats(const std::string& directory, const Form
             difference += ": a program has written TTLs, so add conflict::Expiring to this store type";
         else if (slot == range_tombstone_format && is == "nothing")
             difference += ": a program has erased a range, so use memtable::Art in this store type";
-        else if (slot == "partition layout" && was.substr(0, was.rfind("/nodes/")) == is.substr(0, is.rfind("/nodes/")))
+        else if (slot == "partition layout" && without_nodes(was) == without_nodes(is))
             difference += ": list the nodes that the store was created with, because a ring remembers those that have "
                           "joined or left since. A store without replicas can change its nodes only through copy()";
         else
