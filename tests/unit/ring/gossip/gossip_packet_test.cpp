@@ -73,10 +73,9 @@ TEST_CASE("arbitrary bytes with a valid checksum do not break a node") {
         for (char& byte : bytes) byte = static_cast<char>(random.below(random.below(2) == 0 ? 256 : 8));
         bytes[4] = static_cast<char>(GossipWriter::format | random.below(9));
         detail::coding::store(bytes.data(), GossipWriter::checksum(Bytes(bytes).substr(4), ring, self));
-        const std::uint64_t refused = protocol.refused();
         protocol.receive(bytes, now_us, output);
         protocol.tick(now_us, output);
-        accepted += refused == protocol.refused();
+        accepted += read_gossip_packet(bytes, ring, self).has_value();
         for (const SwimOutput::Packet& packet : output.packets) {
             CHECK(packet.bytes.size() <= 1'400);
             CHECK(packet.to != self);

@@ -59,8 +59,7 @@ public:
     PeerState state(NodeId node) const noexcept { return members_.state(node); }
     std::size_t running() const noexcept { return members_.running(); }
     bool has_news() const noexcept { return !members_.news().empty(); }
-    std::size_t health() const noexcept { return health_; }     // Lifeguard score: 0 is healthy; higher slows probes
-    std::uint64_t refused() const noexcept { return refused_; } // number of rejected packets
+    std::size_t health() const noexcept { return health_; } // Lifeguard score: 0 is healthy; higher slows probes
 
 private:
     struct Probe {
@@ -138,7 +137,6 @@ private:
     std::uint64_t next_probe_us_;
     std::uint64_t next_exchange_us_;
     std::uint64_t next_gossip_us_ = 0;
-    std::uint64_t refused_ = 0;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

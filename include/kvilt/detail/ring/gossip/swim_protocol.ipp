@@ -38,10 +38,7 @@ KVILT_DECL void SwimProtocol::tick(std::uint64_t now_us, SwimOutput& output) {
 
 KVILT_DECL void SwimProtocol::receive(Bytes bytes, std::uint64_t now_us, SwimOutput& output) {
     const std::optional<GossipPacket> packet = read_gossip_packet(bytes, options_.ring, self_);
-    if (!packet || packet->header.from == self_) {
-        ++refused_;
-        return;
-    }
+    if (!packet || packet->header.from == self_) return;
     const GossipHeader& header = packet->header;
     const Membership::MergeContext context = at(now_us, output);
     for (const PeerUpdate& update : packet->updates)
