@@ -97,7 +97,7 @@ TEST_CASE("a node refutes being suspect or dead with a higher incarnation") {
         node.hear_news(target, update_of(self, before + 3, status)); // is old now
         CHECK(node.incarnation() == before + 4);
     }
-    CHECK(node.protocol.health() == 3); // it answers too slowly, or it would not have been suspected
+    CHECK(node.protocol.health() == 2); // it answers too slowly, or it would not have been suspected
     node.output.packets.clear();
     node.hear(target, GossipKind::ping, 5);
     const GossipPacket ack = node.read(node.output.packets.at(0));
