@@ -339,12 +339,13 @@ private:
     }
     // A node that the table puts in another directory goes down, as it would at the next open().
     void adopt_members(const MemberTable& table) {
-        std::optional<RequestGate::Closed> closed(ring_.gate());
-        ring_.grow(table.members.size());
-        ring_.placement().adopt(table);
-        protocol_.fence_epoch(table.version);
-        (void)share_members(*closed);
-        closed.reset();
+        {
+            const RequestGate::Closed closed(ring_.gate());
+            ring_.grow(table.members.size());
+            ring_.placement().adopt(table);
+            protocol_.fence_epoch(table.version);
+            (void)share_members(closed);
+        }
         (void)opener_.root()->save_members(table); // the nodes have it
         for (const NodeId node : ring_.members()) {
             if (!opener_.find_directory(node)) continue;
