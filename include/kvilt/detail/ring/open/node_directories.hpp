@@ -300,7 +300,7 @@ private:
     bool has_held_node(std::uint32_t position, const MemberTable& table, const History& history) const {
         const std::string named = root_->named(position), path = root_->listed()[position];
         if (History::has(history.used, named)) return true;
-        if (root_->is_restored()) // an OWNER file would be the original's, or that of an unfinished move
+        if (root_->is_restored()) // any OWNER file there comes from the original ring or an unfinished move
             return position < paths_.size() && !table.is_member(NodeId{position}) &&
                    history.original[position] == named;
         const auto files = root_->files_at(path);
