@@ -297,8 +297,7 @@ public:
         KVILT_TRY(Engine::check_sync({.sync = request.sync}));
         if constexpr (marks_first_ttl<C>)
             if (request.deadline != no_deadline && !ttl_state().in_use()) control_->enable_ttls();
-        if constexpr (P::durable)
-            if (request.level != ConsistencyLevel::standard && !request.sync) note_write_level(request.level);
+        if (request.level != ConsistencyLevel::standard) note_write_level(request.level, P::durable && !request.sync);
         StoreCall call = request.kind == RecordKind::put ? StoreCall::put : StoreCall::erase;
         std::size_t bytes = request.value.size();
         if constexpr (Ring::has_commits)
@@ -652,10 +651,10 @@ private:
         };
     }
 
-    [[KVILT_NOINLINE]] void note_write_level(ConsistencyLevel level) {
+    [[KVILT_NOINLINE]] void note_write_level(ConsistencyLevel level, bool is_unsynced) {
         const auto plan = Ring::Replication::write_plan(level, options_.replication);
-        std::atomic<bool>& has_weak_writes = upkeep().has_weak_writes;
-        if (plan && plan->needed < nodes_.traits().write.needed && !has_weak_writes.load()) has_weak_writes.store(true);
+        if (!plan || plan->needed >= nodes_.traits().write.needed || upkeep().has_weak_writes.load()) return;
+        if (is_unsynced || plan->uses_fallback_nodes) upkeep().has_weak_writes.store(true);
     }
 
     Options options_;

@@ -195,6 +195,24 @@ TEST_CASE("level all does not overlook a write that only fallback nodes have") {
     CHECK(store.get("k").value() == std::nullopt);
 }
 
+TEST_CASE("level all does not overlook a write at level one that a single fallback node has") {
+    for (const bool sync : {false, true}) {
+        MemoryWorld world;
+        auto store = Sloppy::open("ring", small<Sloppy>(4), world.environment()).value();
+        const auto replicas = store.cluster().owners("k");
+        const NodeId fallback = non_replicas(store, "k").at(0);
+        for (const NodeId node : replicas) store.cluster().stop(node).value();
+        store.put("k", "v", {.level = ConsistencyLevel::one, .sync = sync}).value();
+        store.cluster().stop(fallback).value();
+        for (const NodeId node : replicas) store.cluster().start(node).value();
+        store.cluster().repair().value();
+        CHECK(!store.erase("k", {.level = ConsistencyLevel::all}).ok());
+        CHECK(!store.get("k", level::all).ok());
+        store.cluster().start(fallback).value();
+        CHECK(store.get("k", level::all).value() == "v");
+    }
+}
+
 TEST_CASE("the late reply of a replica counts once, although a fallback node has answered in its place") {
     MemoryWorld world;
     auto store = open(world);

@@ -29,7 +29,7 @@ private:
 struct RingUpkeep {
     std::atomic<bool> has_tombstones{false};          // a key was erased since the last purge
     std::atomic<std::uint64_t> skipped_tombstones{0}; // by the scans of snapshots, since the last purge
-    std::atomic<bool> has_weak_writes{false};         // unsynced, and below the standard level
+    std::atomic<bool> has_weak_writes{false};         // below the standard level, and unsynced or sloppy
     std::atomic<bool> closing{false};                 // cancels long-running work
     ReplicaSlot::Restarts restarts{0};
     RepairOutage repair_outage{};
@@ -103,16 +103,17 @@ public:
         return traits_.has_leader && supervisor() != nullptr && slot(node).isolated()->is_lagging();
     }
     // Whether the node is known to have every write that the ring has promised to keep, apart from those in flight.
-    bool is_current(NodeId node) const {
-        return slot(node).read_state().has_all(Writes::promised) && !is_lagging(node) &&
+    bool is_current(NodeId node, Writes of = Writes::promised) const {
+        return slot(node).read_state().has_all(of) && !is_lagging(node) &&
                !(traits_.has_leader && slot(node).liveness() == Liveness::suspect); // leaders skip a suspect
     }
 
     // Fails if a write to the shard that `acks` nodes have acknowledged may be on none of the present nodes.
     Result<void> check_writes_present(const char* operation, ShardId shard, std::size_t acks,
-                                      detail::FunctionRef<bool(NodeId)> is_present) const {
+                                      detail::FunctionRef<bool(NodeId)> is_present,
+                                      Writes of = Writes::promised) const {
         for (const NodeId replica : placement_.replicas(shard))
-            if (is_present(replica) && !placement_.may_lack(shard, replica) && is_current(replica)) return {};
+            if (is_present(replica) && !placement_.may_lack(shard, replica) && is_current(replica, of)) return {};
         for (const NodeId node : members()) {
             if (is_present(node)) continue;
             const ReplicaState state = slot(node).read_state();
@@ -128,8 +129,14 @@ public:
     // Fallback nodes can acknowledge a write by themselves, and then not even all replicas together know of it.
     [[KVILT_COLD]] Result<void> check_none_only_in_hints(ShardId shard) const {
         const auto holds = [&](NodeId node) { return placement_.holds(shard, node); };
-        return traits_.write.uses_fallback_nodes ? check_writes_present("read", shard, promised_copies(), holds)
-                                                 : Result<void>();
+        if (!traits_.write.uses_fallback_nodes) return {};
+        // A single node can acknowledge a weak write, and cannot deliver its hint while it is unreachable.
+        const auto hides_nothing = [&](NodeId node) {
+            return holds(node) || slot(node).read_state().run() == 0 || (is_running(node) && !is_cut_off(node));
+        };
+        if (upkeep_.has_weak_writes.load())
+            KVILT_TRY(check_writes_present("read", shard, 1, hides_nothing, Writes::acknowledged));
+        return check_writes_present("read", shard, promised_copies(), holds);
     }
 
     [[KVILT_COLD]] std::unexpected<Error> note_failed_write(ShardId shard, const Error& why) const {

@@ -16,7 +16,6 @@
 #include <kvilt/env/network.hpp>
 #include <kvilt/replication/concept.hpp>
 
-#include <atomic>
 #include <string>
 #include <type_traits>
 #include <vector>

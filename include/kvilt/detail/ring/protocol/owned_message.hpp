@@ -7,6 +7,7 @@
 
 #include <memory>
 #include <string>
+#include <tuple>
 #include <utility>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
@@ -35,10 +36,7 @@ public:
     // Lets fault injection tests modify the message. Any new bytes that it refers to must outlive it.
     Message& message() noexcept { return message_; }
     void set_cell(const Cell& cell) {
-        std::string stamp(cell.stamp);
-        std::string value(cell.value);
-        stamp_ = std::move(stamp);
-        value_ = std::move(value);
+        std::tie(stamp_, value_) = std::pair(std::string(cell.stamp), std::string(cell.value)); // they may alias
         message_.cell = Cell{cell.kind, stamp_, value_};
     }
     void set_payload(std::string payload) {
