@@ -82,11 +82,10 @@ enum class MessageKind : std::uint8_t {
     begin_term,
     /// Replicates `cell` to a follower. `context` holds the preceding log position; the cell's stamp holds its own.
     append_write,
-    /// Fetches from the leader the data that a follower is missing. `context` is the follower's status. To request a
-    /// specific page of the data, `payload` gives the start of that page; otherwise it is empty. The reply carries the
-    /// missing data in `payload`.
+    /// Fetches from the leader the data that a follower is missing. `context` is the follower's status, and `payload`
+    /// is its latest request, if it has made one. The reply carries a part of the missing data in `payload`.
     read_catch_up,
-    /// Delivers missing data to a follower. `payload` holds the data and `context` describes how to apply it.
+    /// Delivers the missing data in `payload` to a follower. The `payload` of the reply is its next request, if any.
     apply_catch_up,
     /// Fetches the receiver's member table. The reply uses these fields:
     ///

@@ -68,7 +68,7 @@ consteval bool has_protocol_members() {
             requires R::replication_factor >= 2 && R::majority == R::replication_factor / 2 + 1;
             requires R::all_nodes_vote == (R::replication_factor < 3);
             requires R::provides.has(Capability::expires) && sites_of<R> == 1;
-            options.recent_writes_max + options.recent_bytes_max + options.catch_up_page_bytes;
+            options.log_bytes_min + options.catch_up_page_bytes;
         })
     KVILT_REQUIRE(
         "a replication policy with several `sites` must derive from replication::MultiLeader, and keep its Options.",

@@ -33,8 +33,8 @@ namespace kvilt::inline KVILT_ABI::replication {
 /// be ordered, because followers catch up in key order.
 ///
 /// The protocol follows Raft (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", 2014),
-/// except that the stored data takes the place of the replicated log. Followers discard divergent writes as in Kafka's
-/// KIP-101.
+/// except that the log holds only keys, and the stored data their values. Followers discard divergent writes as in
+/// Kafka's KIP-101.
 ///
 /// @tparam N The number of replicas of each key, from 2 to 16.
 /// @tparam ack When a write is acknowledged.
@@ -45,17 +45,15 @@ struct LeaderFollower {
 
     /// Options for leader-based replication. Set them through the `.replication` field of the store's options.
     struct Options {
-        /// The number of recent writes that a node remembers for each replica group. A follower that has missed no
-        /// more than this many writes catches up without a full scan. A higher value uses more memory. If more writes
-        /// arrive during a scan, the leader keeps more, up to `recent_bytes_max`, until the follower has caught up.
-        std::size_t recent_writes_max = 256;
+        /// The minimum size of each node's log of changed keys, in bytes. The log also keeps 1/128 of the size of the
+        /// node's data if that is more, and grows to twice as much before it is truncated. A follower that has missed
+        /// more than the log holds gets a full copy. Without SSTables, the log is in memory and the minimum is divided
+        /// by 64.
+        std::size_t log_bytes_min = 1_MiB;
 
-        /// The maximum number of bytes of recent writes that the leader sends to bring a follower up to date. A higher
-        /// value avoids more full scans, but allows larger catch-up messages.
-        std::size_t recent_bytes_max = 4_MiB;
-
-        /// The size of each page of a full scan, in bytes. Must be at least 1. Larger pages need fewer round trips, but
-        /// more memory. After a large commit, a page may grow to a sixteenth of the memtables' size.
+        /// The size of each page of a catch-up, in bytes. Must be at least 1. Larger pages need fewer round trips, but
+        /// more memory: a follower buffers up to 16. After a large commit, a page may grow to a sixteenth of the
+        /// memtables' size.
         std::size_t catch_up_page_bytes = 256_KiB;
 
         /// Timeouts and limits for slow and hung disks.

@@ -51,7 +51,7 @@ struct SalvageLoss {
     /// Keys that a damaged commit appears to have written. They are unverified, and the list may be incomplete.
     std::vector<std::string> probable_keys{};
     std::vector<std::string> collections{}; ///< The maps and tables that may have had rows in `keys`.
-    /// True if the loss appears to be a single WAL frame, and `probable_keys` has an entry for each of its records.
+    /// True if the loss appears to be a single WAL frame, and `probable_keys` has each key that it has changed.
     bool is_one_frame = false;
 
     /// Describes the loss in one line.

@@ -22,7 +22,7 @@ struct Grouped : partition::Slots<12> {
 template <class Ring>
 ring::Options<Ring> with_faults(std::uint64_t seed) {
     auto options = churn::with_faults<Ring>(seed, {.nodes = Ring::Parts::Replication::replication_factor + 1});
-    options.setting.replication.recent_writes_max = 1 + seed % 3;
+    options.setting.replication.log_bytes_min = seed % 3 * 32_KiB; // from one write per group to a few
     options.setting.replication.catch_up_page_bytes = 1 + seed % 90;
     return options;
 }

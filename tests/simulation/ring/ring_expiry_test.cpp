@@ -45,7 +45,7 @@ ring::Options<Ring> with_failovers(std::uint64_t seed) {
     options.clients = {.operations = 30, .think_time_max = 4ms, .write_percent = 10, .erase_percent = 0};
     options.clients.ttl_max = 10ms;
     options.skew_max = 200ms;
-    options.setting.replication.recent_writes_max = 1 + seed % 3;
+    options.setting.replication.log_bytes_min = seed % 3 * 32_KiB; // from one write per group to a few
     options.setting.replication.catch_up_page_bytes = 1 + seed % 90;
     return options;
 }

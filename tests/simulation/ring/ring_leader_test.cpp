@@ -20,7 +20,7 @@ using Versioned = ring::Exactly<conflict::Version, replication::LeaderFollower<3
 template <class Ring>
 ring::Options<Ring> with_faults(std::uint64_t seed, std::size_t nodes) {
     auto options = ring::with_faults<Ring>(seed, nodes);
-    options.setting.replication.recent_writes_max = 1 + seed % 3;
+    options.setting.replication.log_bytes_min = seed % 3 * 32_KiB; // from one write per group to a few
     options.setting.replication.catch_up_page_bytes = 1 + seed % 90;
     return options;
 }
@@ -40,7 +40,6 @@ void expect_no_violation(std::uint64_t seeds, std::size_t nodes, std::string (*p
     CHECK(tally.crashes > tally.runs / 2);
     CHECK(tally.rebuilds > tally.runs / 10);
     CHECK(tally.repaired > tally.runs);
-    CHECK(tally.purged_keys > 0);
     if constexpr (!std::is_same_v<Ring, Async>) // its writes are done before any follower replies
         CHECK(tally.background_catch_ups > tally.runs / 20);
     ring::expect_slow_disks(tally);

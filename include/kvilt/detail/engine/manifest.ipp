@@ -186,7 +186,7 @@ KVILT_DECL void Manifest::close_kept() const noexcept {
 }
 
 KVILT_DECL std::uint32_t Manifest::version_of(const Formats& formats) noexcept {
-    if (has_format(formats, range_tombstone_format)) return 3;
+    if (has_format(formats, range_tombstone_format) || has_format(formats, replica_format)) return 3;
     return has_format(formats, expiry_format) ? 2 : 1;
 }
 

@@ -24,6 +24,9 @@ inline constexpr const char* expiry_format = "expiry";
 
 // The format marker that a store acquires before its first range tombstone is written.
 inline constexpr const char* range_tombstone_format = "range tombstones";
+// Marks the engine of a ring node, from its first writable open by 0.29 or later. Earlier releases would change its
+// cells without the records from which replicas recover. It also allows range tombstones.
+inline constexpr const char* replica_format = "replica";
 
 KVILT_DECL bool has_format(const Formats& formats, const char* slot) noexcept;
 

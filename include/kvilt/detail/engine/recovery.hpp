@@ -104,6 +104,7 @@ private:
 
     Result<void> lock_and_read() {
         Formats& formats = state_->options.formats;
+        if constexpr (std::same_as<typename P::Conflict, OpaqueStamps>) formats.emplace_back(replica_format, "2");
         const std::size_t always = formats.size(); // the formats added below are recorded only on first use
         if constexpr (P::expires) formats.emplace_back(expiry_format, "1");
         if constexpr (P::erases_ranges) formats.emplace_back(range_tombstone_format, "1");
@@ -188,7 +189,8 @@ private:
         }
         state_->active->highest = highest;
         state_->published.store(highest);
-        state_->may_erase_ranges.store(has_format(state_->options.formats, range_tombstone_format));
+        state_->may_erase_ranges.store(has_format(state_->options.formats, range_tombstone_format) ||
+                                       has_format(state_->options.formats, replica_format));
         if (!range_tombstones_.empty()) {
             auto all = std::make_unique<RangeTombstonesPtr>(set_of(std::move(range_tombstones_)));
             if constexpr (P::tables)

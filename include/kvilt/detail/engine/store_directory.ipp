@@ -63,7 +63,7 @@ KVILT_DECL Result<void> compare_formats(const std::string& directory, const Form
     const auto compare = [&](const std::string& slot) {
         const std::string was = format_in(stored, slot);
         const std::string is = format_in(wanted, slot);
-        if (slot == node_format && (was == "nothing" || is == "nothing")) return;
+        if ((slot == node_format || slot == replica_format) && (was == "nothing" || is == "nothing")) return;
         if ((slot == expiry_format || slot == range_tombstone_format) && was == "nothing")
             return; // these markers are added on first use
         if (was == is) return;

@@ -104,7 +104,6 @@ public:
         const auto& all = detail::as_ring_options<PutOptions>(options);
         const detail::SchemaCheck* const schema_checks[] = {&schema_check};
         if (value) return put(key, *value, all, front(), IgnoredCell(), schema_checks);
-        upkeep().has_tombstones.store(true, std::memory_order_relaxed);
         WriteRequest request{key, RecordKind::tombstone, {}, all.context, all.level, all.sync};
         request.schema_checks = schema_checks;
         return write(std::move(request), front());
@@ -552,10 +551,12 @@ private:
         return fenced;
     }
     AnyOperation purge(ShardId begin, ShardId end, std::function<void(bool)> hold, std::uint64_t entered) override {
-        return AnyOperation(new typename Ring::Purge(*front_, begin, end, std::move(hold), entered));
+        if constexpr (!Ring::has_leader)
+            return AnyOperation(new typename Ring::Purge(*front_, begin, end, std::move(hold), entered));
+        return nullptr;
     }
     AnyOperation repair_followers(NodeId node, bool only_node) override {
-        return ring::repair_followers<Ring>(*front_, node, only_node, &upkeep().closing);
+        return ring::repair_followers<Ring>(*front_, node, only_node);
     }
     Result<ChangedMembers> change_members([[maybe_unused]] const MemberChange& change,
                                           [[maybe_unused]] std::size_t moves_max,

@@ -164,13 +164,15 @@ KVILT_DECL void LogScanner::add_gap(const std::string& path, std::size_t offset,
     const Bytes rest = bytes.substr(Frame::header_bytes);
     bytes = rest.substr(0, coding::load<std::uint32_t>(bytes.data() + 4));
     const std::size_t frame_bytes = bytes.size();
+    bool erases_range = false; // whose keys are unknown
     while (LogRecord::well_formed(bytes)) {
         const auto* const record = reinterpret_cast<const LogRecord*>(bytes.data());
         if (record->sequence() != 0) gaps_.back().probable_keys.emplace_back(record->key());
+        erases_range |= record->kind() == RecordKind::range_tombstone;
         bytes.remove_prefix(record->bytes());
     }
-    gaps_.back().is_one_frame =
-        !gaps_.back().probable_keys.empty() && bytes.empty() && sstable::zeros(rest.substr(frame_bytes));
+    gaps_.back().is_one_frame = !erases_range && !gaps_.back().probable_keys.empty() && bytes.empty() &&
+                                sstable::zeros(rest.substr(frame_bytes));
 }
 
 KVILT_DECL void LogScanner::close_gaps(Sequence last) {

@@ -31,8 +31,8 @@ public:
         options_.partition.nodes = is_partitioned ? 4 : 3;
         options_.log.segment_bytes_min = 16_KiB;
         options_.memtable.bytes_max = 64_KiB << random_.below(3);
-        options_.replication.recent_writes_max = random_.below(2) == 0 ? 1 + random_.below(3) : 256;
-        options_.replication.catch_up_page_bytes = 1 + random_.below(300);
+        options_.replication.log_bytes_min = random_.below(2) == 0 ? random_.below(600) : 1_MiB;
+        options_.replication.catch_up_page_bytes = 1 + random_.below(std::uint64_t{8} << 3 * random_.below(4));
         links_.before = [this](detail::ring::OwnedMessage& request) { intercept(request); };
         links_.after = [this](const Message& request) { after_delivery(request); };
     }
@@ -129,6 +129,7 @@ private:
         if (choice < 6) return observe(false);
         if (choice < 12) return get();
         if (choice < 20) return update();
+        if (choice < 22 && !is_partitioned) return clear();
         Client& client = clients_[random_.below(clients_.size())];
         if (!client.transaction.is_open()) client = {begin_transaction(*store_).value()};
         if (client.trace.writes() && choice < 65) return commit(client);
@@ -188,6 +189,12 @@ private:
         trace.write(id, row);
         const auto written = rows_->put(row);
         note_outcome(trace, written ? Result<void>() : std::unexpected(written.error()), false);
+    }
+
+    void clear() {
+        Trace trace;
+        for (int id = 0; id < ids; ++id) trace.write(id, std::nullopt);
+        note_outcome(trace, rows_->clear(), false);
     }
 
     void get() {
@@ -324,7 +331,7 @@ private:
         if (group == nullptr || !group->status().value_or(detail::ring::GroupStatus()).incomplete) return;
         ++counts_.rollbacks;
         auto& store = member->replica_store();
-        if (bug_ == Bug::undo_log_lost) (void)store.erase_keys(store.undo_range(shard_));
+        if (bug_ == Bug::undo_log_lost) (void)store.erase_keys(prefix("\3"));
     }
 
     // Cuts off the leader, or sometimes the receiver, between two messages of a request.

@@ -45,7 +45,8 @@ TEST_CASE("histories within a partition of the preset DynamoDb have no anomaly")
 TEST_CASE("the histories find planted bugs in the commit protocol") {
     using enum Bug;
     for (const Bug bug : {reads_not_validated, ranges_not_validated, values_not_compared, follower_stores_a_part,
-                          sync_not_forwarded, diverged_writes_kept, undo_log_lost, lease_before_majority}) {
+                          sync_not_forwarded, diverged_writes_kept, log_entry_skipped, received_keys_not_logged,
+                          copy_keeps_log, undo_log_lost, lease_before_majority}) {
         Counts counts;
         std::string violation;
         std::uint64_t seed = 0;

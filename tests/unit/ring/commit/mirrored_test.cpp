@@ -44,9 +44,8 @@ struct Fixture {
 
 // For tests that look inside the ring.
 struct Inside {
-    explicit Inside(std::size_t recent_writes_max = 256)
-        : store(Mirrored::open("bank",
-                               {.replication = {.recent_writes_max = recent_writes_max, .catch_up_page_bytes = 1}},
+    explicit Inside(std::size_t log_bytes_min = 1_MiB)
+        : store(Mirrored::open("bank", {.replication = {.log_bytes_min = log_bytes_min, .catch_up_page_bytes = 1}},
                                world.environment())
                     .value()) {
         links.install(ring());
@@ -115,14 +114,51 @@ TEST_CASE("a row that has expired does not return without its index entries when
     CHECK(!users.get(bob).value());
 }
 
-TEST_CASE("maintenance purges the tombstones that a queue keeps stepping over") {
-    Fixture f;
-    auto jobs = Accounts::open(f.db, "jobs").value();
-    for (int n = 0; n < 1'200; ++n) jobs.put(n, n).value();
-    while (f.admin().maintain().more) {
+TEST_CASE("erases leave no cells, even while a disk is out, and a range erase is one record") {
+    Inside f;
+    f.store.cluster().stop(NodeId{(f.leader().number + 1) % 3}).value();
+    auto& leader = *f.ring().node_slot(f.leader()).member();
+    for (int n = 0; n < 1'000; ++n) f.store.put("key" + std::to_string(n), "").value();
+    f.store.erase("a").value();
+    const auto before = leader.metadata().writes();
+    f.store.erase_range(prefix("key")).value();
+    CHECK(leader.metadata().writes() - before == 3); // with its log entry and the position
+    int cells = 0;
+    leader.replica_store().walk(0, {}, false, [&](Bytes, const ext::Cell&) { return ++cells != 0; }).value();
+    CHECK(cells == 3);
+}
+
+TEST_CASE("an uncommitted erase is not revealed, and is undone") {
+    for (const bool erases_range : {false, true}) {
+        Inside f;
+        const NodeId leader = f.leader();
+        f.links.before = [&](detail::ring::OwnedMessage& sent) { // the followers seem to be up, but reject everything
+            if (sent.message().to != leader) ++sent.message().placement_version;
+        };
+        CHECK((erases_range ? error_of(f.store.erase_range(all())) : error_of(f.store.erase("a"))) ==
+              Errc::outcome_unknown);
+        CHECK(!f.store.get("a").ok());
+        f.links.before = {};
+        f.cut_off(leader);
+        CHECK(f.read_all() == "0000");
+        f.store.cluster().faults().heal_all();
+        f.store.cluster().repair().value();
+        CHECK(f.store.cluster().differences().value() == 0);
     }
-    for (int n = 0; n < 1'200; ++n) REQUIRE(jobs.pop_first().value());
-    CHECK(f.admin().maintain().purged_keys == 1'200);
+}
+
+TEST_CASE("maintenance drops the tombstones that earlier releases have stored as cells") {
+    Inside f;
+    auto& node = *f.ring().node_slot(f.leader()).member();
+    std::string stamp;
+    const auto tombstone = detail::BackendIn<Mirrored>::C::make({1, 1}, ext::RecordKind::tombstone, {}, stamp);
+    node.replica_store().write(0, "old", tombstone, false, node.fence_epoch()).value();
+    node.metadata().write_own("swept", {}).value();
+    CHECK(f.store.cluster().differences().value() == 0);
+    while (f.store.cluster().maintain().more) {
+    }
+    CHECK(!node.replica_store().read_cold(0, "old", [](const ext::Cell&) {}).value());
+    CHECK(f.read_all() == "0000");
 }
 
 TEST_CASE("health() reports a commit that only the leader has stored") {
@@ -158,26 +194,6 @@ TEST_CASE("a replica that may hold part of a commit leads only with consent") {
     CHECK(cluster.health().back().kind == HealthProblem::Kind::node_needed);
     CHECK(cluster.rebuild(lost, DataLoss::accept).value().shards_short == 1);
     CHECK(f.read_all() == "1111");
-}
-
-TEST_CASE("closing a ring does not wait for the rest of a scan for tombstones, or of a purge") {
-    for (const MessageKind last : {MessageKind::list_tombstones, MessageKind::confirm_tombstones}) {
-        Inside f;
-        f.store.erase("a").value();
-        std::atomic<bool>& closing = f.ring().upkeep().closing;
-        int later = 0;
-        f.links.before = [&](detail::ring::OwnedMessage& owned) {
-            const Message& request = owned.message();
-            later +=
-                closing && (request.kind == MessageKind::exchange || request.kind == MessageKind::confirm_tombstones);
-            if (request.kind == last) closing = true;
-        };
-        CHECK(f.store.cluster().repair().value().purged_keys == 0);
-        CHECK(later == 0);
-        f.links.before = {};
-        closing = false;
-        CHECK(f.store.cluster().repair().value().purged_keys == 1);
-    }
 }
 
 TEST_CASE("a mirrored database builds indexes, migrates, renames and drops") {
@@ -340,7 +356,7 @@ TEST_CASE("a follower receives a large commit in few pages, because each page ve
     Batch batch;
     for (int n = 0; n < 1'000; ++n) batch.put("key" + std::to_string(n), std::string(100, 'v'));
     f.store.apply(batch).value();
-    f.write_all("1").value();
+    for (const char* value : {"1", "2"}) f.write_all(value).value(); // truncates the log
     int pages = 0;
     f.links.after = [&](const Message& request) { pages += request.kind == MessageKind::read_catch_up; };
     f.ring().network().heal(f.ring().front(), follower);

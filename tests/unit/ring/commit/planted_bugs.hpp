@@ -16,6 +16,9 @@ enum class Bug : std::uint8_t {
     follower_stores_a_part,
     sync_not_forwarded,
     diverged_writes_kept,
+    log_entry_skipped,
+    received_keys_not_logged,
+    copy_keeps_log,
     undo_log_lost,         // planted by History
     lease_before_majority, // likewise
 };
@@ -31,6 +34,22 @@ inline std::string without_ranges(kvilt::Bytes condition) {
     return kept;
 }
 
+inline void plant_in_catch_up(Bug bug, kvilt::detail::ring::OwnedMessage& request) {
+    using namespace kvilt::detail::ring;
+    const kvilt::ext::Message& message = request.message();
+    if (message.kind == kvilt::ext::MessageKind::read_catch_up && !message.payload.empty()) {
+        auto wanted = CatchUpRequest::decode(message.payload).value();
+        if (bug == Bug::diverged_writes_kept) wanted.wanted.keys.clear();
+        if (bug == Bug::log_entry_skipped && !wanted.log_from.empty()) wanted.log_from += '\xff';
+        request.set_payload(wanted.encode());
+    } else if (message.kind == kvilt::ext::MessageKind::apply_catch_up) {
+        auto chunk = CatchUpChunk::decode(message.payload).value();
+        if (bug == Bug::received_keys_not_logged) chunk.logged = {};
+        if (bug == Bug::copy_keeps_log) chunk.starts_copy = false;
+        request.set_payload(chunk.encode());
+    }
+}
+
 inline void plant(Bug bug, kvilt::detail::ring::OwnedMessage& request) {
     using kvilt::ext::MessageKind;
     kvilt::ext::Message& message = request.message();
@@ -43,11 +62,7 @@ inline void plant(Bug bug, kvilt::detail::ring::OwnedMessage& request) {
     if (bug == Bug::follower_stores_a_part && message.kind == MessageKind::append_write && message.is_commit)
         message.payload.remove_prefix(reinterpret_cast<const kvilt::ext::LogRecord*>(message.payload.data())->bytes());
     if (bug == Bug::sync_not_forwarded && message.kind != MessageKind::update) message.sync = false;
-    if (bug == Bug::diverged_writes_kept && message.kind == MessageKind::apply_catch_up) {
-        auto chunk = kvilt::detail::ring::CatchUpChunk::decode(message.context).value();
-        chunk.replaces = false;
-        request.set_context(chunk.encode());
-    }
+    plant_in_catch_up(bug, request);
 }
 
 } // namespace commits

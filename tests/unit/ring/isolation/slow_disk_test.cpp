@@ -198,7 +198,7 @@ TEST_CASE("concurrent writers do not abort each other's catch-up of the follower
     SlowWorld world;
     auto options = synced<SlottedLeaders>();
     options.replication.slow_disks.request_timeout = 20s;
-    options.replication.recent_writes_max = 2; // so that a catch-up needs a session
+    options.replication.log_bytes_min = 0; // so that a catch-up needs a session
     auto store = world.open<SlottedLeaders>(options);
     cut_off(store, {NodeId{0}});
     for (int n = 0; n < 100; ++n) // the store's own coordinator would still reach node 0

@@ -149,8 +149,7 @@ TEST_CASE("destroying a ring does not wait for a disk that has only just hung") 
 TEST_CASE("a follower catches up without a sync for each slot") {
     MemoryWorld world;
     int syncs = 0;
-    auto store =
-        presets::DynamoDb::open("ring", {.replication = {.recent_writes_max = 2}}, world.environment()).value();
+    auto store = presets::DynamoDb::open("ring", {.replication = {.log_bytes_min = 0}}, world.environment()).value();
     store.cluster().stop(NodeId{2}).value();
     for (int n = 0; n < 400; ++n) store.put(key(n), value(n)).value();
     world.on_call([&](const Call& call) { syncs += call.done && call.kind == CallKind::sync; });

@@ -1,5 +1,6 @@
 // Tests one node's state in a replication group, without a network: votes, gaps, catch-up and crash recovery.
 #include <kvilt/conflict/overwrite.hpp>
+#include <kvilt/detail/core/range_batch.hpp>
 #include <kvilt/detail/ring/leader/group_participant.hpp>
 #include <kvilt/log/written.hpp>
 #include <kvilt/memtable/art.hpp>
@@ -8,8 +9,11 @@
 
 #include <doctest/doctest.h>
 
+#include "../../../from_environment.hpp"
+#include <map>
 #include <memory>
 #include <optional>
+#include <random>
 #include <string>
 #include <vector>
 
@@ -26,8 +30,8 @@ using Engine = detail::engine::EngineOf<P>;
 // One replica of a group with one shard.
 class TestReplica {
 public:
-    explicit TestReplica(std::uint32_t number, std::size_t recent_max = 256)
-        : number_(number), recent_max_(recent_max), world_(std::make_unique<MemoryWorld>()) {
+    explicit TestReplica(std::uint32_t number, std::size_t log_bytes = 1_MiB, std::size_t page_bytes = 256_KiB)
+        : number_(number), settings_{64 * log_bytes, page_bytes}, world_(std::make_unique<MemoryWorld>()) {
         open(true);
     }
 
@@ -48,6 +52,15 @@ public:
         replica_store_->read(0, key, [&](const Cell& cell) { value.emplace(cell.value); }).value();
         return value;
     }
+    std::map<std::string, std::string> contents() {
+        std::map<std::string, std::string> all;
+        replica_store_
+            ->walk(0, {}, false, [&](Bytes key, const Cell& cell) { return all.emplace(key, cell.value).second; })
+            .value();
+        return all;
+    }
+    std::uint64_t records_written() const { return metadata_->writes(); }
+    void sync() { engine_->sync().value(); }
     MemoryWorld& world() { return *world_; }
     NodeId self() const { return {number_}; }
     Leader in(std::uint64_t term) const { return {term, self()}; }
@@ -76,6 +89,16 @@ public:
         return made;
     }
 
+    // A follower's path, which the leader of the term accepts as well.
+    bool append(const Leader& leader, Position before, const Batch& batch) {
+        return group_->replicate(leader, before, before.next(), {.is_commit = true, .payload = batch.bytes()})
+            .value()
+            .done;
+    }
+    void erase_range(Bytes from, Bytes to) {
+        REQUIRE(append(in(status().current_term), status().position, detail::range_tombstones(range(from, to))));
+    }
+
 private:
     void open(bool fresh) {
         detail::engine::OptionsOf<P> options;
@@ -85,8 +108,8 @@ private:
         metadata_ = std::make_unique<NodeMetadata>(*engine_);
         metadata_->open(world_->environment()).value();
         replica_store_ = std::make_unique<ReplicaStore<P>>(Storage::unwrap(*engine_), *metadata_, 1);
-        group_ = std::make_unique<GroupParticipant<P>>(self(), true, shards_, 0, *replica_store_, *metadata_,
-                                                       RecentWrites(recent_max_, 1_MiB));
+        group_ =
+            std::make_unique<GroupParticipant<P>>(self(), true, shards_, 0, *replica_store_, *metadata_, settings_);
         group_->open().value();
     }
     void close() {
@@ -97,7 +120,7 @@ private:
     }
 
     std::uint32_t number_;
-    std::size_t recent_max_;
+    GroupSettings settings_;
     const std::vector<ShardId> shards_{0};
     std::unique_ptr<MemoryWorld> world_;
     using Storage = NodeEngineOf<P::Storage>;
@@ -112,30 +135,130 @@ bool follows(TestReplica& follower, const TestReplica& leader, const TestReplica
     return follower->replicate(leader.in(made.at.term), made.before, made.at, append).value().done;
 }
 
-MissingWrites missing_writes_of(TestReplica& leader, std::uint64_t term, const GroupStatus& status, std::string& text) {
-    REQUIRE(leader->missing_writes(term, status, text).value().done);
-    return MissingWrites::decode(text).value();
+// Relays the messages of a catch-up.
+struct Relay {
+    TestReplica& follower;
+    TestReplica& leader;
+    std::string request{};
+    std::uint64_t cells = 0, copies = 0;
+
+    std::string read() {
+        std::string chunk;
+        REQUIRE(
+            leader->read_chunk(leader.status().current_term, follower.status(), CatchUpRequest::decode(request), chunk)
+                .value()
+                .done);
+        return chunk;
+    }
+    bool give(Bytes encoded) {
+        const CatchUpChunk chunk = CatchUpChunk::decode(encoded).value();
+        cells += chunk.cell_count;
+        copies += chunk.starts_copy;
+        request.clear();
+        return follower->take(leader.in(chunk.to.term), chunk, request, [](std::uint64_t) { return false; })
+            .value()
+            .done;
+    }
+    bool step() { return give(read()), !request.empty(); }
+    void finish() {
+        for (int steps = 0; step(); ++steps) REQUIRE(steps < 100'000);
+        REQUIRE(follower.status().has(leader.status().position));
+        REQUIRE(follower.contents() == leader.contents());
+    }
+};
+
+Relay catch_up(TestReplica& follower, TestReplica& leader) {
+    Relay relay{follower, leader};
+    relay.finish();
+    return relay;
 }
 
-// Brings a follower to the state of the leader in one step.
-void catch_up(TestReplica& follower, TestReplica& leader, std::uint64_t term) {
-    std::string text;
-    const GroupStatus status = follower.status();
-    const MissingWrites missing_writes = missing_writes_of(leader, term, status, text);
-    REQUIRE(missing_writes.whole);
-    const CatchUpChunk chunk{.from = status.position, .to = missing_writes.to, .history = missing_writes.history};
-    CHECK(follower->take(leader.in(term), chunk, missing_writes.cells).value().done);
+void fill(TestReplica& leader, const std::string& prefix, int keys) {
+    for (int n = 0; n < keys; ++n) leader.put(prefix + std::to_string(10'000 + n), "value");
 }
 
-CatchUpChunk beginning(const GroupStatus& status, const MissingWrites& missing_writes, std::uint64_t session) {
-    return {.step = CatchUpChunk::Step::begin,
-            .replaces = missing_writes.replaces,
-            .incomplete = status.incomplete,
-            .session = session,
-            .from = status.position,
-            .to = missing_writes.to,
-            .history = missing_writes.history};
-}
+// Random writes, failovers, power losses and unfinished catch-ups. Every complete replica must hold a prefix.
+class RandomGroup {
+public:
+    explicit RandomGroup(unsigned seed) : random_(seed) {
+        const std::size_t log_bytes = std::size_t{64} << 4 * below(4), page_bytes = std::size_t{8} << 3 * below(4);
+        for (std::uint32_t n = 0; n < 3; ++n)
+            replicas_.push_back(std::make_unique<TestReplica>(n, log_bytes, page_bytes));
+        elect(*replicas_[0]);
+    }
+
+    void step() {
+        TestReplica& one = *replicas_[below(3)];
+        const unsigned choice = below(100);
+        if (choice < 45)
+            write();
+        else if (choice < 55)
+            one.sync();
+        else if (choice < 60)
+            one.lose_power();
+        else if (choice < 66)
+            elect(one);
+        else if (choice < 72 && !chunks_.empty())
+            Relay{*chunks_.back().first, *leader_}.give(chunks_.back().second), chunks_.pop_back();
+        else if (&one != leader_)
+            relay(one, 1 << below(9));
+        if (!leader_->status().is_leader) elect(*leader_);
+        for (const auto& replica : replicas_)
+            if (const GroupStatus status = replica->status(); !status.incomplete)
+                REQUIRE(replica->contents() == states_[status.position]);
+    }
+
+    void finish() {
+        for (const auto& replica : replicas_)
+            if (replica.get() != leader_) catch_up(*replica, *leader_);
+    }
+
+private:
+    unsigned below(unsigned end) { return static_cast<unsigned>(random_() % end); }
+    static std::string key(unsigned n) { return std::to_string(1'000 + n); }
+
+    // Without a majority, so that histories diverge far more often than in a ring.
+    void elect(TestReplica& replica) {
+        (leader_ = &replica)->elect(++term_);
+        const Position at = replica.status().position;
+        for (const auto& [position, state] : states_)
+            if (position.sequence + 1 == at.sequence && replica->has_write(position)) states_[at] = state;
+    }
+
+    void write() {
+        const Position before = leader_->status().position;
+        auto& state = states_[before.next()] = states_[before];
+        Batch batch;
+        for (unsigned parts = 1 + below(2); parts-- != 0;) {
+            const unsigned first = below(200), end = first + (below(4) == 0 ? 1 + below(150) : 1), kind = below(4);
+            if (kind == 0)
+                batch.add({.key = key(first), .cell = {.kind = RecordKind::range_tombstone, .value = key(end)}});
+            for (unsigned n = first; n < end; ++n) {
+                if (kind == 1) batch.erase(key(n));
+                kind < 2 ? void(state.erase(key(n))) : void(batch.put(key(n), state[key(n)] = key(below(1'000))));
+            }
+        }
+        for (const auto& replica : replicas_)
+            if (replica.get() == leader_ || below(4) != 0) replica->append(leader_->in(term_), before, batch);
+    }
+
+    void relay(TestReplica& follower, int steps) {
+        Relay relay{follower, *leader_};
+        do {
+            const std::string chunk = relay.read();
+            if (below(16) == 0) write();
+            if (below(8) == 0) chunks_.emplace_back(&follower, chunk);
+            if (below(32) != 0) relay.give(chunk);
+        } while (!relay.request.empty() && --steps != 0);
+    }
+
+    std::mt19937 random_;
+    std::vector<std::unique_ptr<TestReplica>> replicas_{};
+    TestReplica* leader_ = nullptr;
+    std::uint64_t term_ = 0;
+    std::map<Position, std::map<std::string, std::string>> states_{};
+    std::vector<std::pair<TestReplica*, std::string>> chunks_{}; // to be delivered late, or again
+};
 
 } // namespace
 
@@ -200,7 +323,7 @@ TEST_CASE("a follower accepts only contiguous writes; it ignores duplicates and 
     const auto second = leader.put("b", "2");
     CHECK(!follows(follower, leader, second, "b"));
     CHECK(!follows(follower, leader, first, "a")); // it has not seen the beginning of the term
-    catch_up(follower, leader, 1);
+    catch_up(follower, leader);
     CHECK(follower.status().position == Position{1, 3});
     CHECK(follows(follower, leader, first, "a"));
     const auto third = leader.put("a", "3");
@@ -214,46 +337,59 @@ TEST_CASE("a follower accepts only contiguous writes; it ignores duplicates and 
     CHECK(follower.get("a") == "3");
 }
 
-TEST_CASE("a catch-up ends although more writes arrive during each scan than the leader normally remembers") {
-    TestReplica leader(0, 2);
+TEST_CASE("a copy ends although far more is written meanwhile than the log holds") {
+    TestReplica leader(0, 100, 4'000), follower(1, 100, 4'000);
     leader.elect(1);
-    const auto can_end_scan = [&] {
-        const Position began = leader.status().position;
-        for (int n = 0; n < 10; ++n) leader.put(std::to_string(n), "value");
-        std::string text;
-        return missing_writes_of(leader, 1, {.position = began}, text).whole;
-    };
-    CHECK(!can_end_scan());
-    CHECK(can_end_scan());
-    CHECK(!can_end_scan()); // the memory has been released
+    fill(leader, "old", 3'000);
+    Relay relay{follower, leader};
+    for (int steps = 0; relay.step(); fill(leader, "new", 10)) REQUIRE(++steps < 100);
+    CHECK(relay.copies == 1);
+    CHECK(follower.contents() == leader.contents());
 }
 
-TEST_CASE("the writes made during a scan reach the follower in small WAL frames") {
-    int writes = 0;
-    TestReplica leader(0), follower(1);
+TEST_CASE("a follower receives only what it has missed, even after restarts in the middle") {
+    TestReplica leader(0, 1_MiB, 100), follower(1, 1_MiB, 100), third(2);
     leader.elect(1);
-    const std::string value(1'000, 'v');
-    for (int n = 0; n < 200; ++n) leader.put(std::to_string(n), value);
-    std::string text;
-    const MissingWrites missing = missing_writes_of(leader, 1, follower.status(), text);
-    const auto takes = [&](const CatchUpChunk& chunk, Bytes cells) {
-        return follower->take(leader.in(1), chunk, cells).value().done;
-    };
-    REQUIRE(takes(beginning(follower.status(), missing, 7), {}));
-    REQUIRE(takes({.step = CatchUpChunk::Step::page, .session = 7, .next = {1, {}}}, {}));
-    follower.world().on_call([&](const Call& call) { writes += call.done && call.kind == CallKind::write; });
-    REQUIRE(takes({.step = CatchUpChunk::Step::end, .session = 7, .to = missing.to, .history = missing.history},
-                  missing.cells));
-    CHECK(writes > 20);
-    CHECK(follower.status().has(missing.to));
-    for (int n = 0; n < 200; ++n) CHECK(follower.get(std::to_string(n)) == value);
+    fill(leader, "old", 1'000);
+    catch_up(follower, leader);
+    catch_up(third, leader);
+    fill(leader, "new", 100);
+    for (Relay relay{follower, leader}; !follower.status().incomplete;) REQUIRE(relay.step());
+    for (TestReplica* const replica : {&leader, &follower}) replica->sync(), replica->lose_power();
+    leader.elect(2);
+    CHECK(catch_up(follower, leader).cells < 200);
+    follower.elect(3);
+    CHECK(catch_up(third, follower).cells == 100);
+}
+
+TEST_CASE("a range that was erased during an outage is neither sent nor saved in the undo log") {
+    for (const int other_keys : {1, 100}) {
+        TestReplica leader(0, 1_MiB, 100), follower(1, 1_MiB, 100);
+        leader.elect(1);
+        fill(leader, "old", 3'000);
+        catch_up(follower, leader);
+        leader.erase_range("old", "ole");
+        fill(leader, "old9", other_keys);
+        const std::uint64_t before = follower.records_written();
+        CHECK(catch_up(follower, leader).cells <= 200);
+        CHECK(follower.records_written() - before < 1'000);
+    }
+}
+
+TEST_CASE("complete replicas hold a prefix of a history, whatever interrupts their catch-ups") {
+    for (unsigned seed = 0; seed < from_environment("KVILT_HISTORIES", 30); ++seed) {
+        CAPTURE(seed);
+        RandomGroup group(seed);
+        for (int step = 0; step < 80; ++step) group.step();
+        group.finish();
+    }
 }
 
 TEST_CASE("a log position and its cells are atomic across a crash") {
     TestReplica leader(0);
     TestReplica follower(1);
     leader.elect(1);
-    catch_up(follower, leader, 1);
+    catch_up(follower, leader);
     follower->vote(follower.in(2), {1, 1}).value(); // this syncs everything before it
     TestReplica other(2);
     other->vote(other.in(3), {}).value();
@@ -273,82 +409,49 @@ TEST_CASE("writes held only by an old leader are removed or replaced by the new 
     TestReplica old_leader(0);
     TestReplica leader(1);
     old_leader.elect(1);
+    fill(old_leader, "old", 100);
     old_leader.put("a", "common");
-    catch_up(leader, old_leader, 1);
+    catch_up(leader, old_leader);
     old_leader.put("a", "alone");
     old_leader.put("b", "alone");
     leader.elect(2);
     leader.put("c", "new");
-    const GroupStatus status = old_leader.status();
-    std::string text;
-    const MissingWrites missing_writes = missing_writes_of(leader, 2, status, text);
-    CHECK(!missing_writes.whole);
-    CHECK(missing_writes.replaces);
-    CHECK(old_leader->take(leader.in(2), beginning(status, missing_writes, 7), {}).value().done);
-    CHECK(old_leader.status().incomplete);
-    CHECK(old_leader.status().position == Position{1, 2}); // their common prefix
-    std::string page;
-    REQUIRE(leader->page(2, {}, {}, 1000, page).value().done);
-    const MissingWrites cells = MissingWrites::decode(page).value();
-    const CatchUpChunk give{.step = CatchUpChunk::Step::page, .replaces = true, .session = 7, .next = cells.next};
-    CHECK(old_leader->take(leader.in(2), give, cells.cells).value().done);
-    CHECK(!old_leader->take(leader.in(2), give, cells.cells).value().done); // a duplicate
-    std::string rest;
-    const MissingWrites end = missing_writes_of(leader, 2, {.position = missing_writes.to}, rest);
-    REQUIRE(end.whole);
-    const CatchUpChunk finish{.step = CatchUpChunk::Step::end, .session = 7, .to = end.to, .history = end.history};
-    CHECK(old_leader->take(leader.in(2), finish, end.cells).value().done);
-    CHECK(old_leader.status().position == leader.status().position);
-    CHECK(!old_leader.status().incomplete);
+    CHECK(catch_up(old_leader, leader).cells == 3);
     CHECK(old_leader.get("a") == "common");
     CHECK(old_leader.get("b") == std::nullopt);
     CHECK(old_leader.get("c") == "new");
 }
 
 TEST_CASE("a late catch-up message does not move a follower back") {
-    TestReplica leader(0);
-    TestReplica follower(1);
+    TestReplica leader(0, 1_MiB, 1), follower(1);
     leader.elect(1);
-    leader.put("a", "1");
-    const GroupStatus before = follower.status();
-    std::string text;
-    const MissingWrites missing_writes = missing_writes_of(leader, 1, before, text);
-    catch_up(follower, leader, 1);
+    fill(leader, "key", 3);
+    Relay relay{follower, leader};
+    std::vector<std::string> chunks;
+    do relay.give(chunks.emplace_back(relay.read()));
+    while (!relay.request.empty());
     CHECK(follows(follower, leader, leader.put("a", "acknowledged"), "a"));
-    const GroupStatus now = follower.status();
-    CHECK(!follower->take(leader.in(1), beginning(before, missing_writes, 9), {}).value().done);
-    CHECK(follower.status().position == now.position);
-    CHECK(!follower.status().incomplete);
-    CHECK(!follower->take(leader.in(1), beginning(now, missing_writes, 9), {})
-               .value()
-               .done); // nor does an old part of it
-    CHECK(follower.status().position == now.position);
+    for (const std::string& chunk : chunks) CHECK(!relay.give(chunk));
+    CatchUpChunk offer = CatchUpChunk::decode(chunks.front()).value();
+    offer.from = follower.status().position; // nor does an old part of it
+    relay.give(offer.encode());
+    CHECK(relay.request.empty());
+    CHECK(follower.status().has(leader.status().position));
 }
 
 TEST_CASE("a replica with gaps rolls them back before it leads, or adopts them into its own term if it cannot") {
     bool is_torn = false;
     SUBCASE("with an undo log") {}
     SUBCASE("without") { is_torn = true; }
-    TestReplica leader(0, 1);
+    TestReplica leader(0, 1, 1);
     TestReplica incomplete(1);
     TestReplica third(2);
     leader.elect(1);
     leader.put("a", "old");
-    catch_up(incomplete, leader, 1);
-    catch_up(third, leader, 1);
+    catch_up(incomplete, leader);
+    catch_up(third, leader);
     for (const char* key : {"a", "b", "c"}) leader.put(key, "new");
-    const GroupStatus status = incomplete.status();
-    std::string text;
-    const MissingWrites missing_writes = missing_writes_of(leader, 1, status, text);
-    CHECK(!missing_writes.whole); // the leader remembers only one write
-    CHECK(!missing_writes.replaces);
-    REQUIRE(incomplete->take(leader.in(1), beginning(status, missing_writes, 5), {}).value().done);
-    std::string page;
-    REQUIRE(leader->page(1, status.position, {}, 1, page).value().done);
-    const MissingWrites cells = MissingWrites::decode(page).value();
-    const CatchUpChunk give{.step = CatchUpChunk::Step::page, .session = 5, .next = cells.next};
-    REQUIRE(incomplete->take(leader.in(1), give, cells.cells).value().done);
-    CHECK(incomplete.status().incomplete);
+    for (Relay relay{incomplete, leader}; !incomplete.status().incomplete;) REQUIRE(relay.step());
     if (is_torn) incomplete.lose_undo_log();
     REQUIRE(incomplete->vote(incomplete.in(2), incomplete.status().position).value().done);
     incomplete.lose_power();
@@ -363,14 +466,11 @@ TEST_CASE("a replica with gaps rolls them back before it leads, or adopts them i
     CHECK(incomplete.get("a") == "new");
     CHECK(incomplete.get("b") == std::nullopt);
     CHECK(!incomplete.status().incomplete);
-    CHECK(incomplete.status().position == Position{2, 4}); // 1, 2: common; 3: adopted; 4: the beginning of its term
+    CHECK(incomplete.status().position == Position{2, 5}); // 1, 2: common; 3: erases; 4: adopted; 5: its term
     // A follower of the old leader gets the adopted write from the new one.
     REQUIRE(third.status().position == Position{1, 2});
-    std::string all;
-    REQUIRE(incomplete->page(2, third.status().position, {}, 1000, all).value().done);
-    CHECK(MissingWrites::decode(all).value().cells.find("new") != Bytes::npos);
-    CHECK(!missing_writes_of(incomplete, 2, leader.status(), text).whole); // their histories differ
-    CHECK(missing_writes_of(incomplete, 2, leader.status(), text).replaces);
+    CHECK(catch_up(third, incomplete).copies == 1);
+    CHECK(catch_up(leader, incomplete).copies == 1);
 }
 
 TEST_CASE("the stamps of leaders are as documented in docs/formats/stamps.md") {

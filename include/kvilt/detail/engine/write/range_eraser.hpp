@@ -12,6 +12,52 @@
 
 namespace kvilt::inline KVILT_ABI::detail::engine {
 
+// Finds the keys of ranges in one engine, unless they deserve a range tombstone.
+template <class P>
+class FewKeys {
+public:
+    // `keys` and `value_bytes` have already been found in other engines.
+    explicit FewKeys(Engine<P>& engine, std::size_t keys = 0, std::size_t value_bytes = 0)
+        : engine_(engine), keys_(keys), value_bytes_(value_bytes) {}
+
+    // Calls use(Bytes) with each key. Returns false as soon as there are too many.
+    template <class Use>
+    Result<bool> find(Range range, Use use) {
+        const std::size_t keys_max = std::max(range_tombstone_keys_min, live_tombstones(engine_.state()));
+        auto scan = engine_.cursor(std::move(range), {}, KeySpace::all);
+        for (; scan.next(); ++keys_) {
+            if constexpr (P::tables) value_bytes_ += scan.value().size();
+            if (keys_ >= keys_max || value_bytes_ >= range_tombstone_bytes_min) return false;
+            use(scan.key());
+        }
+        KVILT_TRY(scan.status());
+        return true;
+    }
+    std::size_t value_bytes() const noexcept { return value_bytes_; }
+
+private:
+    // Every range tombstone slows down later reads and range erases, and causes maintenance to rewrite files. Programs
+    // often erase thousands of small ranges in a row, so small ranges are erased key by key. A range tombstone is
+    // written only if it would cover more than max(range_tombstone_keys_min, number of live range tombstones) keys.
+    static constexpr std::size_t range_tombstone_keys_min = 64;
+    // An LSM store also writes one if the values add up to this size. Compaction can tell how much data a range
+    // tombstone covers, but not how much a point tombstone does, and would leave a few large values on disk for long.
+    static constexpr std::size_t range_tombstone_bytes_min = 1_MiB;
+
+    static std::size_t live_tombstones(State<P>& state) {
+        const typename Engine<P>::Pin pin(state.epochs);
+        const RangeTombstonesPtr* live = nullptr;
+        if constexpr (P::tables)
+            live = &state.current_view().range_tombstones;
+        else
+            live = state.range_tombstones();
+        return live == nullptr || *live == nullptr ? 0 : (*live)->elements().size();
+    }
+
+    Engine<P>& engine_;
+    std::size_t keys_, value_bytes_;
+};
+
 // Tries to erase the keys in a set of ranges individually. This succeeds if there are few keys and no other thread
 // writes to the ranges in the meantime. `Local` is an engine or a router over shards.
 template <class Local>
@@ -50,42 +96,20 @@ public:
     }
 
 private:
-    // Every range tombstone slows down later reads and range erases, and causes maintenance to rewrite files. Programs
-    // often erase thousands of small ranges in a row, so small ranges are erased key by key. A range tombstone is
-    // written only if it would cover more than max(range_tombstone_keys_min, number of live range tombstones) keys.
-    static constexpr std::size_t range_tombstone_keys_min = 64;
-    // An LSM store also writes one if the values add up to this size. Compaction can tell how much data a range
-    // tombstone covers, but not how much a point tombstone does, and would leave a few large values on disk for long.
-    static constexpr std::size_t range_tombstone_bytes_min = 1_MiB;
-
     static CommitCursor begin(const State<P>& state) {
         CommitCursor now = CommitCursor::at(state.log->end());
         now.seen = state.published.load();
         return now;
     }
 
-    static std::size_t live_tombstones(State<P>& state) {
-        const typename Engine::Pin pin(state.epochs);
-        const RangeTombstonesPtr* live = nullptr;
-        if constexpr (P::tables)
-            live = &state.current_view().range_tombstones;
-        else
-            live = state.range_tombstones();
-        return live == nullptr || *live == nullptr ? 0 : (*live)->elements().size();
-    }
-
     Result<bool> find_few(Engine& engine) {
-        const std::size_t keys_max = std::max(range_tombstone_keys_min, live_tombstones(engine.state()));
+        FewKeys few(engine, keys_.count(), value_bytes_);
+        const auto add = [this](Bytes key) { keys_.add({.key = key, .cell = {.kind = RecordKind::tombstone}}); };
         for (const RangeTombstone& one : ranges_) {
-            auto scan =
-                engine.cursor({one.from, one.to.empty() ? std::nullopt : std::optional(one.to)}, {}, KeySpace::all);
-            while (scan.next()) {
-                if constexpr (P::tables) value_bytes_ += scan.value().size();
-                if (keys_.count() >= keys_max || value_bytes_ >= range_tombstone_bytes_min) return false;
-                keys_.add({.key = scan.key(), .cell = {.kind = RecordKind::tombstone}});
-            }
-            KVILT_TRY(scan.status());
+            KVILT_TRY_ASSIGN(are_few, few.find({one.from, one.to.empty() ? std::nullopt : std::optional(one.to)}, add));
+            if (!are_few) return false;
         }
+        value_bytes_ = few.value_bytes();
         return true;
     }
 

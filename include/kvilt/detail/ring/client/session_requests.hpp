@@ -57,7 +57,7 @@ public:
             bool used = false;
             const auto take = [&](const std::optional<Cell>& cell, const auto& summary) {
                 if (found != memory_->keys.end() && !has_all(found->second, cell) &&
-                    (next || !was_purged(found->second)))
+                    (next || !is_gone(key, found->second, cell)))
                     return;
                 used = true;
                 if (cell) remember(key, *cell, fence_epoch, true);
@@ -110,9 +110,34 @@ private:
     static Cell without_value(const std::string& stamp) noexcept { return {RecordKind::put, stamp, {}}; }
 
     static bool has_all(const Seen& seen, const std::optional<Cell>& cell) {
-        if (!cell) return seen.erased; // a purge may have removed the tombstone
+        // A purge may have removed the tombstone. With leaders, it stands for the latest erase of any key.
+        if (!cell || (Ring::has_leader && Conflict::values(*cell) == 0)) return seen.erased;
         return std::all_of(seen.stamps.begin(), seen.stamps.end(),
                            [&cell](const std::string& stamp) { return Conflict::covers(*cell, without_value(stamp)); });
+    }
+
+    // Returns whether the strongest read is right although it does not cover the remembered versions. With leaders, it
+    // is
+    // if the key is absent, and no failover has lost the remembered write.
+    bool is_gone([[maybe_unused]] Bytes key, const Seen& seen, [[maybe_unused]] const std::optional<Cell>& cell) const {
+        if constexpr (Ring::has_leader) {
+            if (cell && Conflict::values(*cell) != 0) return false;
+            auto& cluster = *requests_.cluster;
+            const typename ring::Cluster<Ring>::Gate::Pass pass(cluster.nodes().gate());
+            const ShardId shard = cluster.placement().shard_of(key);
+            bool has_survived = false;
+            std::uint64_t latest_term = 0;
+            for (const NodeId replica : cluster.placement().replicas(shard))
+                cluster.node_slot(replica).with([&](auto& member) {
+                    const auto* const group = member.serving_group(shard);
+                    if (group == nullptr || group->leading_term() <= latest_term) return;
+                    latest_term = group->leading_term();
+                    has_survived = group->has_write(Conflict::position(without_value(seen.stamps.back())));
+                });
+            return has_survived;
+        } else {
+            return was_purged(seen);
+        }
     }
 
     // Returns whether a purge may have removed the remembered versions from all replicas. Every purge raises a fence,
@@ -149,6 +174,10 @@ private:
             found = memory_->keys.emplace(std::string(key), Seen{}).first;
         }
         Seen& seen = found->second;
+        if (Ring::has_leader && !seen.stamps.empty() && !Conflict::covers(cell, without_value(seen.stamps.back()))) {
+            seen.erased = true; // a value that has expired, or a replica that knows only earlier erases
+            return;
+        }
         std::erase_if(seen.stamps, [&](const std::string& stamp) {
             return replaces || Conflict::covers(cell, without_value(stamp));
         });

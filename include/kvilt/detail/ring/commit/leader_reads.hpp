@@ -28,14 +28,16 @@ public:
         const std::optional<Leader> leader = front_.leader_cache().leader(group);
         if (!leader || !is_healthy(*leader, shard)) return false;
         bool is_read = false;
+        Position at{leader->term};
         nodes_.slot(leader->node).with([&](Member<Ring>& member) {
             const auto* const participant = member.serving_group(shard);
             if (participant == nullptr || participant->leading_term() != leader->term) return;
             const detail::NoWait no_wait(false);
             is_read = member.replica_store().read(shard, key, [&](const Cell& cell) { found.assign(cell); }).ok();
+            at.sequence = participant->last_erase();
         });
         const std::optional<Cell>& cell = found.cell();
-        const Position at = cell ? C::position(*cell) : Position();
+        if (cell) at = C::position(*cell);
         if (!is_read || !front_.leases()->covers(group, leader->term, at.term == leader->term ? at.sequence : 0))
             return false;
         if (cell && C::deadline(*cell) != no_deadline && // the leader must erase what may have expired

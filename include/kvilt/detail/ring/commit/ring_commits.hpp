@@ -28,7 +28,6 @@ public:
     Result<bool> commit(const Batch& batch, const AllEqual* condition, const RingWriteOptions& options,
                         StoreCall call = StoreCall::batch) const {
         KVILT_TRY(check(batch, options));
-        if (batch.erases_ranges()) return commit_with_ranges(batch, condition, options);
         if (batch.empty() && condition == nullptr) return unwritten(true, options);
         PartitionScope<Ring> scope = scope_of(batch);
         std::optional<CommitCondition> encoded;
@@ -83,6 +82,9 @@ public:
         KVILT_TRY(Cluster<Ring>::Engine::check_sync({.sync = options.sync}));
         KVILT_TRY(Ring::Replication::write_plan(options.level, cluster_.options().replication));
         if (!options.context.empty()) return unchecked_context();
+        if (!Ring::commits_any_keys && batch.erases_ranges())
+            return failure(Errc::invalid_argument, "commit",
+                           "a partitioned ring cannot erase a range of keys atomically: erase the keys one by one");
         return {};
     }
 
@@ -92,8 +94,6 @@ public:
         WriteRequest request{.key = key, .level = options.level, .sync = options.sync, .commit = &commit};
         bool changes_catalogue = false;
         batch.for_each([&](const LogRecord& record) {
-            if (record.kind() == RecordKind::tombstone)
-                cluster_.upkeep().has_tombstones.store(true, std::memory_order_relaxed);
             request.deadline = std::min(request.deadline, DeadlineStamp::read(record.cell()));
             changes_catalogue = changes_catalogue || is_definition_key(record.key());
         });
@@ -123,43 +123,6 @@ private:
     Result<bool> unwritten(bool result, const RingWriteOptions& options) const {
         if (options.sync) KVILT_TRY(cluster_.sync());
         return result;
-    }
-
-    // A ring has no range tombstones, so a transaction erases each key of the ranges.
-    [[KVILT_NOINLINE]] Result<bool> commit_with_ranges([[maybe_unused]] const Batch& batch,
-                                                       [[maybe_unused]] const AllEqual* condition,
-                                                       [[maybe_unused]] const RingWriteOptions& options) const {
-        if constexpr (Ring::commits_any_keys) {
-            for (detail::LeaseClock::duration longest{};;) {
-                const detail::WorkTimer timer;
-                detail::TransactionBackend<Cluster<Ring>> attempt(cluster_);
-                if (longest.count() != 0) attempt.hold_back_writers(longest);
-                KVILT_TRY_ASSIGN(holds, condition ? detail::all_equal(attempt, *condition) : Result<bool>(true));
-                if (!holds) return unwritten(false, options);
-                KVILT_TRY(replay(batch, attempt));
-                longest = std::max({longest, timer.elapsed(), detail::LeaseClock::duration(1)});
-                KVILT_TRY_ASSIGN(committed, attempt.try_commit({.sync = options.sync}));
-                if (committed) return true;
-                KVILT_TRY(batch.check_schemas());
-            }
-        } else {
-            return failure(Errc::invalid_argument, "commit",
-                           "a partitioned ring cannot erase a range of keys atomically: erase the keys one by one");
-        }
-    }
-
-    template <class Transaction>
-    static Result<void> replay(const Batch& batch, Transaction& attempt) {
-        Batch one;
-        for (const auto& schema_check : batch.schema_checks()) one.require(*schema_check);
-        Result<void> done;
-        batch.for_each([&](const LogRecord& record) {
-            if (!done) return;
-            one.clear_records();
-            one.add(record.record());
-            done = one.erases_ranges() ? attempt.erase_ranges(one, {}) : attempt.commit(one, Always(), {});
-        });
-        return done;
     }
 
     Cluster<Ring>& cluster_;

@@ -73,7 +73,6 @@ public:
                               Deadline* first_deadline, std::string (*encode)(const Cell&)) const {
         const Part& part = *find(shard);
         KeyPage page;
-        std::uint64_t tombstones = 0;
         KVILT_TRY(part.group->read(nodes_, [&](const auto& store, const auto& snapshot) {
             page = {};
             std::size_t seen = 0;
@@ -82,14 +81,12 @@ public:
                     page.pairs.emplace_back(key, encode(cell));
                     if (first_deadline != nullptr) *first_deadline = std::min(*first_deadline, C::deadline(cell));
                 }
-                tombstones += C::values(cell) == 0;
                 seen += key.size() + cell.stamp.size() + cell.value.size();
                 if (seen < bytes || (reverse && key.empty())) return true;
                 page.next = reverse ? std::string(key) : std::string(key) + '\0';
                 return false;
             });
         }));
-        if (tombstones != 0) cluster_.upkeep().skipped_tombstones.fetch_add(tombstones, std::memory_order_relaxed);
         return page;
     }
 

@@ -34,6 +34,7 @@ public:
     // With leaders: see GroupParticipant. is_torn() requires that no request can reach the node.
     virtual std::vector<GroupId> groups_behind() const = 0;
     virtual bool is_torn() const = 0;
+    virtual Result<bool> drop_old_tombstones() = 0; // see ReplicaStore
 
     // See FenceOperation, which begins the epoch after fence_epoch().
     virtual std::uint64_t fence_epoch() const noexcept = 0;

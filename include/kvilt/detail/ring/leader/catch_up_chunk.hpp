@@ -1,64 +1,70 @@
-// Messages of follower catch-up. The coordinating operation fetches the missing writes from the leader and forwards
-// them to the follower.
-// docs/decisions/0011-apply-rafts-rules-to-the-replicas.md
+// Messages of follower catch-up, which the coordinating operation relays between the follower and its leader.
+// docs/decisions/0117-recover-followers-from-a-key-log.md
 #pragma once
 
+#include <kvilt/detail/ring/leader/key_set.hpp>
 #include <kvilt/detail/ring/leader/position.hpp>
+#include <kvilt/detail/ring/protocol/payload.hpp>
 
 #include <optional>
 #include <string>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
-// Progress of a scan over a group's shards. `shard` is an index into the group; one past the last shard means that the
-// scan is finished.
-struct Cursor {
-    std::uint32_t shard = 0;
-    std::string key{};
-    friend bool operator==(const Cursor&, const Cursor&) = default;
+// What a follower still needs. It has the leader's cell for every key that is neither in `wanted` nor in the leader's
+// key log from `log_from` on, unless `has_more` is set.
+struct CatchUpRequest {
+    std::uint64_t token = 0; // identifies this request, so that the follower takes one answer only
+    std::string log_from{};  // the name of an entry. If the leader lacks it, or it is empty, the leader starts a copy
+    KeySet wanted{};
+    bool has_more = false;   // the follower is still listing the keys of its own diverged writes
+    bool wants_sync = false; // the leader must make its position durable before it answers
 
-    KVILT_DECL void append_to(std::string& to) const;
-    KVILT_DECL static Cursor decode(coding::Reader& from);
-};
-
-// A leader's reply to MessageKind::read_catch_up.
-struct MissingWrites {
-    bool whole = false;    // `cells` has all writes from the follower's position to `to`; otherwise request pages
-    bool replaces = false; // the pages must also delete keys that the follower has and the leader lacks
-    Position to{};         // the leader's position before the first page
-    Bytes history{};       // the leader's term history up to `to`
-    Cursor next{};         // for a page: where the next page starts
-    Bytes cells{};
-
-    // u8 flags | position | length-prefixed history | cursor | cells
+    // u64 token | u8 flags | length-prefixed log_from | key list
     KVILT_DECL std::string encode() const;
-    KVILT_DECL static std::optional<MissingWrites> decode(Bytes encoded);
+    KVILT_DECL static std::optional<CatchUpRequest> decode(Bytes encoded);
 };
 
-// One catch-up step sent to a follower. A session is one paged catch-up, identified by a unique number. A follower
-// accepts the pages of a session only in order.
+// The leader's answer to a request, or to the mere status of a follower. Its views point into the encoded chunk.
 struct CatchUpChunk {
     enum class Step : std::uint8_t {
-        whole, // all writes from `from` to `to`, after which the follower is up to date
-        begin, // starts a session for a follower at `from`. The follower is incomplete until the session ends. `to` and
-               // `history` are the leader's
-        page,  // the cells from `first` to `next`
-        end,   // the writes that the leader accepted during the session; ends the session
+        offer, // has no cells: the follower lacks too much for one message, or has diverged, and must make requests
+        page,
+        last, // takes the follower to `to`
     };
-    Step step = Step::whole;
-    bool replaces = false;
-    bool incomplete = false;
-    std::uint64_t session = 0;
-    std::uint64_t after = 0; // the session that this one continues, or 0
+    Step step = Step::offer;
+    bool starts_copy = false; // the leader has replaced the wanted keys with all keys of the group
+    std::uint64_t token = 0;  // of the request, or 0 if the chunk is for a follower at `from`
     Position from{};
-    Position to{};
-    Cursor first{};
-    Cursor next{};
-    Bytes history{};
+    Position to{}; // the leader's position
+    // Set if the leader has read its log. The number of writes that it found, if they take several pages, and else 0.
+    std::optional<std::uint64_t> backlog{};
+    std::uint64_t cell_count = 0;
+    Bytes history{}; // the leader's term history, except in a page
+    Bytes rest{};    // the request, less what this chunk answers
+    Bytes logged{};  // the key list that the leader has read from its log
+    Bytes cells{};   // see Patch
 
-    // u8 step | u8 flags | u64 session | u64 after | position | position | cursor | cursor | length-prefixed history
+    // u8 step | u8 flags | u64 token | 2 positions | u64 backlog | u64 cell_count | 4 length-prefixed strings
     KVILT_DECL std::string encode() const;
     KVILT_DECL static std::optional<CatchUpChunk> decode(Bytes encoded);
+};
+
+// The leader's cells for some stored keys and ranges. A key in `ranges` that is not in `cells` has no cell.
+struct Patch {
+    struct Entry {
+        std::string stamp{}, value{};
+        bool is_absent() const noexcept { return stamp.empty(); }
+        Cell cell() const noexcept { return {RecordKind::put, stamp, value}; }
+    };
+    std::map<std::string, Entry, std::less<>> cells{};
+    RangeSet ranges{};
+
+    // Encodes an item as three length-prefixed strings: key, stamp and value. An item without a stamp says that the key
+    // is absent or, if it has a value, that all keys from there to that value are. Later items override earlier ones.
+    KVILT_DECL static void append_item(std::string& items, Bytes key, const Cell& cell);
+    // Errc::corruption: the items are malformed, or have keys outside `allowed`.
+    KVILT_DECL Result<void> add_items(Bytes items, const RangeSet& allowed, bool (*is_well_formed)(const Cell&));
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

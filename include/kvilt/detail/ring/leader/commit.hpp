@@ -22,12 +22,12 @@ enum class Verdict : std::uint8_t {
     committed,
     mismatch, // a key lacks its expected value. Like any read, this holds only once a majority has confirmed the leader
     conflict, // a later commit has written to the read set, or a value that was read has expired
-    too_old,  // the leader no longer knows all commits since the snapshot
+    too_old,  // too much has been written since the snapshot, or the leader does not share its history
 };
 
 // Extends a WriteRequest, whose key then only selects the shard.
 struct Commit {
-    Bytes records{};   // as in Batch::bytes(): puts and tombstones, whose stamps are deadlines
+    Bytes records{};   // as in Batch::bytes(): puts, whose stamps are deadlines, tombstones and range tombstones
     Bytes condition{}; // see CommitCondition
     StoreCall call = StoreCall::batch;
 
@@ -43,7 +43,8 @@ bool for_each_write(Bytes records, Visit visit) {
     while (records.size() >= sizeof(LogRecord)) {
         const auto& record = *reinterpret_cast<const LogRecord*>(records.data());
         if (record.bytes() > records.size() ||
-            (record.kind() != RecordKind::put && record.kind() != RecordKind::tombstone))
+            (record.kind() != RecordKind::put && record.kind() != RecordKind::tombstone &&
+             record.kind() != RecordKind::range_tombstone))
             return false;
         visit(record);
         records.remove_prefix(record.bytes());

@@ -6,7 +6,7 @@
 #include <kvilt/detail/ring/leader/commit.hpp>
 #include <kvilt/detail/ring/leader/expiry_check.hpp>
 #include <kvilt/detail/ring/leader/group_state.hpp>
-#include <kvilt/detail/ring/leader/recent_writes.hpp>
+#include <kvilt/detail/ring/leader/key_log.hpp>
 #include <kvilt/detail/ring/node/replica_store.hpp>
 
 #include <algorithm>
@@ -16,15 +16,14 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 template <class P>
 using ExpiryCheckOf = ExpiryCheck<typename P::Threads, typename P::Conflict>;
 
-// The group must not change until the commit has been written. A read set is checked against the keys of the recent
-// writes alone, so a transaction that has scanned a large range does not keep other writers waiting.
+// The group must not change until the commit has been written. A read set is checked against the key log
+// alone, so a transaction that has scanned a large range does not keep other writers waiting.
 template <class P>
 class CommitValidator {
 public:
-    // `recent` must lead up to the position of `state`.
-    CommitValidator(const ReplicaStore<P>& replica_store, const GroupState<P>& state, const RecentWrites& recent,
+    CommitValidator(const ReplicaStore<P>& replica_store, const GroupState<P>& state, const KeyLog<P>& log,
                     const ExpiryCheckOf<P>& has_expired)
-        : replica_store_(replica_store), state_(state), recent_(recent), has_expired_(has_expired) {}
+        : replica_store_(replica_store), state_(state), log_(log), has_expired_(has_expired) {}
 
     Result<Verdict> check(ShardId shard, Bytes condition) const {
         if (condition.empty()) return Verdict::committed;
@@ -32,7 +31,7 @@ public:
         const auto type = static_cast<CommitCondition::Type>(terms.fixed<std::uint8_t>());
         const auto deadline = terms.fixed<Deadline>();
         KVILT_TRY_ASSIGN(verdict, type == CommitCondition::Type::values ? check_values(shard, deadline, terms)
-                                                                        : check_reads(deadline, terms));
+                                                                        : check_reads(shard, deadline, terms));
         if (!terms.ok()) return failure(Errc::corruption, "commit", "the condition is malformed");
         return verdict;
     }
@@ -53,17 +52,23 @@ private:
         return Verdict::committed;
     }
 
-    Result<Verdict> check_reads(Deadline read_until, coding::Reader& terms) const {
+    Result<Verdict> check_reads(ShardId shard, Deadline read_until, coding::Reader& terms) const {
         const Position snapshot = Position::decode(terms);
         if (read_until <= has_expired_.now()) return Verdict::conflict;
-        if (!state_.history().contains(snapshot, state_.position()) || !recent_.contains_all_after(snapshot.sequence))
+        if (snapshot == state_.position()) return Verdict::committed;
+        std::string from = log_.after(snapshot.sequence), keys;
+        if (!state_.history().contains(snapshot, state_.position()) || !log_.has_all_from(from))
             return Verdict::too_old;
-        const detail::LeanVector<Bytes> written = recent_.sorted_keys_after(snapshot.sequence);
+        KVILT_TRY_ASSIGN(is_all, log_.read(from, state_.position().sequence, 32_KiB, keys));
+        if (!is_all) return Verdict::too_old;
+        KeySet written;
+        KVILT_TRY(written.add_list(keys));
         while (!written.empty() && terms.ok() && !terms.rest().empty()) {
             const CommitCondition::Term read = CommitCondition::read_term(terms);
-            const Bytes* const first = std::lower_bound(written.begin(), written.end(), read.key);
-            if (first == written.end()) continue;
-            if (read.is_one_key() ? *first == read.key : !read.second || *first < *read.second)
+            const StoredKey first = replica_store_.stored(shard, read.key);
+            if (read.is_one_key()
+                    ? written.contains(first)
+                    : written.overlaps(first, replica_store_.stored_end(shard, read.second.value_or(Bytes()))))
                 return Verdict::conflict;
         }
         return Verdict::committed;
@@ -71,7 +76,7 @@ private:
 
     const ReplicaStore<P>& replica_store_;
     const GroupState<P>& state_;
-    const RecentWrites& recent_;
+    const KeyLog<P>& log_;
     const ExpiryCheckOf<P>& has_expired_;
 };
 

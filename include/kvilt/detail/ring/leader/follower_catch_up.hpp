@@ -1,5 +1,5 @@
 // Catches followers up with their leader.
-// docs/decisions/0011-apply-rafts-rules-to-the-replicas.md
+// docs/decisions/0117-recover-followers-from-a-key-log.md
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -21,16 +21,13 @@ struct FollowerProgress {
     bool allows_pages = false;
     bool is_postponed = false; // see catch_up_if_needed()
     std::size_t tries = 0;
-    CatchUpChunk::Step step = CatchUpChunk::Step::whole;
-    std::uint64_t session = 0;
-    Position base{}; // the pages contain all cells newer than this
-    Position to{};   // the leader's position before the first page
-    bool replaces = false;
-    Cursor cursor{};
+    bool holds_writes = false;     // see relay_chunk()
+    bool has_reached_end = false;  // of a session, while writes were running
+    std::uint64_t backlog_min = 0; // since the follower last kept up with the log
 };
 
-// Asks the leader what a follower is missing and forwards it: either the recent writes in one message, or pages of all
-// newer cells followed by the recent writes. Calls on_caught_up() for each follower that reaches the target.
+// Relays a follower's requests to the leader, and the leader's chunks to the follower: see CatchUpSession. Calls
+// on_caught_up() for each follower that reaches the target.
 template <class Coordinator>
 class FollowerCatchUp : public LeaderOperation<Coordinator> {
 public:
@@ -60,7 +57,7 @@ protected:
         ++generation_;
         followers_.clear();
         for (const NodeId replica : this->replicas())
-            if (replica != leader.node) followers_.push_back({.node = replica, .status = {}, .cursor = {}});
+            if (replica != leader.node) followers_.push_back({.node = replica, .status = {}});
     }
     const Leader& leader() const noexcept { return leader_; }
     Position target() const noexcept { return target_; }
@@ -106,6 +103,9 @@ protected:
         }
     }
 
+    // Call if the operation is no client's request. It then works beside those, instead of making them wait for it.
+    void run_in_background() noexcept { is_background_ = true; }
+
 private:
     using Step = CatchUpChunk::Step;
 
@@ -132,8 +132,8 @@ private:
         if (!is_current(sent)) return;
         this->observe_term(status);
         if (status.current_term > leader_.term) return on_deposed();
-        sent.purpose == Purpose::read_catch_up ? on_missing_writes(follower_index(sent), reply, status)
-                                               : on_chunk_reply(follower_index(sent), status);
+        sent.purpose == Purpose::read_catch_up ? relay_chunk(follower_index(sent), reply, status)
+                                               : relay_request(follower_index(sent), reply, status);
     }
     void handle_refusal(const SentRequest& sent, Errc code, Bytes why) final {
         if (this->is_election_message(sent)) {
@@ -179,105 +179,56 @@ private:
         if (follower.status.current_term > leader_.term) return on_deposed();
         if (++follower.tries > tries_max) return on_catch_up_failed(follower.node);
         follower.is_catching_up = true;
-        follower.step = Step::whole;
-        ask_missing(at, follower.status);
+        ask_leader(at, {});
     }
 
-    void ask_missing(std::size_t at, const GroupStatus& status, std::string page = {}) {
-        // New writes must wait for the last step. They would otherwise leave the follower behind again.
-        if (page.empty() && this->has_queues()) this->take_turn_in_group();
+    // Writes wait for a step that should be the last. They would otherwise leave the follower behind again.
+    void ask_leader(std::size_t at, Bytes request) {
+        const auto holds = [](const FollowerProgress& one) { return one.is_catching_up && one.holds_writes; };
+        if (this->has_queues())
+            request.empty() || std::any_of(followers_.begin(), followers_.end(), holds) ? this->take_turn_in_group()
+                                                                                        : this->end_turn_in_group();
         this->ask(leader_.node, Purpose::read_catch_up, round_of(at),
-                  this->group_message(MessageKind::read_catch_up, leader_), {status.encode(), std::move(page)});
+                  this->group_message(MessageKind::read_catch_up, leader_),
+                  {followers_[at].status.encode(), std::string(request)});
     }
 
-    void send_chunk(std::size_t at, const CatchUpChunk& chunk, Bytes cells) {
-        followers_[at].step = chunk.step;
-        payload::for_each_cell(cells, [this](const payload::Entry&) { ++cells_sent_; });
+    // Writes also wait while the backlog does not shrink, so that a catch-up ends at any rate of writes.
+    void relay_chunk(std::size_t at, const Message& reply, const GroupStatus& status) {
+        FollowerProgress& follower = followers_[at];
+        const auto chunk = CatchUpChunk::decode(reply.payload);
+        if (!status.done || !chunk) return status.done ? fail_follower(at) : on_deposed();
+        // Concurrent requests would all read the same pages. Each waits for its turn, and may then find nothing to do.
+        if (chunk->step == Step::offer &&
+            !(follower.allows_pages &&
+              (is_background_ || this->take_session_turn(this->coordinator().catch_up_mutex()))))
+            return fail_follower(at);
+        if (chunk->starts_copy) follower.holds_writes = follower.has_reached_end = false;
+        if (chunk->backlog && !follower.has_reached_end) {
+            follower.holds_writes = follower.backlog_min != 0 && *chunk->backlog >= follower.backlog_min;
+            if (!follower.holds_writes) follower.backlog_min = *chunk->backlog;
+        }
+        follower.has_reached_end |= chunk->step == Step::last && chunk->token != 0 && this->has_queues();
+        cells_sent_ += chunk->cell_count;
         Message apply = this->group_message(MessageKind::apply_catch_up, leader_);
         apply.sync = syncs_;
-        this->ask(followers_[at].node, Purpose::apply_catch_up, round_of(at), apply,
-                  {chunk.encode(), std::string(cells)});
+        this->ask(follower.node, Purpose::apply_catch_up, round_of(at), apply, {{}, std::string(reply.payload)});
     }
 
-    void on_missing_writes(std::size_t at, const Message& reply, const GroupStatus& status) {
+    void relay_request(std::size_t at, const Message& reply, const GroupStatus& status) {
         FollowerProgress& follower = followers_[at];
-        const auto missing_writes = MissingWrites::decode(reply.payload);
-        if (!status.done || !missing_writes) return status.done ? fail_follower(at) : on_deposed();
-        if (follower.step == Step::page) {
-            const CatchUpChunk page{.step = Step::page,
-                                    .replaces = follower.replaces,
-                                    .session = follower.session,
-                                    .first = follower.cursor,
-                                    .next = missing_writes->next};
-            follower.cursor = missing_writes->next;
-            return send_chunk(at, page, missing_writes->cells);
-        }
-        const bool at_end = follower.step == Step::end;
-        if (missing_writes->whole)
-            return send_chunk(at,
-                              {.step = at_end ? Step::end : Step::whole,
-                               .session = follower.session,
-                               .from = follower.status.position,
-                               .to = missing_writes->to,
-                               .history = missing_writes->history},
-                              missing_writes->cells);
-        if (!follower.allows_pages) return fail_follower(at);
-        begin_session(at, *missing_writes, at_end);
-    }
-
-    // `continues` is set if the leader accepted more writes during the last session than RecentWrites holds, so that
-    // another session must scan for them.
-    void begin_session(std::size_t at, const MissingWrites& missing_writes, bool continues) {
-        // A follower accepts pages from one operation at a time, so concurrent threads would interrupt each other. Each
-        // thread waits for its turn instead, and may then find that the follower has already caught up.
-        if (!this->take_session_turn(this->coordinator().catch_up_mutex())) return fail_follower(at);
-        FollowerProgress& follower = followers_[at];
-        const std::uint64_t before = std::exchange(follower.session, next_session());
-        follower.replaces = missing_writes.replaces && !continues;
-        follower.base = continues ? follower.to : missing_writes.replaces ? Position{} : follower.status.position;
-        follower.to = missing_writes.to;
-        follower.cursor = {};
-        send_chunk(at,
-                   {.step = Step::begin,
-                    .replaces = follower.replaces,
-                    .incomplete = follower.status.incomplete,
-                    .session = follower.session,
-                    .after = continues ? before : 0,
-                    .from = follower.status.position,
-                    .to = missing_writes.to,
-                    .history = missing_writes.history},
-                   {});
-    }
-
-    void on_chunk_reply(std::size_t at, const GroupStatus& status) {
-        FollowerProgress& follower = followers_[at];
-        const Step given = follower.step;
         follower.status = status;
-        if (given == Step::whole || given == Step::end || !status.done) return check_progress(at);
-        if (follower.cursor.shard < this->coordinator().placement().shards_of(this->group()).size()) {
-            follower.step = Step::page;
-            std::string page;
-            follower.cursor.append_to(page);
-            return ask_missing(at, {.position = follower.base}, std::move(page));
-        }
-        follower.step = Step::end;
-        ask_missing(at, {.position = follower.to});
-    }
-
-    // Returns a session number that is unique across all coordinators and restarts.
-    std::uint64_t next_session() {
-        const WriteStamp stamp = this->coordinator().stamp();
-        const std::uint64_t origin = mix(stamp.node.number, stamp.incarnation);
-        return mix(mix(origin, stamp.time), mix(this->number(), ++sessions_)) | 1;
+        if (!reply.payload.empty()) return follower.allows_pages ? ask_leader(at, reply.payload) : fail_follower(at);
+        if (follower.has_reached_end && !std::exchange(follower.holds_writes, true)) return ask_leader(at, {});
+        check_progress(at);
     }
 
     Leader leader_{};
     Position target_{};
     std::uint64_t generation_ = 0; // incremented whenever the target changes
     std::vector<FollowerProgress> followers_{};
-    std::uint64_t sessions_ = 0;
     std::uint64_t cells_sent_ = 0;
-    bool syncs_ = false;
+    bool syncs_ = false, is_background_ = false;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

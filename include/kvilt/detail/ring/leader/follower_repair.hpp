@@ -7,21 +7,11 @@
 #include <algorithm>
 #include <atomic>
 #include <functional>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
-
-struct TombstoneSweep {
-    NodeId follower;
-    std::size_t step;
-    std::string key_digests;                                // the tombstones of one of the two replicas
-    Position at;                                            // its position when it listed them
-    std::size_t shard() const noexcept { return step / 2; } // index in the group
-    bool of_leader() const noexcept { return step % 2 != 0; }
-};
 
 // Covers all groups, or only those that one node replicates. Skips unreachable replicas. Also skips groups without a
 // leader, and reports that at the end. Afterwards, no repaired follower has a write from a previous leader that the
@@ -41,13 +31,12 @@ public:
     explicit FollowerRepair(Coordinator& coordinator, NodeId node = no_node, LocalHandler local_handler = {},
                             std::vector<NodeId> lost = {}, std::uint64_t moves_version = 0)
         : Base(coordinator), node_(node), local_handler_(std::move(local_handler)), lost_(std::move(lost)),
-          moves_version_(moves_version) {}
-
-    // Call before start(). `only_node` leaves the other followers alone, and skips the scan for tombstones that an
-    // unfinished purge has left behind. That scan also ends once `closing` is set; the next repair repeats it.
-    void limit(bool only_node, const std::atomic<bool>* closing) noexcept {
-        only_catches_up_node_ = only_node, closing_ = closing;
+          moves_version_(moves_version) {
+        this->run_in_background();
     }
+
+    // Call before start(). `only_node` leaves the other followers alone.
+    void limit(bool only_node) noexcept { only_catches_up_node_ = only_node; }
 
     std::uint64_t moves_version() const noexcept { return moves_version_; }
     RepairTotals totals() const noexcept override { return {this->bytes(), this->cells_sent(), repaired_followers_}; }
@@ -139,10 +128,8 @@ private:
         if (!this->done()) skip_group("catch up", why);
     }
 
-    void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) override {
-        if (this->done()) return;
-        if (sent.purpose >= Purpose::list_tombstones) return on_sweep_reply(sent, reply, status);
-        if (sent.round != round_) return;
+    void on_reply(const SentRequest& sent, const Message&, const GroupStatus& status) override {
+        if (this->done() || sent.round != round_) return;
         if (sent.purpose == Purpose::recover_vote) return on_recovered_vote(sent.node, status);
         if (sent.purpose == Purpose::restore_vote) // an interrupted repair may already have restored the vote
             return status.current_term >= recovered_vote_.term ? next_group() : fail_vote_recovery(sent.node);
@@ -151,8 +138,6 @@ private:
         if (!status.is_leader || status.current_term < asked_.term) return look_for_leader();
         this->set_target({status.current_term, sent.node}, status.position);
         waiting_ = 0;
-        sweeps_.clear();
-        sweeps_.reserve(R::replication_factor); // pending messages point into it
         for (const NodeId replica : this->replicas()) {
             if (replica == sent.node || (local_handler_ ? replica != node_ : !this->can_answer(replica))) continue;
             if (only_catches_up_node_ && replica != node_) continue;
@@ -162,9 +147,7 @@ private:
         if (waiting_ == 0) next_group();
     }
     void on_refusal(const SentRequest& sent, Errc code, Bytes why) override {
-        if (this->done()) return;
-        if (sent.purpose >= Purpose::list_tombstones) return end_sweep(sent);
-        if (sent.round != round_) return;
+        if (this->done() || sent.round != round_) return;
         if (sent.purpose >= Purpose::recover_vote) return fail_vote_recovery(sent.node);
         if (code == Errc::unavailable) { // there was a fence
             ++round_;
@@ -177,95 +160,22 @@ private:
         on_catch_up_failed(sent.node);
     }
     void on_no_reply(const SentRequest& sent) override {
-        if (this->done()) return;
-        if (sent.purpose >= Purpose::list_tombstones) return end_sweep(sent);
-        if (sent.round != round_) return;
+        if (this->done() || sent.round != round_) return;
         if (sent.purpose >= Purpose::recover_vote) return fail_vote_recovery(sent.node);
         if (sent.purpose == Purpose::confirm) return on_catch_up_failed(sent.node);
         this->suspect_leader(asked_);
         look_for_leader();
     }
 
-    void on_caught_up(NodeId node) override {
+    void on_caught_up(NodeId) override {
         ++repaired_followers_;
-        // A rebuilt node has exactly what its leader has.
-        if (local_handler_ || only_catches_up_node_) return conclude();
-        sweeps_.push_back({node, 0, {}, {}});
-        sweep(sweeps_.size() - 1);
+        conclude();
     }
+
     void conclude() {
         if (--waiting_ == 0) next_group();
     }
 
-    // ---- tombstones that a purge removed from only some replicas, because of an early exit or a power loss
-    //
-    // If one replica has a tombstone and another, up-to-date replica has no cell for that key, the second one has
-    // purged the tombstone. All replicas had confirmed it before that, so the first one may drop it too.
-
-    std::uint64_t round_of(std::size_t sweep) const noexcept { return round_ * R::replication_factor + sweep; }
-    TombstoneSweep* sweep_of(const SentRequest& sent) noexcept {
-        return sent.round / R::replication_factor == round_ ? &sweeps_[sent.round % R::replication_factor] : nullptr;
-    }
-
-    Message about(const TombstoneSweep& sweep, MessageKind kind, Bytes context, Bytes payload) const {
-        Message message = this->group_message(kind, this->leader());
-        message.shard = this->coordinator().placement().shards_of(this->group())[sweep.shard()];
-        message.context = context;
-        message.payload = payload;
-        return message;
-    }
-
-    void sweep(std::size_t at) {
-        const TombstoneSweep& of = sweeps_[at];
-        if (is_closing() || of.shard() == this->coordinator().placement().shards_of(this->group()).size())
-            return conclude();
-        this->ask(holder_of(of), Purpose::list_tombstones, round_of(at),
-                  about(of, MessageKind::list_tombstones, {}, {}));
-    }
-    bool is_closing() const noexcept { return closing_ != nullptr && closing_->load(); }
-    NodeId holder_of(const TombstoneSweep& of) const noexcept {
-        return of.of_leader() ? this->leader().node : of.follower;
-    }
-    NodeId other_of(const TombstoneSweep& of) const noexcept {
-        return of.of_leader() ? of.follower : this->leader().node;
-    }
-    void end_sweep(const SentRequest& sent) {
-        if (sweep_of(sent) != nullptr) conclude();
-    }
-
-    void on_sweep_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) {
-        TombstoneSweep* const of = sweep_of(sent);
-        if (of == nullptr) return;
-        const std::uint64_t term = this->leader().term;
-        if (is_closing() || !status.done || status.current_term != term || status.position.term != term)
-            return conclude();
-        if (sent.purpose == Purpose::list_tombstones && !reply.payload.empty()) {
-            of->key_digests = reply.payload;
-            of->at = status.position;
-            return this->ask(other_of(*of), Purpose::read_cells, sent.round,
-                             about(*of, MessageKind::exchange, of->key_digests, {}));
-        }
-        if (sent.purpose == Purpose::read_cells && of->at <= status.position) {
-            of->key_digests = without(of->key_digests, reply.payload);
-            if (!of->key_digests.empty())
-                return this->ask(holder_of(*of), Purpose::drop_tombstones, sent.round,
-                                 about(*of, MessageKind::drop_tombstones, {}, of->key_digests));
-        }
-        ++of->step;
-        sweep(sent.round % R::replication_factor);
-    }
-
-    // Returns the entries of `key_digests` whose keys have no cell in `cells`.
-    static std::string without(Bytes key_digests, Bytes cells) {
-        std::set<std::string, std::less<>> there;
-        payload::for_each_cell(cells, [&](const payload::Entry& entry) { there.emplace(entry.key); });
-        std::string left;
-        payload::for_each_key_digest(key_digests, [&](const payload::KeyDigest& key_digest) {
-            if (!there.contains(key_digest.key))
-                payload::append_key_digest(left, key_digest.shard, key_digest.key, key_digest.digest);
-        });
-        return left;
-    }
     void on_catch_up_failed(NodeId node) override {
         if (result_)
             result_ = failure(Errc::unavailable, "catch up", name_of(node) + " could not catch up with its leader");
@@ -287,13 +197,11 @@ private:
     std::vector<NodeId> lost_;
     std::uint64_t moves_version_;
     bool only_catches_up_node_ = false;
-    const std::atomic<bool>* closing_ = nullptr;
     GroupId at_ = 0;
     std::uint64_t round_ = 0;
     Leader asked_{};
     std::size_t waiting_ = 0;
     Leader recovered_vote_{}; // the vote that this node may have cast before it lost its disk
-    std::vector<TombstoneSweep> sweeps_{};
     std::uint64_t repaired_followers_ = 0;
     Result<void> result_{};
 };

@@ -3,20 +3,18 @@
 #pragma once
 
 #include <kvilt/detail/core/schema_check.hpp>
-#include <kvilt/detail/ring/leader/catch_up_chunk.hpp>
+#include <kvilt/detail/ring/leader/catch_up_session.hpp>
+#include <kvilt/detail/ring/leader/catch_up_source.hpp>
 #include <kvilt/detail/ring/leader/commit_validator.hpp>
 #include <kvilt/detail/ring/leader/group_state.hpp>
 #include <kvilt/detail/ring/leader/leader_order.hpp>
-#include <kvilt/detail/ring/leader/recent_writes.hpp>
 #include <kvilt/detail/ring/leader/replica_pin.hpp>
-#include <kvilt/detail/ring/leader/undo_log.hpp>
 #include <kvilt/detail/ring/protocol/payload.hpp>
 #include <kvilt/env/message.hpp>
 
 #include <memory>
 #include <mutex>
 #include <optional>
-#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -24,10 +22,10 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
-// Progress of a paged catch-up on the follower: see CatchUpChunk.
-struct CatchUpSession {
-    std::uint64_t number;
-    Cursor next;
+// What the groups of a node have in common.
+struct GroupSettings {
+    std::size_t log_bytes_min = 0, page_bytes = 1;
+    std::size_t groups = 1; // that the node replicates
 };
 
 // Invariants:
@@ -39,6 +37,8 @@ struct CatchUpSession {
 //    are therefore the result of all writes up to its position, and of no others.
 // 5. An incomplete node serves no reads, and rolls its catch-up back before it leads. If it is torn, it cannot: see
 //    adopt_unordered_writes().
+// 6. An erase leaves no cell. An absent key therefore counts as written by the latest erase, which is noted before it
+//    becomes visible.
 //
 // Thread-safe under threads::Many; calls are serialized by one mutex, and none of them sends messages.
 template <class P>
@@ -48,34 +48,48 @@ public:
     using Pin = ReplicaPin<engine::EngineOf<P>>;
 
     // `shards` are the group's shards. `is_replica` is false if all nodes vote and this node does not replicate the
-    // group.
+    // group. `settings` must outlive the participant.
     GroupParticipant(NodeId self, bool is_replica, std::span<const ShardId> shards, GroupId group,
-                     ReplicaStore<P>& replica_store, NodeMetadata& metadata, const RecentWrites& recent)
-        : self_(self), is_replica_(is_replica), shards_(shards), replica_store_(replica_store),
-          state_(replica_store, metadata, group), undo_(replica_store, shards), recent_(recent) {}
+                     ReplicaStore<P>& replica_store, NodeMetadata& metadata, const GroupSettings& settings)
+        : self_(self), is_replica_(is_replica), shards_(shards), replica_store_(replica_store), settings_(settings),
+          incarnation_(metadata.incarnation()), state_(replica_store, metadata, group),
+          log_(replica_store, state_, group, settings.log_bytes_min, settings.groups) {
+        lose_keys();
+    }
 
-    Result<void> open() { return state_.open(); }
+    Result<void> open() {
+        if (is_replica_) log_.open();
+        return state_.open();
+    }
 
     // Call if this node was running when this group split off from `parent`. If it led that group, it leads this one in
-    // the same term, and its next writes get positions after all that it has already assigned. shard_of(key) returns a
-    // ShardId.
-    template <class ShardOf>
-    void continue_from(const GroupParticipant& parent, ShardOf shard_of) {
+    // the same term, and its next writes get positions after all that it has already assigned.
+    void continue_from(const GroupParticipant& parent) {
         const std::scoped_lock lock(mutex_, parent.mutex_);
         known_leader_ = parent.known_leader_;
         failures_at_election_ = parent.failures_at_election_;
-        recent_ = parent.recent_.part(shards_, shard_of);
-        recent_end_ = parent.recent_end_;
+        if (state_.reload_after_failure()) (void)log_.inherit(parent.log_, own_); // or else the log starts here
+        last_erase_.store(parent.last_erase_.load());
         last_sequence_.store(parent.last_sequence());
         leading_term_.store(parent.leading_term(), std::memory_order_release);
     }
+
     // Call when some keys of this group have split off into another group.
-    template <class ShardOf>
-    void lose_keys(ShardOf shard_of) {
+    void lose_keys() {
         const std::lock_guard lock(mutex_);
-        recent_ = recent_.part(shards_, shard_of);
         session_.reset();
         waiting_pins_.clear();
+        own_ = {};
+        for (const ShardId shard : is_replica_ ? shards_ : shards_.first(0)) {
+            const Range keys = replica_store_.stored_range(shard);
+            own_.add(keys.from, *keys.to);
+        }
+    }
+
+    // Call when the node has left the group. An error only wastes space.
+    void retire() {
+        const std::lock_guard lock(mutex_);
+        if (state_.reload_after_failure() && state_.position() != Position()) (void)log_.clear();
     }
 
     Result<GroupStatus> status() {
@@ -113,6 +127,31 @@ public:
     // The sequence number of the latest write, while this node leads. Lock-free.
     std::uint64_t last_sequence() const noexcept { return last_sequence_.load(std::memory_order_relaxed); }
 
+    // While this node leads, the sequence number that must be committed before a key is reported as absent, or 0 for
+    // the
+    // start of the term. Call it after the lookup. Lock-free.
+    std::uint64_t last_erase() const noexcept {
+        const std::uint64_t sequence = last_erase_.load();
+        return sequence <= term_start_.load(std::memory_order_relaxed) ? 0 : sequence;
+    }
+
+    // Call if the key has just been found absent. Reads it again, and sets `cell` to a tombstone at the position of the
+    // latest erase if it still is. Every later value of the key has a later position.
+    Result<void> read_absent(ShardId shard, Bytes key, CellBuffer& cell) {
+        KVILT_TRY_ASSIGN(lock, lock_for_client());
+        KVILT_TRY(state_.reload_after_failure());
+        KVILT_TRY_ASSIGN(exists, replica_store_.read_cold(shard, key, [&](const Cell& found) { cell.assign(found); }));
+        const Position at = state_.history().position_of(std::min(last_erase_.load(), state_.position().sequence));
+        if (std::string stamp; !exists && at != Position()) cell.assign(C::make(at, RecordKind::tombstone, {}, stamp));
+        return {};
+    }
+
+    // Returns whether the write at `at` is part of this node's history.
+    bool has_write(Position at) const {
+        const std::lock_guard lock(mutex_);
+        return state_.history().contains(at, state_.position());
+    }
+
     // Grants at most one vote per term, and only to a candidate whose position is at least this node's (Raft's election
     // restriction). An elected leader therefore has every write that a majority has.
     Result<GroupStatus> vote(const Leader& asked, Position at) {
@@ -140,14 +179,14 @@ public:
         TermHistory history = state_.history();
         std::uint64_t floor = state_.position().sequence;
         history.begin(term, floor + 1);
-        const bool was_incomplete = state_.incomplete();
-        resume_recent_writes();
-        if (was_incomplete) KVILT_TRY(adopt_unordered_writes(term, floor));
+        if (state_.incomplete()) {
+            KVILT_TRY(adopt_unordered_writes(term, ++floor)); // one more write stands for the keys that it has erased
+        }
+        last_erase_.store(floor);
         EngineBatch records;
         KVILT_TRY(state_.advance_to(records, {term, floor + 1}, false, history));
         KVILT_TRY(state_.make_durable());
-        if (was_incomplete) recent_.begin(floor);
-        recent_end_ = state_.position();
+        too_far_ = 0;
         last_sequence_.store(state_.position().sequence, std::memory_order_relaxed);
         term_start_.store(state_.position().sequence, std::memory_order_relaxed);
         failures_at_election_ = replica_store_.engine().failures();
@@ -188,8 +227,7 @@ public:
         KVILT_TRY_ASSIGN(lock, lock_for_client());
         KVILT_TRY_ASSIGN(leads, may_order(request));
         if (!leads) return make_status(false);
-        resume_recent_writes();
-        const CommitValidator<P> validator(replica_store_, state_, recent_, has_expired);
+        const CommitValidator<P> validator(replica_store_, state_, log_, has_expired);
         KVILT_TRY_ASSIGN(judged, validator.check(request.shard, request.context));
         verdict = judged;
         before = state_.position();
@@ -232,6 +270,7 @@ public:
         offered_ = std::max(offered_, at);
         if (!terms.empty()) KVILT_TRY(skip_term_starts(before, terms));
         if (state_.incomplete() || state_.position() != before) return make_status(false);
+        KVILT_TRY(log_.truncate_if_due());
         KVILT_TRY(request.is_commit ? write_commit(at, request.shard, request.payload)
                                     : write(at, request.shard, request.key, *request.cell));
         return make_status(true);
@@ -268,82 +307,72 @@ public:
 
     // ---- catch-up: leader side
 
-    // Returns the writes that bring `follower` to this node's position. The status is not `done` if this node is not
-    // the leader of `term`.
-    Result<GroupStatus> missing_writes(std::uint64_t term, const GroupStatus& follower, std::string& encoded) {
-        const std::lock_guard lock(mutex_);
+    // Answers a follower's request with a CatchUpChunk, or else its status. The result is not `done` if this node is
+    // not
+    // the leader of `term`. Writers wait only for the log, and for the cells that they have written during the call.
+    Result<GroupStatus> read_chunk(std::uint64_t term, const GroupStatus& follower,
+                                   std::optional<CatchUpRequest> request, std::string& chunk) {
+        std::unique_lock lock(mutex_);
         KVILT_TRY(state_.reload_after_failure());
         if (leading_term() != term) return make_status(false);
-        const std::string history = state_.history().encode();
-        const bool known = state_.history().contains(follower.position, state_.position()) && !follower.incomplete;
-        MissingWrites missing_writes{.replaces = !known, .to = state_.position(), .history = history};
-        missing_writes.whole = known && recent_.contains_all_after(follower.position.sequence);
-        // The request that ends a scan has only a position, whereas a follower that has writes also has a term.
-        if (known && follower.current_term < follower.position.term) recent_.end_scan(follower.position.sequence);
-        std::string cells;
-        if (missing_writes.whole) {
-            Result<bool> read = true;
-            recent_.for_each_key_after(follower.position.sequence, [&](ShardId shard, Bytes key) {
-                if (read.ok()) read = replica_store_.append_cell(cells, shard, key);
-            });
-            KVILT_TRY(read);
+        const bool is_asked = request.has_value();
+        if (!is_asked) request = {.log_from = log_.after(follower.position.sequence)};
+        if (!is_asked && (follower.incomplete || !state_.history().contains(follower.position, state_.position()) ||
+                          follower.position.sequence < too_far_ || !log_.has_all_from(request->log_from)))
+            return offer(follower, chunk);
+        if (std::exchange(request->wants_sync, false)) KVILT_TRY(state_.make_durable());
+        const std::size_t log_bytes = settings_.page_bytes / Session::log_share;
+        const std::size_t bytes = settings_.page_bytes * (is_asked ? 1 : Session::buffered_pages);
+        CatchUpSource<P> source(replica_store_, own_, std::move(*request));
+        KVILT_TRY(source.read_log(log_, state_.position(), log_bytes));
+        if (is_asked) log_.hold(true);
+        if (is_asked || source.is_at_end_of_log()) {
+            lock.unlock();
+            KVILT_TRY(source.read_cells(bytes));
+            lock.lock();
+            KVILT_TRY(state_.reload_after_failure());
+            if (leading_term() != term) return make_status(false);
         }
-        missing_writes.cells = cells;
-        encoded = missing_writes.encode();
+        if (source.is_finished()) {
+            KVILT_TRY(source.read_log(log_, state_.position(), log_bytes));
+            KVILT_TRY(source.read_cells(bytes));
+        }
+        if (!is_asked && !source.is_finished())
+            return too_far_ = follower.position.sequence + 1, offer(follower, chunk);
+        if (is_asked) log_.hold(!source.is_finished());
+        chunk = source.encode(follower.position, state_);
         return make_status(true);
-    }
-
-    // Returns a page of the cells that were written after `base`.
-    Result<GroupStatus> page(std::uint64_t term, Position base, const Cursor& from, std::size_t bytes_max,
-                             std::string& encoded) {
-        if (leading_term() != term) return rejected_status();
-        std::string cells;
-        MissingWrites missing_writes{.next = {from.shard + 1, {}}};
-        if (from.shard >= shards_.size()) return failure(Errc::invalid_argument, "catch up", "there is no such shard");
-        const ShardId shard = shards_[from.shard];
-        const auto add_if_newer = [&](Bytes key, const Cell& cell) {
-            if (C::position(cell) > base) payload::append_cell(cells, shard, key, cell);
-            return true;
-        };
-        KVILT_TRY_ASSIGN(next, replica_store_.walk_page(shard, from.key, bytes_max, cells, add_if_newer));
-        if (next) missing_writes.next = {from.shard, std::move(*next)};
-        missing_writes.cells = cells;
-        encoded = missing_writes.encode();
-        if (leading_term() != term) return rejected_status();
-        return status();
     }
 
     // ---- catch-up: follower side
 
-    Result<GroupStatus> take(const Leader& leader, const CatchUpChunk& chunk, Bytes cells) {
+    // Applies the chunk unless it is outdated, and sets `request` to what the node needs next, if anything.
+    // is_committed(sequence) says whether the leader's writes up to there are known to be safe without this node.
+    Result<GroupStatus> take(const Leader& leader, const CatchUpChunk& chunk, std::string& request,
+                             detail::FunctionRef<bool(std::uint64_t)> is_committed) {
         const std::lock_guard lock(mutex_);
         KVILT_TRY_ASSIGN(accepted, accept_leader(leader));
         if (!accepted || leading_term() != 0) return make_status(false);
-        switch (chunk.step) {
-        case CatchUpChunk::Step::whole:
-            if (state_.incomplete() || state_.position() != chunk.from) return make_status(false);
-            return finish_catch_up(chunk, cells);
-        case CatchUpChunk::Step::begin:
-            return begin_session(leader, chunk);
-        case CatchUpChunk::Step::page:
-            if (!session_ || session_->number != chunk.session || session_->next != chunk.first)
-                return make_status(false);
-            return apply_page(chunk, cells);
-        case CatchUpChunk::Step::end:
-            if (!session_ || session_->number != chunk.session || !at_end(session_->next)) return make_status(false);
-            return finish_catch_up(chunk, cells);
-        }
-        return make_status(false);
+        const bool is_current =
+            chunk.token == 0 ? chunk.from == state_.position() : session_ && session_->request().token == chunk.token;
+        if (is_current && chunk.step == CatchUpChunk::Step::offer)
+            KVILT_TRY(accept_offer(leader, chunk));
+        else if (is_current && (chunk.token != 0 || !state_.incomplete()))
+            KVILT_TRY(apply_chunk(chunk, is_committed));
+        if (session_) request = session_->request().encode();
+        return make_status(is_current);
     }
 
     // Call after a catch-up has ended. The next one would otherwise have to remove its undo records.
     Result<void> clear_undo_log() {
         const std::lock_guard lock(mutex_);
         KVILT_TRY(state_.reload_after_failure());
-        return state_.incomplete() ? Result<void>() : undo_.clear();
+        return state_.incomplete() ? Result<void>() : UndoLog(replica_store_, own_).clear();
     }
 
 private:
+    using Session = CatchUpSession<P>;
+
     struct WaitingPin {
         Position at;
         std::weak_ptr<Pin> pin;
@@ -366,12 +395,6 @@ private:
                 .incomplete = state_.incomplete(),
                 .is_torn = is_torn()};
     }
-    Result<GroupStatus> rejected_status() {
-        KVILT_TRY_ASSIGN(now, status());
-        now.done = false;
-        return now;
-    }
-
     void step_down() noexcept { leading_term_.store(0, std::memory_order_release); }
 
     Result<void> grant_vote(const Leader& leader) {
@@ -400,6 +423,7 @@ private:
         if (replica_store_.engine().failures() != failures_at_election_ && replica_store_.engine().healthy())
             step_down();
         if (leading_term() == 0) return false;
+        KVILT_TRY(log_.truncate_if_due());
         for (const detail::SchemaCheck* const schema_check : request.schema_checks) KVILT_TRY(schema_check->check());
         return true;
     }
@@ -419,46 +443,80 @@ private:
         return as_leader([&] { return write(C::position(cell), shard, key, cell); });
     }
 
+    // The records of one write, and the part of its key list that is not among them yet.
+    struct Write {
+        Position at;
+        EngineBatch records{};
+        std::string keys{};
+        std::size_t key_bytes = 0;
+        bool has_puts = false, erases = false;
+    };
+
     Result<void> write(Position at, ShardId shard, Bytes key, const Cell& cell) {
-        EngineBatch records;
-        records.add(replica_store_.stored(shard, key), cell);
-        return append(at, records, [&] { note_written(at, shard, key, cell.stamp.size() + cell.value.size()); });
+        Write one{at};
+        one.records.reserve(2 * key.size() + cell.value.size() + 256);
+        add_cell(one, replica_store_.stored(shard, key), cell);
+        return append(one);
     }
 
     Result<void> write_commit(Position at, ShardId shard, Bytes writes) {
-        EngineBatch records;
-        records.reserve(2 * writes.size() + 128);
+        Write commit{at};
+        commit.records.reserve(2 * writes.size() + 256);
+        commit.keys.reserve(std::min<std::size_t>(writes.size(), 1_KiB));
         std::string stamp;
+        Result<void> added;
         const bool is_valid = for_each_write(writes, [&](const LogRecord& one) {
-            records.add(replica_store_.stored(shard, one.key()),
-                        C::make(at, one.kind(), one.value(), stamp, DeadlineStamp::read(one.cell())));
+            const StoredKey key = replica_store_.stored(shard, one.key());
+            if (one.kind() != RecordKind::range_tombstone)
+                add_cell(commit, key, C::make(at, one.kind(), one.value(), stamp, DeadlineStamp::read(one.cell())));
+            else if (added)
+                added = add_range_erase(commit, key, replica_store_.stored_end(shard, one.value()));
         });
         if (!is_valid) return failure(Errc::corruption, "commit", "the writes are malformed");
-        return append(at, records, [&] {
-            for_each_write(writes, [&](const LogRecord& one) {
-                note_written(at, shard, one.key(), C::stamp_bytes + one.value().size());
-            });
-        });
+        return added ? append(commit) : added;
     }
 
-    // Atomically stores the cells of the write at `at`, and then calls note_keys(). If that throws, recent_end_ stays
-    // behind, so the recent writes are forgotten rather than incomplete.
-    template <class NoteKeys>
-    Result<void> append(Position at, EngineBatch& records, NoteKeys note_keys) {
-        KVILT_ASSERT(at == (Position{state_.position().term, state_.position().sequence + 1})); // invariant 2
-        KVILT_ASSERT(!state_.incomplete() && at.term == state_.voted_for().term);               // invariant 3
-        resume_recent_writes();
-        KVILT_TRY(state_.advance_to(records, at));
-        note_keys();
-        recent_end_ = at;
-        last_sequence_.store(at.sequence, std::memory_order_relaxed);
-        if (!waiting_pins_.empty()) set_waiting_pins();
+    // A value with a TTL counts as an erase, because it may expire before it is committed.
+    void add_cell(Write& write, Bytes key, const Cell& cell) {
+        const bool is_put = C::values(cell) != 0;
+        is_put ? write.records.add(key, cell) : write.records.remove(key);
+        write.has_puts |= is_put;
+        write.erases |= !is_put || C::deadline(cell) != no_deadline;
+        log_key(write, key, {});
+    }
+
+    [[KVILT_NOINLINE]] Result<void> add_range_erase(Write& write, Bytes from, Bytes to) {
+        if (from >= to) return {};
+        write.erases = true;
+        log_key(write, from, to);
+        if (!write.has_puts) return replica_store_.add_erase(write.records, kvilt::range(from, to));
+        write.records.remove_range(from, to);
         return {};
     }
 
-    void note_written(Position at, ShardId shard, Bytes key, std::size_t cell_bytes) {
-        replica_store_.tree().mark_dirty(shard, key);
-        recent_.add(at.sequence, shard, key, cell_bytes);
+    void log_key(Write& write, Bytes key, Bytes end) {
+        if (write.keys.size() >= log_.entry_bytes_max) {
+            log_.add(write.records, write.at.sequence, write.keys, true);
+            write.key_bytes += write.keys.size();
+            write.keys.clear();
+        }
+        append_to_key_list(write.keys, key, end);
+    }
+
+    // Atomically stores the cells of the write, its entries in the key log and its position.
+    Result<void> append(Write& write) {
+        const Position at = write.at;
+        KVILT_ASSERT(at == state_.position().next());                             // invariant 2
+        KVILT_ASSERT(!state_.incomplete() && at.term == state_.voted_for().term); // invariant 3
+        session_.reset();
+        log_.add(write.records, at.sequence, write.keys, false);
+        if (write.erases || last_erase_.load() >= at.sequence)
+            last_erase_.store(at.sequence - !write.erases); // invariant 6
+        KVILT_TRY(state_.advance_to(write.records, at));
+        log_.count(write.key_bytes + write.keys.size(), write.records.bytes().size());
+        last_sequence_.store(at.sequence, std::memory_order_relaxed);
+        if (!waiting_pins_.empty()) set_waiting_pins();
+        return {};
     }
 
     // A catch-up without any cells. Otherwise, every election would leave the third replica behind.
@@ -466,10 +524,9 @@ private:
         TermHistory history;
         if (state_.incomplete() || !history.decode(terms) || !history.contains(state_.position(), to)) return {};
         if (state_.position().sequence < history.last_write(to)) return {};
-        resume_recent_writes();
+        session_.reset();
         EngineBatch records;
         KVILT_TRY(state_.advance_to(records, to, false, history));
-        recent_end_ = to;
         set_waiting_pins();
         return {};
     }
@@ -483,25 +540,17 @@ private:
         });
     }
 
-    // Call before extending recent_. It starts afresh if the position has changed without it, as after a restart.
-    void resume_recent_writes() {
-        if (recent_end_ == state_.position()) return;
-        recent_.begin(state_.history().last_write(state_.position()));
-        recent_end_ = state_.position();
-    }
-
-    bool at_end(const Cursor& cursor) const noexcept { return cursor.shard >= shards_.size(); }
-
     // Returns to the state before the unfinished catch-up. That includes all writes up to the node's position.
     Result<void> roll_back() {
         const typename GroupState<P>::Fallback fallback = *state_.fallback();
+        const UndoLog undo(replica_store_, own_);
         if (fallback.position != Position{})
-            KVILT_TRY(undo_.roll_back());
+            KVILT_TRY(undo.roll_back());
         else
-            for (const ShardId shard : shards_) KVILT_TRY(replica_store_.erase_shard(shard));
+            for (const auto& [from, to] : own_) KVILT_TRY(replica_store_.erase_keys({from, to}));
         EngineBatch records;
         KVILT_TRY(state_.advance_to(records, fallback.position, false, fallback.history));
-        return undo_.clear();
+        return undo.clear();
     }
 
     // Renumbers the cells beyond the position of a torn node as writes of its own term. The node has only some of those
@@ -509,150 +558,94 @@ private:
     // break up a commit, so it is the last resort: the node has been repaired from its peers, and has since lost all
     // that were as recent. No majority has any of the writes in order.
     Result<void> adopt_unordered_writes(std::uint64_t term, std::uint64_t& last) {
-        const Position position = state_.position();
-        for (const ShardId shard : shards_) {
-            std::string from;
-            for (bool more = true; more;) {
-                EngineBatch records;
-                std::string scratch;
-                std::vector<std::string> keys;
-                more = false;
-                KVILT_TRY(replica_store_.walk(shard, from, false, [&](Bytes key, const Cell& cell) {
-                    if (keys.size() == adopted_writes_max) {
-                        from = key;
-                        more = true;
-                        return false;
-                    }
-                    if (C::position(cell) <= position) return true;
-                    const RecordKind kind = C::values(cell) == 0 ? RecordKind::tombstone : RecordKind::put;
-                    records.add(replica_store_.stored(shard, key),
-                                C::make({term, ++last}, kind, cell.value, scratch, C::deadline(cell)));
-                    keys.emplace_back(key);
-                    return true;
-                }));
-                if (keys.empty()) continue;
-                KVILT_TRY(state_.advance_to(records, position, true));
-                for (const std::string& key : keys) replica_store_.tree().mark_dirty(shard, key);
-            }
-        }
-        return {};
-    }
-
-    // ---- applying chunks
-
-    // Rejects the session if this node's position has changed since it reported it. The node may have acknowledged
-    // writes that the leader did not yet have when the session started, and must not roll them back.
-    Result<GroupStatus> begin_session(const Leader& leader, const CatchUpChunk& chunk) {
-        if (chunk.from != state_.position() || chunk.incomplete != state_.incomplete()) return make_status(false);
-        if (chunk.after != 0 && !(session_ && session_->number == chunk.after && at_end(session_->next)))
-            return make_status(false);
-        TermHistory theirs;
-        if (!theirs.decode(chunk.history))
-            return failure(Errc::corruption, "catch up", "the term history is malformed");
-        const auto common = state_.history().common(state_.position(), theirs, chunk.to);
-        const Position position = common.value_or(state_.position());
-        if (position != state_.position() && state_.position().term >= leader.term) return make_status(false);
-        if (!state_.incomplete()) KVILT_TRY(undo_.clear());
-        KVILT_TRY(state_.begin_catch_up(position));
-        session_ = CatchUpSession{chunk.session, {}};
-        return make_status(true);
-    }
-
-    Result<GroupStatus> apply_page(const CatchUpChunk& chunk, Bytes cells) {
-        if (at_end(chunk.first)) return make_status(false);
-        const ShardId shard = shards_[chunk.first.shard];
-        const bool to_the_end = chunk.next.shard != chunk.first.shard;
-        EngineBatch records;
-        std::set<std::string, std::less<>> keys;
-        KVILT_TRY(add_cells(cells, records, [&](const payload::Entry& entry) { keys.emplace(entry.key); }));
-        std::vector<Bytes> surplus;
-        if (chunk.replaces)
-            KVILT_TRY(replica_store_.walk(shard, chunk.first.key, false, [&](Bytes key, const Cell&) {
-                if (!to_the_end && key >= chunk.next.key) return false;
-                if (const auto [at, is_new] = keys.emplace(key); is_new) surplus.push_back(*at);
-                return true;
+        KVILT_TRY(log_.clear()); // it does not name all cells that get new stamps
+        std::string stamp;
+        for (const auto& [from, to] : own_)
+            KVILT_TRY(replica_store_.rewrite({from, to}, [&](EngineBatch& records, Bytes key, const Cell& cell) {
+                if (C::values(cell) == 0)
+                    records.remove(key);
+                else if (C::position(cell) > state_.position())
+                    records.add(key, C::make({term, ++last}, RecordKind::put, cell.value, stamp, C::deadline(cell)));
             }));
-        for (const Bytes key : surplus) KVILT_TRY(replace_cell(records, shard, key, nullptr));
-        if (!keys.empty()) KVILT_TRY(state_.advance_to(records, state_.position(), true));
-        for (const std::string& key : keys) replica_store_.tree().mark_dirty(shard, key);
-        session_->next = chunk.next;
-        return make_status(true);
-    }
-
-    // Applies the final writes and adopts the leader's position.
-    Result<GroupStatus> finish_catch_up(const CatchUpChunk& chunk, Bytes cells) {
-        TermHistory history;
-        if (!history.decode(chunk.history))
-            return failure(Errc::corruption, "catch up", "the term history is malformed");
-        EngineBatch records;
-        KVILT_TRY(add_cells(cells, records, [](const payload::Entry&) {}));
-        resume_recent_writes();
-        KVILT_TRY(state_.advance_to(records, chunk.to, false, history));
-        payload::for_each_cell(
-            cells, [&](const payload::Entry& entry) { replica_store_.tree().mark_dirty(entry.shard, entry.key); });
-        session_.reset();
-        set_waiting_pins();
-        if (chunk.step != CatchUpChunk::Step::whole) return make_status(true);
-        // The cells are not in order. Dating them all at the end can only make this node send more than it must.
-        payload::for_each_cell(cells, [&](const payload::Entry& entry) {
-            recent_.add(chunk.to.sequence, entry.shard, entry.key, entry.cell.stamp.size() + entry.cell.value.size());
-        });
-        recent_end_ = chunk.to;
-        return make_status(true);
-    }
-
-    // Adds the replacement of a key's cell, or its removal if `cell` is null, together with its undo record. A node
-    // that had no writes needs none. One that cannot read the old cell is torn from now on, but can still catch up.
-    Result<void> replace_cell(EngineBatch& records, ShardId shard, Bytes key, const Cell* cell) {
-        if (state_.fallback() && state_.fallback()->position != Position{}) {
-            const Result<bool> differs = undo_.save(records, shard, key, cell);
-            if (!differs.value_or(true)) return {};
-            if (!differs.ok() && differs.error() != Errc::corruption) return std::unexpected(differs.error());
-            if (!differs.ok()) KVILT_TRY(state_.give_up_fallback());
-        }
-        const StoredKey stored = replica_store_.stored(shard, key);
-        cell != nullptr ? records.add(stored, *cell) : records.remove(stored);
         return {};
     }
 
-    // An incomplete follower needs no atomicity, so it writes small batches and leaves only the last in `records`.
-    template <class See>
-    Result<void> add_cells(Bytes cells, EngineBatch& records, See see) {
-        bool valid = true;
-        Result<void> written;
-        std::vector<std::pair<ShardId, Bytes>> keys;
-        const bool read = payload::for_each_cell(cells, [&](const payload::Entry& entry) {
-            valid = valid && C::well_formed(entry.cell);
-            if (valid && written) written = replace_cell(records, entry.shard, entry.key, &entry.cell);
-            see(entry);
-            if (!valid || !written || !state_.incomplete()) return;
-            keys.emplace_back(entry.shard, entry.key);
-            if (!records.is_large()) return;
-            written = state_.advance_to(records, state_.position(), true);
-            records = {};
-            for (const auto& [shard, key] : std::exchange(keys, {})) replica_store_.tree().mark_dirty(shard, key);
-        });
-        if (!read || !valid) return failure(Errc::corruption, "catch up", "a page is malformed");
-        return written;
+    // ---- catch-up
+
+    Result<GroupStatus> offer(const GroupStatus& follower, std::string& chunk) const {
+        chunk = CatchUpChunk{.from = follower.position, .to = state_.position(), .history = state_.history().encode()}
+                    .encode();
+        return make_status(true);
     }
 
-    static constexpr std::size_t adopted_writes_max = 64;
+    // A node must not roll back writes of the leader's own term, which it may have acknowledged since the offer was
+    // made.
+    Result<void> accept_offer(const Leader& leader, const CatchUpChunk& offer) {
+        if (session_ && (!session_->has_skipped_values() || replica_store_.engine().device_full())) return {};
+        TermHistory theirs;
+        if (!theirs.decode(offer.history))
+            return failure(Errc::corruption, "catch up", "the term history is malformed");
+        const auto common = state_.history().common(state_.position(), theirs, offer.to);
+        if (common != state_.position() && state_.position().term >= leader.term) return {};
+        return keep_session(make_session(common, false));
+    }
+
+    // The session is out of its place meanwhile, so that any error or exception ends it.
+    Result<void> apply_chunk(const CatchUpChunk& chunk, detail::FunctionRef<bool(std::uint64_t)> is_committed) {
+        std::unique_ptr<Session> session = std::move(session_);
+        if (chunk.token == 0) session = make_session(state_.position(), false);
+        if (chunk.token == 0) KVILT_TRY(log_.truncate_if_due());
+        last_erase_.store(unknown);
+        const Result<bool> is_finished = session->apply(chunk);
+        if (is_finished.value_or(false)) return set_waiting_pins(), Result<void>();
+        if (!is_finished.ok()) {
+            // Without its undo log the node is torn, so it must not be needed for an election.
+            const bool may_be_torn = state_.reload_after_failure() && is_committed(state_.position().sequence + 1);
+            if (is_finished.error() != Errc::full || session->frees_space() || !may_be_torn)
+                return std::unexpected(is_finished.error());
+            session = make_session(session->common(), true);
+        }
+        KVILT_TRY(keep_session(std::move(session)));
+        const bool is_stuck = session_->has_skipped_values() && chunk.step == CatchUpChunk::Step::last &&
+                              session_->request().wanted.empty();
+        return is_stuck ? std::unexpected(session_->no_room()) : Result<void>();
+    }
+
+    // The engine's sequence numbers repeat only in another incarnation.
+    std::unique_ptr<Session> make_session(std::optional<Position> common, bool frees_space) {
+        const std::uint64_t seed = mix(mix(mix(incarnation_), replica_store_.engine().last_sequence()), ++sessions_);
+        return std::make_unique<Session>(
+            typename Session::Group{replica_store_, state_, log_, own_, settings_.page_bytes}, common, seed,
+            frees_space);
+    }
+
+    Result<void> keep_session(std::unique_ptr<Session> session) {
+        KVILT_TRY(session->prepare_request());
+        session_ = std::move(session);
+        return {};
+    }
+
+    static constexpr std::uint64_t unknown = ~std::uint64_t{0};
     static constexpr std::size_t waiting_pins_max = 256; // a follower that lags this far is of little use to a snapshot
 
     NodeId self_;
     bool is_replica_;
     std::span<const ShardId> shards_;
     ReplicaStore<P>& replica_store_;
+    const GroupSettings& settings_;
+    std::uint32_t incarnation_;
+    RangeSet own_{}; // the stored keys of the shards
     GroupState<P> state_;
-    UndoLog<P> undo_;
+    KeyLog<P> log_;
     std::vector<WaitingPin> waiting_pins_{};
-    RecentWrites recent_;   // followers keep them too, so that a failover needs no scan
-    Position recent_end_{}; // the position that recent_ leads up to
     Position synced_{};
     Position offered_{}; // the latest write that this node has been asked to append
     std::uint32_t failures_at_election_ = 0;
-    Leader known_leader_{};                   // the leader named by the latest message
-    std::optional<CatchUpSession> session_{}; // the catch-up in progress, if any
+    Leader known_leader_{};              // the leader named by the latest message
+    std::unique_ptr<Session> session_{}; // the catch-up in progress, if any
+    std::uint64_t sessions_ = 0;
+    std::uint64_t too_far_ = 0; // a follower before this sequence number needs more than one chunk
+    typename P::Threads::template Atomic<std::uint64_t> last_erase_{unknown}; // an upper bound
     typename P::Threads::template Atomic<std::uint64_t> leading_term_{0};
     typename P::Threads::template Atomic<std::uint64_t> last_sequence_{0}, term_start_{0};
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable typename P::Threads::Mutex mutex_{};

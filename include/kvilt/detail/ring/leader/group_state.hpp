@@ -18,6 +18,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // - position/G: position | u8, 1 if incomplete. Written atomically with the cells up to that position.
 // - terms/G: the term history. Written atomically with the first position of a term.
 // - fallback/G: position | term history. The state to which the UndoLog leads back while the node is incomplete.
+// - log/G: u64. The sequence number after which the KeyLog is complete. Without it, the log starts at the position.
 //
 // Not thread-safe.
 template <class P>
@@ -37,6 +38,16 @@ public:
     const Position& position() const noexcept { return position_; }
     bool incomplete() const noexcept { return incomplete_; }
     const TermHistory& history() const noexcept { return history_; }
+
+    static constexpr std::uint64_t no_log = ~std::uint64_t{0};
+    // `no_log` only while the node is incomplete.
+    std::uint64_t log_floor() const noexcept { return log_floor_; }
+    // Takes effect with the next write. The log starts again when the node is complete.
+    void forget_log() noexcept { next_log_floor_ = no_log; }
+    Result<void> write_log_floor(EngineBatch& records, std::uint64_t floor) {
+        next_log_floor_ = floor;
+        return write(records, position_, incomplete_, nullptr);
+    }
 
     struct Fallback {
         Position position{};
@@ -95,20 +106,28 @@ public:
 
 private:
     Result<void> write(EngineBatch& records, Position to, bool incomplete, const TermHistory* history) {
+        loaded_ = false; // until the write has succeeded
+        if (next_log_floor_) {
+            if (next_log_floor_ == no_log && !incomplete)
+                next_log_floor_ = (history ? *history : history_).last_write(to);
+            char floor[sizeof log_floor_];
+            coding::store(floor, *next_log_floor_);
+            records.put_metadata(StoredKey::own(log_record(group_)), {floor, sizeof floor});
+        }
         std::string encoded = to.encode();
         encoded.push_back(incomplete ? '\1' : '\0');
         records.put_metadata(StoredKey::own(position_name_), encoded);
         const std::string terms = history == nullptr ? std::string() : history->encode();
         if (history != nullptr) records.put_metadata(StoredKey::own(terms_name_), terms);
         if (fallback_ && !incomplete) records.put_metadata(StoredKey::own(fallback_record(group_)), {});
-        if (auto written = write_batch(replica_store_.engine(), records); !written) {
-            loaded_ = false;
-            return written;
-        }
+        KVILT_TRY(write_batch(replica_store_.engine(), records));
+        log_floor_ = next_log_floor_.value_or(log_floor_);
+        if (log_floor_ != no_log) next_log_floor_.reset();
         position_ = to;
         incomplete_ = incomplete;
         if (history != nullptr) history_ = TermHistory(*history);
         if (!incomplete) fallback_.reset();
+        loaded_ = true;
         return {};
     }
 
@@ -138,6 +157,12 @@ private:
                 fallback_ = {Position::decode(reader), {}};
                 return reader.ok() && fallback_->history.decode(reader.rest());
             }));
+        next_log_floor_ = log_floor_ = incomplete_ ? no_log : history_.last_write(position_);
+        KVILT_TRY(parse(log_record(group_), [&](coding::Reader reader) {
+            log_floor_ = reader.fixed<std::uint64_t>();
+            if (log_floor_ != no_log) next_log_floor_.reset();
+            return reader.done();
+        }));
         if (!valid)
             return failure(Errc::corruption, "open node", "the stored vote, log position or term history is malformed");
         loaded_ = true;
@@ -154,6 +179,8 @@ private:
     bool incomplete_ = false;
     TermHistory history_{};
     std::optional<Fallback> fallback_{};
+    std::uint64_t log_floor_ = 0;
+    std::optional<std::uint64_t> next_log_floor_{}; // for the next write to record
     bool is_vote_durable_ = true;
     bool loaded_ = false;
 };

@@ -16,7 +16,9 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // and that check is exact. Only the leader replaces an expired value, so there is no expired(): see
 // GroupParticipant::expire().
 // - Stamp: u64 term | u64 sequence | u64 deadline, if the value has a TTL | u8 flags, 1 for a tombstone.
-// - Context: the first 16 bytes of the stamp.
+// - Context: the first 16 bytes of the stamp of a value.
+//
+// Tombstones occur only in messages, and in the files of releases before 0.29.
 template <ConflictPolicy C>
 struct LeaderOrder {
     using Options = typename C::Options;
@@ -46,7 +48,9 @@ struct LeaderOrder {
         if (!erased(cell)) visit(cell.value);
     }
 
-    static std::string context(const Cell& cell) { return compares ? std::string(named(cell)) : std::string(); }
+    static std::string context(const Cell& cell) {
+        return compares && !erased(cell) ? std::string(named(cell)) : std::string();
+    }
     static std::uint64_t time(const Cell&) noexcept { return 0; }
     static Position position(const Cell& cell) noexcept {
         return {coding::load<std::uint64_t>(cell.stamp.data()), coding::load<std::uint64_t>(cell.stamp.data() + 8)};

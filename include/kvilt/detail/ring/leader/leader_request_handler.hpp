@@ -23,9 +23,13 @@ public:
     LeaderRequestHandler(NodeMetadata& metadata, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer,
                          Hints<P>& hints, Coordinator& coordinator, Members& members)
         : base_(metadata, replica_store, comparer, hints, coordinator, members), metadata_(metadata),
-          replica_store_(replica_store), coordinator_(coordinator), members_(members) {}
+          replica_store_(replica_store), coordinator_(coordinator), members_(members),
+          settings_{coordinator.replication().log_bytes_min, coordinator.replication().catch_up_page_bytes} {}
 
-    Result<void> open() { return join_groups(); }
+    Result<void> open() {
+        if (metadata_.is_first_run()) (void)replica_store_.drop_old_tombstones(); // records that an empty node has none
+        return join_groups();
+    }
 
     // Call after the node has recorded a new member table, while it handles no requests.
     void follow_members() {
@@ -53,16 +57,6 @@ public:
         case MessageKind::keys:
         case MessageKind::fence:
             return base_.handle(request, sink);
-        case MessageKind::list_tombstones:
-        case MessageKind::drop_tombstones:
-            if (const auto group = group_of(request.shard)) {
-                StatusReplySink status_sink(**group, sink);
-                return base_.handle(request, status_sink);
-            }
-            break;
-        case MessageKind::confirm_tombstones:
-            if (is_complete(request.shard)) return base_.handle(request, sink);
-            break;
         default:
             break;
         }
@@ -113,68 +107,37 @@ private:
     // their state.
     Result<void> join_groups() {
         const auto& placement = coordinator_.placement();
-        const auto& options = coordinator_.replication();
-        const RecentWrites recent(options.recent_writes_max, options.recent_bytes_max);
-        const auto shard_of = [&](Bytes key) { return placement.shard_of(key); };
         std::vector<std::unique_ptr<Group>> before = std::exchange(groups_, {});
         const std::size_t known = before.size();
         before.resize(placement.end_group());
         groups_.resize(placement.end_group());
         joined_version_ = members_.version();
         Result<void> joined;
+        std::size_t replicated = 0;
         for (GroupId group = placement.begin_group(); group < placement.end_group(); ++group) {
             const ShardId shard = placement.first_shard(group);
             const bool replica = placement.is_replica(shard, coordinator_.self());
             if (!replica && !Coordinator::Replication::all_nodes_vote) continue;
+            settings_.groups = std::max<std::size_t>(replicated += replica, 1);
             const bool is_new = members_.lacks(shard);
             if (before[group] != nullptr && !is_new) {
                 groups_[group] = std::move(before[group]);
                 continue;
             }
             groups_[group] = std::make_unique<Group>(coordinator_.self(), replica, placement.shards_of(group), group,
-                                                     replica_store_, metadata_, recent);
+                                                     replica_store_, metadata_, settings_);
             if (auto opened = groups_[group]->open(); !opened && joined) joined = std::move(opened);
             if (known == 0 || group < known || is_new) continue;
             GroupId parent = group; // the ancestor that this node was in: several splits may have happened at once
             while (parent >= known) parent = placement.parent_group(parent);
             const Group* const of = before[parent] != nullptr ? before[parent].get() : groups_[parent].get();
-            if (of != nullptr) groups_[group]->continue_from(*of, shard_of);
+            if (of != nullptr) groups_[group]->continue_from(*of);
         }
         for (std::size_t group = known; known != 0 && group < groups_.size(); ++group)
-            if (Group* const of = groups_[placement.parent_group(static_cast<GroupId>(group))].get())
-                of->lose_keys(shard_of);
+            if (Group* const of = groups_[placement.parent_group(static_cast<GroupId>(group))].get()) of->lose_keys();
+        for (std::size_t group = 0; group < known; ++group)
+            if (before[group] != nullptr && groups_[group] == nullptr) before[group]->retire();
         return joined;
-    }
-
-    // Adds this node's status to the reply. The status is `done` if the node was complete and in the same term both
-    // before and after the request.
-    class StatusReplySink final : public ReplySink {
-    public:
-        StatusReplySink(Group& group, ReplySink& sink) : group_(group), before_(group.status()), sink_(sink) {}
-        void reply(const Message& message) override {
-            const auto after = group_.status();
-            Message told = message;
-            std::string encoded;
-            if (before_ && after && !message.error) {
-                GroupStatus status = *after;
-                status.done = before_->is_consistent_until(*after);
-                encoded = status.encode();
-                told.context = encoded;
-            }
-            sink_.reply(told);
-        }
-
-    private:
-        Group& group_;
-        Result<GroupStatus> before_;
-        ReplySink& sink_;
-    };
-
-    bool is_complete(ShardId shard) {
-        auto group = group_of(shard);
-        if (!group) return false;
-        const auto status = (*group)->status();
-        return status && !status->incomplete;
     }
 
     Result<Group*> group_of(ShardId shard) {
@@ -190,9 +153,6 @@ private:
             return read(*group, request, reply, sink);
         case MessageKind::read_page:
             return page(*group, request, reply, sink);
-        case MessageKind::exchange:
-            if (request.payload.empty()) return read_keys(*group, request, reply, sink);
-            break;
         case MessageKind::update:
             return request.is_commit ? commit(*group, request, reply, sink) : update(*group, request, reply, sink);
         case MessageKind::group_status:
@@ -279,6 +239,7 @@ private:
         CellBuffer cell;
         const auto read_cell = [&]() -> Result<void> {
             KVILT_TRY(replica_store_.read(request.shard, request.key, [&](const Cell& found) { cell.assign(found); }));
+            if (!cell.cell()) KVILT_TRY(group.read_absent(request.shard, request.key, cell));
             if (!cell.cell() || C::deadline(*cell.cell()) == no_deadline) return {};
             const auto has_expired = expiry_check(group, request);
             reply.found_expired = has_expired(*cell.cell());
@@ -325,22 +286,6 @@ private:
         });
         cells = std::move(replaced);
         return expired;
-    }
-
-    // Returns the cells of the keys that the request lists.
-    Result<void> read_keys(Group& group, const Message& request, Message& reply, ReplySink& sink) {
-        std::string cells;
-        const auto read_cells = [&]() -> Result<void> {
-            Result<bool> found = true;
-            payload::for_each_key_digest(request.context, [&](const payload::KeyDigest& key_digest) {
-                if (found.ok()) found = replica_store_.append_cell(cells, key_digest.shard, key_digest.key);
-            });
-            KVILT_TRY(found);
-            return {};
-        };
-        KVILT_TRY_ASSIGN(status, read_in_one_term(group, request, read_cells));
-        reply.payload = cells;
-        return answer(group, status, request, reply, sink);
     }
 
     template <class Read>
@@ -423,37 +368,34 @@ private:
 
     Result<void> read_catch_up(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         const auto follower = GroupStatus::decode(request.context);
-        if (!follower) return failure(Errc::corruption, "catch up", "the follower's status is malformed");
-        std::string encoded;
-        Result<GroupStatus> status;
-        if (request.payload.empty()) {
-            status = group.missing_writes(request.term, *follower, encoded);
-        } else {
-            coding::Reader reader(request.payload);
-            const Cursor from = Cursor::decode(reader);
-            if (!reader.done()) return failure(Errc::corruption, "catch up", "a cursor is malformed");
-            status = group.page(request.term, follower->position, from, coordinator_.replication().catch_up_page_bytes,
-                                encoded);
-        }
-        reply.payload = encoded;
-        if (request.payload.empty() || !status) return answer(group, status, request, reply, sink);
-        send_status(*status, reply, sink); // a page needs no sync: see apply_catch_up()
+        auto wanted = CatchUpRequest::decode(request.payload);
+        if (!follower || (!wanted && !request.payload.empty()))
+            return failure(Errc::corruption, "catch up", "the follower's request is malformed");
+        std::string chunk;
+        KVILT_TRY_ASSIGN(status, group.read_chunk(request.term, *follower, std::move(wanted), chunk));
+        reply.payload = chunk;
+        if (request.payload.empty()) return answer(group, status, request, reply, sink);
+        send_status(status, reply, sink);
         return {};
     }
 
-    // A page acknowledges nothing, because the follower stays incomplete until the last step, which syncs all pages.
+    // An incomplete follower acknowledges nothing, so only the last step syncs.
     Result<void> apply_catch_up(Group& group, const Message& request, Message& reply, ReplySink& sink) {
-        const auto chunk = CatchUpChunk::decode(request.context);
+        const auto chunk = CatchUpChunk::decode(request.payload);
         if (!chunk) return failure(Errc::corruption, "catch up", "the catch-up data is malformed");
-        KVILT_TRY_ASSIGN(status, group.take(leader_of(request), *chunk, request.payload));
-        if (chunk->step != CatchUpChunk::Step::page || !status.done) {
-            KVILT_TRY(answer(group, status, request, reply, sink));
-            // After the reply, because the group's writes wait for that. On error, the next catch-up clears the log.
-            if (chunk->step == CatchUpChunk::Step::end && status.done) (void)group.clear_undo_log();
-            return {};
-        }
-        KVILT_ASSERT(status.incomplete);
-        send_status(status, reply, sink);
+        const auto is_committed = [&](std::uint64_t sequence) {
+            if (!Coordinator::Replication::provides.has(Capability::reads_see_writes))
+                return true; // the leader suffices
+            const auto* const leases = coordinator_.leases();
+            return leases && leases->covers(coordinator_.placement().group_of(request.shard), request.term, sequence);
+        };
+        std::string wanted;
+        KVILT_TRY_ASSIGN(status, group.take(leader_of(request), *chunk, wanted, is_committed));
+        reply.payload = wanted;
+        if (status.incomplete) return send_status(status, reply, sink), Result<void>();
+        KVILT_TRY(answer(group, status, request, reply, sink));
+        // After the reply, because the group's writes wait for that. On error, the next catch-up clears the log.
+        if (chunk->token != 0 && wanted.empty()) (void)group.clear_undo_log();
         return {};
     }
 
@@ -462,6 +404,7 @@ private:
     ReplicaStore<P>& replica_store_;
     Coordinator& coordinator_;
     Members& members_;
+    GroupSettings settings_;
     PlacementVersion joined_version_ = 0;
     std::vector<std::unique_ptr<Group>> groups_{}; // null for groups that this node is not in
 };

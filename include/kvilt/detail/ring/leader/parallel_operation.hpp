@@ -25,11 +25,8 @@ enum class Purpose : std::uint8_t {
     append_write,
     read_catch_up,
     apply_catch_up,
-    recover_vote,    // in which terms may this node have voted before it lost its disk?
-    restore_vote,    // sent by a node to itself, so that it does not vote again in that term
-    list_tombstones, // list tombstones that the other replica may have purged
-    read_cells,
-    drop_tombstones,
+    recover_vote, // in which terms may this node have voted before it lost its disk?
+    restore_vote, // sent by a node to itself, so that it does not vote again in that term
 };
 
 struct SentRequest {
@@ -98,6 +95,14 @@ public:
         send_all();
     }
 
+    // Pauses only between the pages of a catch-up, and not while others wait for this operation.
+    void run_part(std::uint64_t bytes) final {
+        const bool has_started = std::exchange(pause_at_, bytes_ + std::max<std::uint64_t>(bytes, 1)) != never_pauses;
+        has_started ? send_all() : start();
+        if (!done() && outbox_.empty()) retry();
+        if (!done() && outbox_.empty()) expire();
+    }
+
     std::uint64_t bytes() const noexcept { return bytes_; } // message bytes exchanged with other nodes
 
 protected:
@@ -147,8 +152,8 @@ protected:
         }
         turn_ = std::unique_lock(mutex);
     }
-    // Like take_turn(), for a catch-up session, which another operation's session would abort. With queues, the lock is
-    // therefore kept across take_turn(), and never bypassed. Returns false if a client's request times out first.
+    // Like take_turn(), for the whole of a catch-up session. With queues, the lock is
+    // kept across take_turn(), and never bypassed. Returns false if a client's request times out first.
     bool take_session_turn(typename Coordinator::Mutex& mutex) {
         if constexpr (std::is_same_v<typename Coordinator::Mutex, std::timed_mutex>) {
             if (has_queues()) {
@@ -169,6 +174,7 @@ protected:
         turn_ = {};
         session_turn_ = {};
     }
+    void end_turn_in_group() noexcept { turn_ = {}; }
     void end_turn_after_sending() noexcept { sending_turn_ = std::move(turn_); }
 
     // Returns whether there has been a fence since the operation started.
@@ -202,6 +208,8 @@ private:
     void send_all() {
         if (std::exchange(sending_, true)) return;
         while (refill_outbox()) {
+            if (bytes_ >= pause_at_ && outbox_.front().sent.purpose == Purpose::read_catch_up && !turn_ && !done())
+                break;
             OutgoingRequest outgoing = std::move(outbox_.front());
             outbox_.pop_front();
             if (!outgoing.owned.context.empty()) outgoing.message.context = outgoing.owned.context;
@@ -233,7 +241,8 @@ private:
     std::deque<OutgoingRequest> outbox_{};
     std::vector<SentRequest> unanswered_{};
     bool sending_ = false;
-    std::uint64_t bytes_ = 0;
+    static constexpr std::uint64_t never_pauses = ~std::uint64_t{0};
+    std::uint64_t bytes_ = 0, pause_at_ = never_pauses;
     std::unique_lock<typename Coordinator::Mutex> turn_{};
     std::unique_lock<typename Coordinator::Mutex> sending_turn_{};
     std::unique_lock<typename Coordinator::Mutex> session_turn_{}; // locked before turn_

@@ -72,6 +72,13 @@ public:
         return end.sequence;
     }
 
+    // Returns the position with this sequence number, or the earliest that the history still shows.
+    Position position_of(std::uint64_t sequence) const noexcept {
+        for (std::size_t n = terms_.size(); n-- != 0;)
+            if (terms_[n].sequence <= sequence) return {terms_[n].term, sequence};
+        return sequence == 0 || terms_.empty() ? Position() : terms_.front();
+    }
+
     // Removes the terms that began after `end`.
     void truncate(Position end) {
         while (!terms_.empty() && terms_.back().sequence > end.sequence) terms_.pop_back();

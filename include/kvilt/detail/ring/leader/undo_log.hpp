@@ -2,11 +2,8 @@
 // docs/design/ring_commits.md
 #pragma once
 
-#include <kvilt/detail/ring/node/engine_batch.hpp>
+#include <kvilt/detail/ring/leader/key_set.hpp>
 #include <kvilt/detail/ring/node/replica_store.hpp>
-
-#include <set>
-#include <span>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
@@ -15,53 +12,55 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 template <class P>
 class UndoLog {
 public:
-    UndoLog(ReplicaStore<P>& replica_store, std::span<const ShardId> shards)
-        : replica_store_(replica_store), shards_(shards) {}
+    // `own` has the stored keys of the group.
+    UndoLog(ReplicaStore<P>& store, const RangeSet& own) : store_(store), own_(own) {}
 
-    // Call before adding a change of `key` to `records`, which must not have one yet. Returns false if the change is
-    // needless, because the key already has the cell `next`.
-    Result<bool> save(EngineBatch& records, ShardId shard, Bytes key, const Cell* next) const {
-        const StoredKey undo_key = replica_store_.undo_key(shard, key);
-        KVILT_TRY_ASSIGN(is_saved, detail::view_value(replica_store_.engine(), undo_key, {}, [](Bytes) {}));
+    // Call before adding a change of the stored key to `records`, which must not have one yet. Returns false if the
+    // change is needless, because the key already has the cell `next`. A cell without a stamp stands for none.
+    Result<bool> save(EngineBatch& records, Bytes key, const Cell& next) const {
+        const std::string undo_key = in_space(StoredKey::undo_space, key);
+        KVILT_TRY_ASSIGN(is_saved, store_.read_stored(undo_key, [](const Cell&) {}));
         if (is_saved) return true;
-        bool differs = true;
-        KVILT_TRY_ASSIGN(exists, replica_store_.read_cold(shard, key, [&](const Cell& cell) {
-            differs = next == nullptr || cell.stamp != next->stamp || cell.value != next->value;
+        bool differs = !next.stamp.empty();
+        KVILT_TRY_ASSIGN(exists, store_.read_stored(key, [&](const Cell& cell) {
+            differs = cell.stamp != next.stamp || cell.value != next.value;
             if (differs) records.add(undo_key, cell);
         }));
-        if (!exists) records.add(undo_key, {});
+        if (!exists && differs) records.add(undo_key, {});
         return differs;
     }
 
     // Restores the saved cells. May be repeated after a crash.
-    Result<void> roll_back() {
-        for (const ShardId shard : shards_) {
-            std::set<std::size_t> leaves;
-            const Result<void> restored = replica_store_.rewrite(
-                replica_store_.undo_range(shard), [&](EngineBatch& records, Bytes undo_key, const Cell& cell) {
-                    const Bytes key = StoredKey::key_of_data(undo_key);
-                    const StoredKey stored = replica_store_.stored(shard, key);
-                    cell.stamp.empty() ? records.remove(stored) : records.add(stored, cell);
-                    leaves.insert(replica_store_.tree().leaf_of(shard, key));
-                });
-            for (const std::size_t leaf : leaves) replica_store_.tree().mark_dirty(leaf);
-            KVILT_TRY(restored);
-        }
+    Result<void> roll_back() const {
+        for (const auto& [from, to] : own_)
+            KVILT_TRY(store_.rewrite(undo_range(from, to), [](EngineBatch& records, Bytes undo_key, const Cell& cell) {
+                const std::string key = in_space(StoredKey::data_space, undo_key);
+                cell.stamp.empty() ? records.remove(key) : records.add(key, cell);
+            }));
         return {};
     }
 
-    Result<void> clear() {
-        { // a group may have thousands of shards, and there is usually nothing to clear
-            auto any = replica_store_.engine().cursor(prefix(Bytes(&StoredKey::undo_space, 1)), {}, KeySpace::all);
-            if (!any.next()) return any.status();
-        }
-        for (const ShardId shard : shards_) KVILT_TRY(replica_store_.erase_keys(replica_store_.undo_range(shard)));
+    Result<void> clear() const {
+        bool has_any = false; // a group may have thousands of ranges, and there is usually nothing to clear
+        KVILT_TRY(store_.walk_stored(prefix(Bytes(&StoredKey::undo_space, 1)),
+                                     [&](Bytes, const Cell&) { return !(has_any = true); }));
+        if (has_any)
+            for (const auto& [from, to] : own_) KVILT_TRY(store_.erase_keys(undo_range(from, to)));
         return {};
     }
 
 private:
-    ReplicaStore<P>& replica_store_;
-    std::span<const ShardId> shards_;
+    static std::string in_space(char space, Bytes stored) {
+        std::string key(stored);
+        key.front() = space;
+        return key;
+    }
+    static Range undo_range(Bytes from, Bytes to) {
+        return {in_space(StoredKey::undo_space, from), in_space(StoredKey::undo_space, to)};
+    }
+
+    ReplicaStore<P>& store_;
+    const RangeSet& own_;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

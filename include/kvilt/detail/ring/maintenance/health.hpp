@@ -179,7 +179,7 @@ private:
                  "has been down" + since + (why ? " (" + why->message() + ")" : "") + ": it misses writes until " +
                      maintenance() + " or start() can restart it" + (why && is_damage(*why) ? if_disk_lost : ""));
         }
-        if (ring_.upkeep().has_tombstones.load())
+        if (!ring_.traits().has_leader && ring_.upkeep().has_tombstones.load())
             add(Kind::tombstones_kept, node,
                 "tombstones cannot be purged because " + name_of(node) +
                     " is down: they take up space until it is started or rebuilt");

@@ -251,6 +251,7 @@ private:
     // purge is retried after the next anti-entropy round.
     bool purge() {
         const auto shards = static_cast<ShardId>(ring_.placement().shards());
+        if (ring_.traits().has_leader) return drop_old_tombstones();
         if (purge_from_ >= shards && have_scans_paid_for_purge()) purge_from_ = 0;
         if (purge_from_ >= shards) return false;
         for (std::uint32_t node = 0; node < nodes(); ++node) // clients wait while every node syncs the fence
@@ -263,6 +264,14 @@ private:
         report_.purged_keys += purged.value_or(0);
         purge_from_ = purged.ok() ? end : shards;
         return true;
+    }
+
+    // After an error, the next call tries again.
+    bool drop_old_tombstones() {
+        for (const ReplicaSlot* const slot : ring_.all_slots())
+            if (const auto replica = slot->enter(); replica && replica->can_write())
+                if (replica->drop_old_tombstones().value_or(false)) return true;
+        return false;
     }
 
     // A queue would otherwise step over all of its erased entries for each pop, until the next anti-entropy round. A

@@ -72,10 +72,10 @@ struct RingContext {
 // Returns null in a ring without leaders. See FollowerRepair.
 template <class Ring>
 AnyOperation repair_followers([[maybe_unused]] typename Ring::Coordinator& coordinator, [[maybe_unused]] NodeId node,
-                              [[maybe_unused]] bool only_node, [[maybe_unused]] const std::atomic<bool>* closing) {
+                              [[maybe_unused]] bool only_node) {
     if constexpr (Ring::has_leader) {
         auto* const operation = new typename Ring::RepairFollowers(coordinator, node);
-        operation->limit(only_node, closing);
+        operation->limit(only_node);
         return AnyOperation(operation);
     }
     return nullptr;
@@ -120,7 +120,7 @@ public:
     // If there is no space to record the clean close, the next run gets a new incarnation and recomputes its digests,
     // but no data is lost.
     Result<void> close() override {
-        if (!P::on_disk || metadata_.write_text("digests", replica_store_.tree().encode()))
+        if (!P::on_disk || Ring::has_leader || metadata_.write_text("digests", replica_store_.tree().encode()))
             (void)metadata_.mark_closed();
         return engine_->close();
     }
@@ -143,6 +143,10 @@ public:
     std::vector<GroupId> groups_behind() const override {
         if constexpr (Ring::has_leader) return request_handler_.groups_behind();
         return {};
+    }
+    Result<bool> drop_old_tombstones() override {
+        if constexpr (Ring::has_leader) return replica_store_.drop_old_tombstones();
+        return false;
     }
     bool is_torn() const override {
         if constexpr (Ring::has_leader) return request_handler_.is_torn();
@@ -316,7 +320,7 @@ private:
         coordinator_.set_links(context.links);
         coordinator_.learn_fence_epoch(metadata_.fence_epoch());
         replica_store_.follow(context.placement.splits());
-        if (metadata_.closed_cleanly()) {
+        if (!Ring::has_leader && metadata_.closed_cleanly()) {
             KVILT_TRY_ASSIGN(digests, metadata_.read_text("digests"));
             (void)replica_store_.tree().decode(digests); // on failure, the digests are recomputed
         }

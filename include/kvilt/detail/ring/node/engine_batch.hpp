@@ -16,6 +16,11 @@ public:
     }
     void reserve(std::size_t bytes) { bytes_.reserve(bytes); }
     void remove(Bytes stored_key) { append(stored_key, {.kind = RecordKind::tombstone}); }
+    // Also removes the records that were added before. `to` is excluded.
+    void remove_range(Bytes from, Bytes to) {
+        KVILT_ASSERT(from < to);
+        append(from, {.kind = RecordKind::range_tombstone, .value = to});
+    }
     // See Engine::put_metadata.
     void put_metadata(Bytes stored_key, Bytes value) {
         append(stored_key, {.kind = RecordKind::put, .value = value});

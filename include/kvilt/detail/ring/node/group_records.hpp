@@ -16,6 +16,8 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 inline std::string vote_record(GroupId group) { return "vote/" + std::to_string(group); }
 inline std::string position_record(GroupId group) { return "position/" + std::to_string(group); }
 inline std::string terms_record(GroupId group) { return "terms/" + std::to_string(group); }
+inline constexpr std::string_view log_prefix = "log/";
+inline std::string log_record(GroupId group) { return std::string(log_prefix) + std::to_string(group); }
 inline constexpr std::string_view fallback_prefix = "fallback/";
 inline std::string fallback_record(GroupId group) { return std::string(fallback_prefix) + std::to_string(group); }
 
@@ -33,12 +35,13 @@ public:
             KVILT_TRY_ASSIGN(encoded, read(name_of(parent)));
             KVILT_TRY(replace(name_of(group), std::move(encoded)));
         }
-        return {};
+        return replace(log_record(group), {});
     }
     // Records that the node has no writes of the group. Its vote is kept.
     Result<void> forget_writes(GroupId group) {
         KVILT_TRY(replace(position_record(group), {}));
         KVILT_TRY(replace(fallback_record(group), {}));
+        KVILT_TRY(replace(log_record(group), {}));
         return replace(terms_record(group), {});
     }
 

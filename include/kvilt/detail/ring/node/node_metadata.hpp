@@ -29,6 +29,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 //   unsettled     the u32 numbers of the nodes that may have lacked writes when this node last shut down
 //   witness       the node's generation when it wrote `unsettled`. Earlier releases may omit nodes from that list
 //   listed        see NodeDirectories::listed_record()
+//   swept         with leaders, the stored key up to which no tombstone is stored as a cell
 //   probe         written to find out whether the node accepts writes again, and never read
 //   whole         1 if the node has all keys that it replicates. An unfinished rebuild leaves no such record, and the
 //                 node must then not serve requests

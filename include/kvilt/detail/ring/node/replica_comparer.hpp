@@ -44,7 +44,8 @@ public:
                 wanted.push_back(common[index] * per_shard + leaves[end] % per_shard);
             const ShardId shard = common[index];
             KVILT_TRY(replica_store_.walk(shard, {}, false, [&](Bytes key, const Cell& cell) {
-                if (std::binary_search(wanted.begin(), wanted.end(), replica_store_.tree().leaf_of(shard, key)))
+                if (replica_store_.is_compared(cell) &&
+                    std::binary_search(wanted.begin(), wanted.end(), replica_store_.tree().leaf_of(shard, key)))
                     payload::append_key_digest(key_digests, shard, key, digest_of(cell));
                 return true;
             }));

@@ -50,7 +50,7 @@ public:
         return engine_.read_newest(stored(shard, key), [&](const Record& record) { use(record.cell); });
     }
     // Like read(), for callers outside the hot paths, which share one instantiation.
-    Result<bool> read_cold(ShardId shard, Bytes key, UseCell use) const { return read(shard, key, use); }
+    Result<bool> read_cold(ShardId shard, Bytes key, UseCell use) const { return read_stored(stored(shard, key), use); }
 
     // Appends the key's cell to a payload. Returns false if the key has no cell.
     Result<bool> append_cell(std::string& cells, ShardId shard, Bytes key) const {
@@ -206,9 +206,59 @@ public:
         }
     }
 
-    // Removes the stored keys in `range` without updating the digests.
-    Result<void> erase_keys(Range range) {
-        return rewrite(std::move(range), [](EngineBatch& records, Bytes key, const Cell&) { records.remove(key); });
+    // Removes the stored keys in `range`, which must have an end, without updating the digests.
+    Result<void> erase_keys(const Range& range) {
+        EngineBatch records;
+        KVILT_TRY(add_erase(records, range));
+        return records.count() == 0 ? Result<void>() : write_batch(engine_, records);
+    }
+
+    // Like erase_keys(), as part of a batch. Until that is written, neither it nor another write may add keys to the
+    // range.
+    Result<void> add_erase(EngineBatch& records, const Range& range) const {
+        if (range.empty()) return {};
+        std::vector<std::string> keys;
+        engine::FewKeys few(engine_);
+        const Result<bool> are_few = few.find(range, [&](Bytes key) { keys.emplace_back(key); });
+        if (!are_few.ok() && are_few.error() != Errc::corruption) return std::unexpected(are_few.error());
+        if (!are_few.value_or(false)) return records.remove_range(range.from, *range.to), Result<void>();
+        for (const std::string& key : keys) records.remove(key);
+        return {};
+    }
+
+    // Like read() and walk(), for stored keys of any kind, and with the checks of an ordinary read.
+    Result<bool> read_stored(Bytes key, UseCell use) const {
+        return engine_.read_newest(key, [&](const Record& record) { use(record.cell); });
+    }
+    Result<void> walk_stored(Range range, VisitCell visit) const {
+        if (range.empty()) return {};
+        auto scan = engine_.cursor(std::move(range), {}, KeySpace::all);
+        while (scan.next())
+            if (!visit(scan.key(), scan.cell())) return {};
+        return scan.status();
+    }
+
+    // With leaders, removes the tombstones that releases before 0.29 have stored as cells, from about 1 MiB of data.
+    // Returns false if none are left. Such a cell is equivalent to none, so each node drops them on its own.
+    Result<bool> drop_old_tombstones() {
+        KVILT_TRY_ASSIGN(from, metadata_.read_text("swept"));
+        const Range data = prefix(Bytes(&StoredKey::data_space, 1));
+        if (from == data.to) return false;
+        std::vector<std::string> keys;
+        std::string next = *data.to;
+        std::size_t bytes = 0;
+        KVILT_TRY(walk_stored({std::max(from, data.from), data.to}, [&](Bytes key, const Cell& cell) {
+            if (bytes >= 1_MiB) return next = key, false;
+            if (C::values(cell) == 0) keys.emplace_back(key);
+            return bytes += 256 + key.size() + cell.value.size(), true;
+        }));
+        const auto drop = [](const Record* current, Cell& made) -> engine::Decision {
+            made = Cell{.kind = RecordKind::tombstone};
+            return current != nullptr && C::values(current->cell) == 0;
+        };
+        for (const std::string& key : keys) KVILT_TRY(updater_.update_cold(key, {}, drop, engine::SyncBy::caller));
+        KVILT_TRY(metadata_.write_own("swept", next));
+        return true;
     }
 
     // Calls add(EngineBatch&, stored key, cell) for each record in `range`, and writes the results in small batches.
@@ -237,20 +287,19 @@ public:
         return walk_for<WalkFor::copy>(shard, from, reverse, visit);
     }
 
-    // Like walk() in key order, but stops at the first key for which `page` has at least `bytes` bytes, and returns
-    // that key. Each page verifies the WAL frames that it touches, so a page grows with large frames. Copying a large
-    // commit would otherwise take quadratic time.
-    Result<std::optional<std::string>> walk_page(ShardId shard, Bytes from, std::size_t bytes, const std::string& page,
-                                                 VisitCell visit) const {
-        std::optional<std::string> next;
-        Verified verified;
-        const auto fill = [&](Bytes key, const Cell& cell) {
-            if (page.size() < std::max(bytes, verified.large_bytes / 16)) return visit(key, cell);
-            next = key;
-            return false;
-        };
-        KVILT_TRY(walk_range<WalkFor::copy>(range_from(shard, from), {}, false, fill, verified));
-        return next;
+    // Like walk(), for a bounded range of stored keys. Stops at the first key for which `page` has at least `bytes`
+    // bytes,
+    // and returns that key, or else the end of the range. Each page verifies the WAL frames that it touches, so a page
+    // grows with large frames. Copying a large commit would otherwise take quadratic time.
+    Result<std::string> walk_page(const Range& range, std::size_t bytes, const std::string& page,
+                                  VisitCell visit) const {
+        auto scan = engine_.cursor(range, {}, KeySpace::all);
+        for (Verified verified; scan.next(); visit(scan.key(), scan.cell())) {
+            KVILT_TRY(scan.verify_current(verified));
+            if (page.size() >= std::max(bytes, verified.large_bytes / 16)) return std::string(scan.key());
+        }
+        KVILT_TRY(scan.status());
+        return *range.to;
     }
 
     // Appends a page of a client's scan to `cells`, in the order of walk(), until `cells` has at least `bytes` bytes.
@@ -268,11 +317,18 @@ public:
         return more;
     }
 
+    // With leaders, only differences() compares digests, so writes do not maintain them.
+    static constexpr bool has_leader = requires(const Cell& cell) { C::position(cell); };
+    // Whether a comparison of replicas must tell the cell from an absent one.
+    bool is_compared(const Cell& cell) const { return !has_leader || C::values(cell) != 0; }
+
     Result<void> refresh(ShardId shard) {
+        for (std::size_t leaf = 0; has_leader && leaf < tree_.leaves_per_shard(); ++leaf)
+            tree_.mark_dirty(shard * tree_.leaves_per_shard() + leaf);
         if (!tree_.dirty(shard)) return {};
         return tree_.rebuild(shard, [&](auto add) {
             return walk(shard, {}, false, [&](Bytes key, const Cell& cell) {
-                add(key, digest_of(cell));
+                if (is_compared(cell)) add(key, digest_of(cell));
                 return true;
             });
         });
@@ -282,15 +338,11 @@ public:
     [[KVILT_ALWAYS_INLINE]] StoredKey stored(ShardId shard, Bytes key) const {
         return StoredKey::data(shards_.number(shard), key);
     }
-    Range stored_range(ShardId shard) const { return range_from(shard, {}); }
-
-    // The same for the shard's undo records.
-    StoredKey undo_key(ShardId shard, Bytes key) const { return StoredKey::undo(shards_.number(shard), key); }
-    Range undo_range(ShardId shard) const {
-        Range range = stored_range(shard);
-        range.from.front() = range.to->front() = StoredKey::undo_space;
-        return range;
+    // Like stored(), for the end of a range, which is empty if the range is open.
+    StoredKey stored_end(ShardId shard, Bytes end) const {
+        return StoredKey::data(shards_.number(shard) + end.empty(), end);
     }
+    Range stored_range(ShardId shard) const { return range_from(shard, {}); }
 
     // ---- reads at a snapshot of the engine
 

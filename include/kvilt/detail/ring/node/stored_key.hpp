@@ -20,13 +20,14 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 //   by a split keeps the number that its keys had before: see StoredShards.
 // - Hints: 2 | u32 node | u32 shard | key. Writes held for another node.
 // - Undo records: 3 | u32 shard | key. The cells that an unfinished catch-up has replaced: see UndoLog.
+// - Key log: 4 | u32 group | name. The keys of a group's recent writes: see KeyLog.
 class StoredKey {
 public:
     static StoredKey own(Bytes name) { return StoredKey(prefix('\0'), name); }
     [[KVILT_ALWAYS_INLINE]] static StoredKey data(ShardId shard, Bytes key) {
         return StoredKey(prefix('\1', shard), key);
     }
-    static StoredKey undo(ShardId shard, Bytes key) { return StoredKey(prefix(undo_space, shard), key); }
+    static StoredKey key_log(std::uint32_t group, Bytes name) { return StoredKey(prefix('\4', group), name); }
     static StoredKey hint(NodeId node, ShardId shard, Bytes key) {
         return StoredKey(prefix('\2', node.number, shard), key);
     }
@@ -35,6 +36,7 @@ public:
     static StoredKey hints(NodeId node) { return StoredKey(prefix('\2', node.number), {}); }
     static StoredKey all_hints() { return StoredKey(prefix('\2'), {}); }
 
+    static constexpr char data_space = '\1';
     static constexpr char undo_space = '\3';
     static constexpr std::size_t data_prefix_bytes = 5;
     static constexpr std::size_t hint_prefix_bytes = 9;

@@ -141,7 +141,15 @@ public:
             if ((node == no_node || each == node) && ring_.is_lagging(each))
                 lagging.emplace_back(ring_.slot(each).isolated())->begin_catch_up();
         const AnyOperation operation = protocol_.repair_followers(node, only_node);
-        KVILT_TRY(advance(*operation, work));
+        // The log would outgrow a catch-up that kept to the budget. close() waits for a short one only.
+        RepairWork part = work;
+        while (!operation->done()) {
+            if (part.bytes - work.bytes >= 16_MiB && ring_.upkeep().closing.load())
+                return failure(Errc::closed, "catch up", "the store is being closed");
+            part.bytes_max = part.bytes + 256_KiB;
+            KVILT_TRY(advance(*operation, part));
+        }
+        work.bytes = part.bytes, work.cells = part.cells;
         work.comparisons += operation->totals().items;
         for (IsolatedNode* const follower : lagging) follower->end_catch_up();
         return {};
@@ -150,6 +158,7 @@ public:
     // Removes tombstones and prunes vector clocks that are identical on all replicas, and returns the number of keys
     // affected. Adds its network traffic to `bytes`. Errc::unavailable: a node is down or has undelivered hints.
     Result<std::uint64_t> purge(std::uint64_t& bytes, ShardId begin = 0, ShardId end = ~ShardId{0}) const {
+        if (ring_.traits().has_leader) return 0; // its erases leave no cells
         KVILT_TRY(ring_.check_none_congested());
         std::uint64_t lowest_epoch = protocol_.fence_epoch(); // the lowest fence epoch of any node
         for (const NodeId node : ring_.members()) {

@@ -34,6 +34,8 @@ struct GroupProgress {
         return other && other->history.contains(position, other->position);
     }
 
+    Position last_write() const noexcept { return history.position_of(history.last_write(position)); }
+
     std::string encode_position() const {
         std::string encoded;
         position.append_to(encoded);

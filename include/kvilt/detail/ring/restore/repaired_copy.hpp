@@ -44,6 +44,10 @@ public:
             if (source.is_distrusted()) facts.loss = DataLoss::refuse; // it may have the keys that would be given up
         }
         KVILT_TRY(own().read({all()}, [this](const Record&) { return throttle_.pace(); })); // finds the holes
+        if (ring_.traits().has_leader && own().has_lost_commits()) // then its records only fill the holes of the others
+            for (ReplicaSource& source : sources_)
+                if (source.node != node_)
+                    KVILT_TRY(source.read({all()}, [this](const Record&) { return throttle_.pace(); }));
         KVILT_TRY(fence(lost));
         KVILT_TRY_ASSIGN(plan, plan_restore(facts));
         KVILT_TRY_ASSIGN(storage, opener_.create_engine_below(node_, StagedFiles::subdirectory));
@@ -111,7 +115,7 @@ private:
         for (const auto& [shard, parts] : plan.ranges[source.node])
             ranges.insert(ranges.end(), parts.begin(), parts.end());
         if (is_own) ranges.push_back(prefix(StoredKey::all_hints()));
-        bool is_ahead = false;
+        bool is_ahead = ring_.traits().has_leader && note_later_writes(source, plan);
         KVILT_TRY(source.read(ranges, [&](const Record& record) -> Result<void> {
             KVILT_TRY_ASSIGN(is_new, copy.add(record, is_own));
             cells_ += is_new && !is_own;
@@ -122,11 +126,24 @@ private:
             }
             return throttle_.pace();
         }));
+        KVILT_TRY(source.load_metadata()); // it may have advanced, or a new leader may have rolled it back
+        is_ahead = (ring_.traits().has_leader && note_later_writes(source, plan)) || is_ahead;
         // The copy has only parts of the later commits, so a power loss must not take the rest.
         if (is_ahead && ring_.is_running(source.node))
             KVILT_TRY(ring_.slot(source.node).replica()->storage().make_durable());
-        KVILT_TRY(copy.flush());
-        return source.load_metadata(); // a new leader may have rolled the source back
+        return copy.flush();
+    }
+
+    // An erase leaves no cell, so only the position of a source shows that it has writes beyond that of the copy.
+    bool note_later_writes(const ReplicaSource& source, RestorePlan& plan) const {
+        bool has_any = false;
+        for (const auto& [shard, parts] : plan.ranges[source.node]) {
+            GroupProgress& group = plan.groups[placement_.group_of(shard)];
+            const auto other = parts.empty() ? std::nullopt : GroupProgress::of(source, placement_.group_of(shard));
+            if (other && (other->incomplete || !group.history.contains(other->last_write(), group.position)))
+                has_any = group.incomplete = true;
+        }
+        return has_any;
     }
 
     // The copy gets a new incarnation, because it may lack stamps that the node has issued.
@@ -134,7 +151,9 @@ private:
         auto records = own().all_metadata();
         for (const char* name : {"incarnation", "borrowed", "closed", "ended", "digests", "time", "whole"})
             records.erase(name);
-        std::erase_if(records, [](const auto& record) { return record.first.starts_with(fallback_prefix); }); // no undo
+        std::erase_if(records, [](const auto& record) { // the copy has neither undo logs nor key logs
+            return record.first.starts_with(fallback_prefix) || record.first.starts_with(log_prefix);
+        });
         if (ring_.ttl_state().in_use()) records.erase("expiry"); // so that the new manifest is marked too
         records["members"] = members_record();
         for (const auto& [group, progress] : plan.groups) {

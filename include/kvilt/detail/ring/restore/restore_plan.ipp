@@ -104,7 +104,10 @@ private:
         const std::vector whole{stored_range(placement_.stored_shards(), shard)};
         const bool keeps_own = contributes(target_, shard);
         const std::vector<Range> holes = keeps_own ? own_->holes_in(whole.front()) : whole;
-        if (keeps_own) plan_.ranges[target_][shard] = whole;
+        // With leaders, a lost frame may have erased any key, and merging would bring it back.
+        if (keeps_own)
+            plan_.ranges[target_][shard] =
+                facts_.has_leader && own_->has_lost_commits() ? lost_on_peers(shard, whole) : whole;
         for (const NodeId node : plan_.sources)
             if (placement_.holds(shard, node) && contributes(node, shard))
                 plan_.ranges[node][shard] = own_->has_lost_commits() ? whole : holes;
@@ -114,15 +117,25 @@ private:
                 for (const Range& other : of(node).source->holes_in(hole))
                     loss = std::max(loss, loss_at(shard, other.from));
         }
+        // The sources may reveal more holes while they are read, which the target was not asked to fill.
+        if (begun_ != nullptr && keeps_own &&
+            plan_.ranges[target_][shard].size() > begun_->ranges.at(target_).at(shard).size())
+            loss = std::max(loss, Loss::some_writes);
         if (loss != Loss::none) fall_back_on_stale_replicas(shard, holes);
         return loss;
     }
-    // Keys that no contributor has get an older value. Otherwise, catching up would erase them from its replica too.
-    void fall_back_on_stale_replicas(ShardId shard, std::vector<Range> lost) {
+    // Returns the parts of `lost` that no contributing source has intact.
+    std::vector<Range> lost_on_peers(ShardId shard, std::vector<Range> lost) const {
         for (const NodeId node : placement_.replicas(shard))
             if (is_source(node) && contributes(node, shard))
                 for (const Range& range : std::exchange(lost, {}))
                     for (Range& hole : of(node).source->holes_in(range)) lost.push_back(std::move(hole));
+        return lost;
+    }
+
+    // Keys that no contributor has get an older value. Otherwise, catching up would erase them from its replica too.
+    void fall_back_on_stale_replicas(ShardId shard, const std::vector<Range>& holes) {
+        const std::vector<Range> lost = lost_on_peers(shard, holes);
         for (const NodeId node : placement_.replicas(shard))
             if (node == target_ || is_source(node)) plan_.ranges[node].try_emplace(shard, lost);
     }

@@ -60,7 +60,7 @@ public:
             if (node.is_serving() && &node != &other) {
                 if (what < 35)
                     deliver_hints(node, other, false);
-                else if (what < 80 || !state_.options.purges)
+                else if (what < 80 || !state_.options.purges || Ring::has_leader)
                     repair(node, other, false);
                 else
                     purge(node);
@@ -78,9 +78,8 @@ public:
     }
 
     void repair(Node& from, Node& to, bool certain) {
-        auto repair = Ring::has_leader
-                          ? ring::repair_followers<Ring>(from.member().coordinator(), no_node, false, nullptr)
-                          : from.member().compare_with(to.self(), ring::Exchange::both_ways);
+        auto repair = Ring::has_leader ? ring::repair_followers<Ring>(from.member().coordinator(), no_node, false)
+                                       : from.member().compare_with(to.self(), ring::Exchange::both_ways);
         launch(from, std::move(repair), [this, certain](const ring::Operation& operation) {
             state_.counts.repaired += operation.totals().cells;
             if (certain) state_.require_success(operation.result(), "repairing without faults");
@@ -175,7 +174,7 @@ private:
         state_.queue.after(1 + state_.random.below(retry_delay_us), [this, follower] {
             Node& node = state_.nodes[state_.random.below(state_.nodes.size())];
             if (!node.is_serving()) return void(lagging_.erase(follower));
-            auto repair = ring::repair_followers<Ring>(node.member().coordinator(), follower, true, nullptr);
+            auto repair = ring::repair_followers<Ring>(node.member().coordinator(), follower, true);
             node.launch(std::move(repair), timeouts(), [this, follower](ring::Operation* operation) {
                 lagging_.erase(follower);
                 if (operation != nullptr) state_.counts.background_catch_ups += operation->result().has_value();
