@@ -56,12 +56,15 @@ enum class MessageKind : std::uint8_t {
     digests,
     /// Lists the keys under the Merkle tree leaves in `payload`; `context` selects shards as for `digests`. The reply
     /// carries the keys and the digests of their cells in `payload`.
+    ///
+    /// With `page_bytes`, it instead copies a page of the cells of these shards, from `shard` and `key` on. If the
+    /// reply sets `has_more`, its `shard` and `key` start the next page.
     keys,
     /// Merges the cells in `payload`, and requests the receiver's cells for the keys listed in `context`. The reply
     /// carries the requested cells in `payload`.
     exchange,
     /// Lists a shard's tombstones. The reply carries their keys and digests in `payload` and sets
-    /// `latest_time`.
+    /// `latest_time`. With `page_bytes`, it lists about that many bytes from an index, instead of scanning the shard.
     list_tombstones,
     /// Asks which of the tombstones in `payload` (keys and digests) the receiver also stores durably. The reply lists
     /// them in `payload`.

@@ -43,7 +43,7 @@ struct HealthProblem {
         moves_waiting,    ///< A membership change was interrupted, and some shards have yet to move.
         node_outdated,    ///< The node missed a membership change and is not serving requests.
         node_full,        ///< The node's disk is full.
-        node_incomplete,  ///< An interrupted membership change left the node without the data for some of its shards.
+        node_incomplete,  ///< The node is being filled, or a membership change has yet to bring it some shards.
         node_slow, ///< The node's disk is much slower than the others, or hung. HealthProblem::text gives its latency.
         maintenance_failed, ///< A maintenance task has failed and will be repeated. HealthProblem::text gives the
                             ///< error.

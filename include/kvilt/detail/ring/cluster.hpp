@@ -550,9 +550,10 @@ private:
         front_->learn_fence_epoch(operation.new_fence_epoch()); // even a failed fence may have reached some nodes
         return fenced;
     }
-    AnyOperation purge(ShardId begin, ShardId end, std::function<void(bool)> hold, std::uint64_t entered) override {
+    AnyOperation purge(ShardId begin, ShardId end, std::function<void(bool)> hold, std::uint64_t entered,
+                       std::uint32_t batch_bytes) override {
         if constexpr (!Ring::has_leader)
-            return AnyOperation(new typename Ring::Purge(*front_, begin, end, std::move(hold), entered));
+            return AnyOperation(new typename Ring::Purge(*front_, begin, end, std::move(hold), entered, batch_bytes));
         return nullptr;
     }
     AnyOperation repair_followers(NodeId node, bool only_node) override {
@@ -567,11 +568,6 @@ private:
             return ChangedMembers{operation.table(), operation.applied(), operation.settled()};
         }
         return failure(Errc::invalid_argument, "change members", "this ring has fixed membership");
-    }
-    Result<Deadline> remove_expired(Bytes key) override {
-        CellBuffer found;
-        KVILT_TRY(read_copy(key, ConsistencyLevel::standard, found));
-        return found.cell() ? describe(*found.cell()).deadline : no_deadline;
     }
 
     // ---- Helpers of the requests

@@ -46,6 +46,14 @@ public:
         return outcome.bytes != 0;
     }
 
+    // For decide(): adds a record with another key to the frame of the new cell. Copies its arguments.
+    void write_also(Bytes key, const Cell& cell) {
+        const Record record{.key = key, .cell = cell};
+        const std::size_t at = others_count_++ == 0 ? 0 : others_.size();
+        others_.resize(at + LogRecord::bytes_for(record));
+        LogRecord::write(others_.data() + at, record);
+    }
+
     // A type-erased update() for cold paths, which then share one instantiation. It always reads the current record.
     Result<bool> update_cold(Bytes key, const WriteOptions& options,
                              detail::FunctionRef<Decision(const Record*, Cell&)> decide,
@@ -94,10 +102,12 @@ private:
     [[KVILT_ALWAYS_INLINE]] Result<void> append(Bytes key, const Record* current, Decide& decide, Outcome& outcome)
         KVILT_REQUIRES(writer_lock) {
         Record record{.key = key};
+        others_count_ = 0;
         KVILT_TRY_ASSIGN(wanted, decide(current, record.cell));
         if (!wanted) return {};
         KVILT_TRY(check_sizes(0, record.cell.value.size()));
-        const std::size_t bytes = LogRecord::bytes_for(record);
+        const std::size_t own_bytes = LogRecord::bytes_for(record), others = others_count_;
+        const std::size_t bytes = own_bytes + (others == 0 ? 0 : others_.size());
         // An erase has an empty value. It frees memory overall, even though it leaves a cell behind.
         const bool grows = !record.cell.value.empty();
         KVILT_TRY_ASSIGN(ready, engine_.writer().prepare(bytes, grows));
@@ -106,9 +116,10 @@ private:
         const auto fill = [&](char* at, Sequence first) KVILT_INLINE_LAMBDA {
             record.sequence = first;
             LogRecord::write(at, record);
+            if (others != 0) Writer<P>::copy_numbered(at + own_bytes, {others_.data(), others_.size()}, first + 1);
         };
         outcome.bytes = bytes;
-        KVILT_TRY_ASSIGN(end, engine_.writer().append(FrameKind::records, bytes, 1, fill));
+        KVILT_TRY_ASSIGN(end, engine_.writer().append(FrameKind::records, bytes, 1 + others, fill));
         outcome.end = end;
         return {};
     }
@@ -116,6 +127,8 @@ private:
     Engine<P>& engine_;
     State<P>& state_;
     Reader<P> reader_;
+    std::vector<char> others_{}; // both guarded by the writer lock
+    std::size_t others_count_ = 0;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::engine

@@ -216,7 +216,10 @@ private:
             }
             const std::optional<ShardId> after = ordered ? shard_after(cursor.shard) : std::nullopt;
             pass.end();
-            auto page = operation.page([this](const Cell& cell) { return to_load(cell); });
+            std::uint64_t cells = 0;
+            auto page = operation.page([&](const Cell& cell) { return ++cells, to_load(cell); });
+            if (!Ring::has_leader && page && cells > page->pairs.size())
+                nodes_->upkeep().skipped_tombstones.fetch_add(cells - page->pairs.size(), std::memory_order_relaxed);
             if (page) continue_with(after, cursor, *page);
             return page;
         }

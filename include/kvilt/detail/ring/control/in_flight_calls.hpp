@@ -63,9 +63,10 @@ public:
     }
 
     // Waits briefly for the calls in flight, without holding up new ones. Returns whether they have all ended.
-    bool wait_for_earlier_calls() {
+    bool wait_for_earlier_calls(std::chrono::milliseconds limit) {
         const ReclaimEpoch now = entered_.fetch_add(1) + 1;
-        for (int polls = 0; polls < 20; ++polls, std::this_thread::sleep_for(std::chrono::microseconds(200)))
+        for (int polls = 0; polls < 5 * limit.count();
+             ++polls, std::this_thread::sleep_for(std::chrono::microseconds(200)))
             if (pins_.oldest(none) >= now) return true;
         return false;
     }

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/ring/control/replica_state.hpp>
+#include <kvilt/detail/ring/node/change_log.hpp>
 #include <kvilt/detail/ring/node/node_metadata.hpp>
 #include <kvilt/detail/ring/placement/shard_placement.hpp>
 #include <kvilt/detail/ring/protocol/operation.hpp>
@@ -43,6 +44,10 @@ public:
 
     // Anti-entropy for one shard, or for all that the two nodes share.
     virtual AnyOperation compare_with(NodeId peer, Exchange exchange, std::optional<ShardId> only = {}) = 0;
+    virtual AnyOperation exchange_with(NodeId peer, std::vector<RepairKey> sent, std::vector<RepairKey> requested) = 0;
+    // Copies shards of which the node has no cell, before other nodes can reach it.
+    virtual AnyOperation fill_from(NodeId peer, std::vector<ShardId> shards) = 0;
+    virtual ChangeLog& change_log() noexcept = 0;
     virtual AnyOperation deliver_hints_to(NodeId peer) = 0;
     // With leaders, fetches everything that the node lacks, before other nodes can reach it. The nodes in `lost` have
     // also lost their disks.
@@ -50,9 +55,14 @@ public:
     // Without leaders, joins a cell of another node with the stored one, or with the hint for `hint_for`. Does not
     // sync. Returns whether the node's own data has changed.
     virtual Result<bool> merge(ShardId shard, Bytes key, const Cell& cell, NodeId hint_for = no_node) = 0;
+    // Like merge(), for a payload of cells, which become as durable as a client's writes.
+    virtual Result<void> merge_all(Bytes cells) = 0;
+    // Calls store() with a payload of some cells without their expired values, which it must merge into this node.
+    // Returns false if no deadline has passed.
+    virtual Result<bool> take_expired(Deadline now, detail::FunctionRef<Result<void>(Bytes)> store) = 0;
 
-    // See MemberTableOperation and NodeMembers.
-    virtual Result<void> copy_incoming_shards(RepairTotals& totals) = 0;
+    // See MemberTableOperation and NodeMembers. If `replicas_agree`, one source for each shard is enough.
+    virtual Result<void> copy_incoming_shards(RepairTotals& totals, bool replicas_agree) = 0;
     virtual Result<void> catch_up_with_members() = 0;
     virtual Result<void> erase_given_up() = 0;
 

@@ -32,6 +32,12 @@ struct NodeCounters {
     std::uint64_t hints = 0, hint_bytes = 0, dropped_hints = 0;
 };
 
+// How far a rebuild or a catch-up has come.
+struct CopyProgress {
+    std::uint64_t cells = 0, bytes = 0;
+    std::uint64_t expected_bytes = 0; // an estimate, or 0 if there is none
+};
+
 // A plain value, which a ReplicaSlot guards.
 //
 // 1. A node runs only between on_start() and on_stop(), and a stopped node starts only after on_release().
@@ -67,6 +73,7 @@ public:
         KVILT_ASSERT(how == Start::with_ring ? run_ == 0 : how != Start::resumed || run_ != 0);
         phase_ = NodePhase::running;
         ++run_;
+        on_copy_ended();
         files_ = NodeFiles::intact;
         down_reason_.reset();
         if (how != Start::resumed) counters_ = handled_ = {}, retry_ = {};
@@ -78,6 +85,7 @@ public:
         KVILT_ASSERT(phase_ == NodePhase::running);
         phase_ = NodePhase::down;
         down_since_us_ = now_us;
+        on_copy_ended();
         on_missed_write();
     }
     // The ring has tried to open the node's files. `why` is empty if they are intact and could be opened.
@@ -105,8 +113,6 @@ public:
     // These two count what anti-entropy has yet to make up for.
     std::uint64_t failed_writes() const noexcept { return counters_.failed_writes - handled_.failed_writes; }
     std::uint64_t dropped_hints() const noexcept { return counters_.dropped_hints - handled_.dropped_hints; }
-    // Grows whenever the node may have received values other than by a client's write.
-    std::uint64_t catch_ups() const noexcept { return run_ + catch_ups_; }
 
     void on_counters(const NodeCounters& now) noexcept {
         KVILT_ASSERT(now.failed_writes >= counters_.failed_writes);
@@ -129,16 +135,26 @@ public:
     // The node has received all of `writes` that had been made when its state was `at_start`.
     void on_caught_up(Writes writes, const ReplicaState& at_start) noexcept {
         KVILT_ASSERT(phase_ == NodePhase::running && at_start.phase_ == phase_ && at_start.run_ == run_);
-        catch_ups_ += writes == Writes::reachable && !has_all(writes);
         if (writes == Writes::reachable)
             handled_.failed_writes = std::max(handled_.failed_writes, at_start.counters_.failed_writes);
         writes_.close_gap(writes, at_start.writes_);
+        on_copy_ended();
     }
     void on_all_replicas_compared(const ReplicaState& at_start) noexcept {
         KVILT_ASSERT(at_start.run_ == run_);
-        catch_ups_ += dropped_hints() != 0;
         handled_.dropped_hints = std::max(handled_.dropped_hints, at_start.counters_.dropped_hints);
     }
+
+    // Set while the node is being filled, and from the first cell of a catch-up until its end.
+    const std::optional<CopyProgress>& progress() const noexcept { return progress_; }
+    void on_copy_begun(std::uint64_t expected_bytes) noexcept {
+        progress_ = CopyProgress{.expected_bytes = expected_bytes};
+    }
+    void on_copied(std::uint64_t cells, std::uint64_t bytes) noexcept {
+        if (!progress_ && cells != 0) on_copy_begun(0);
+        if (progress_) progress_->cells += cells, progress_->bytes += bytes;
+    }
+    void on_copy_ended() noexcept { progress_.reset(); }
 
     // ---- Damage, and attempts to heal the node
 
@@ -164,10 +180,11 @@ public:
 private:
     NodePhase phase_ = NodePhase::down;
     NodeFiles files_ = NodeFiles::intact;
-    std::uint64_t run_ = 0, catch_ups_ = 0, down_since_us_;
+    std::uint64_t run_ = 0, down_since_us_;
     std::string directory_{};
     std::optional<Error> down_reason_{}, damage_{};
     Completeness writes_{};
+    std::optional<CopyProgress> progress_{};
     NodeCounters counters_{}, handled_{}; // the latter when anti-entropy or a scrub last dealt with them
     RetryTimer retry_{};
 };

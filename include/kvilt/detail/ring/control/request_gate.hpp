@@ -33,7 +33,9 @@ public:
     void set_observer(GateObserver& observer) noexcept { observer_ = is_used_ ? &observer : nullptr; }
 
     // Waits briefly for the requests in flight, without holding up new ones. Returns whether they have all ended.
-    bool wait_for_earlier_requests() { return is_used_ && requests_.wait_for_earlier_calls(); }
+    bool wait_for_earlier_requests(std::chrono::milliseconds limit = std::chrono::milliseconds(4)) {
+        return is_used_ && requests_.wait_for_earlier_calls(limit);
+    }
 
     // Reentrant: a thread that already holds a pass does not wait.
     struct [[nodiscard]] Pass : InFlightCalls::CallGuard {

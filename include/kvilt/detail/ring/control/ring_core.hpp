@@ -28,7 +28,7 @@ private:
 // Signals between requests and maintenance.
 struct RingUpkeep {
     std::atomic<bool> has_tombstones{false};          // a key was erased since the last purge
-    std::atomic<std::uint64_t> skipped_tombstones{0}; // by the scans of snapshots, since the last purge
+    std::atomic<std::uint64_t> skipped_tombstones{0}; // by scans, since the last purge
     std::atomic<bool> has_weak_writes{false};         // below the standard level, and unsynced or sloppy
     std::atomic<bool> closing{false};                 // cancels long-running work
     ReplicaSlot::Restarts restarts{0};

@@ -12,6 +12,7 @@ struct RingTraits {
     bool has_leader = false, members_can_change = false;
     bool has_deadlines = false, marks_first_ttl = false;
     bool reads_see_writes = false;
+    bool logs_changes = false; // see ChangeLog
     std::size_t copies = 1;
     WritePlan write{}; // both at the standard level
     ReadPlan read{};
@@ -60,12 +61,11 @@ public:
     virtual std::uint64_t fence_epoch(std::uint64_t seen = 0) noexcept = 0;
     // See FenceOperation, PurgeOperation, FollowerRepair and MemberTableOperation.
     virtual Result<void> fence(const std::vector<NodeId>& lost) = 0;
-    virtual AnyOperation purge(ShardId begin, ShardId end, std::function<void(bool)> hold, std::uint64_t entered) = 0;
+    virtual AnyOperation purge(ShardId begin, ShardId end, std::function<void(bool)> hold, std::uint64_t entered,
+                               std::uint32_t batch_bytes) = 0;
     virtual AnyOperation repair_followers(NodeId node, bool only_node) = 0;
     virtual Result<ChangedMembers> change_members(const MemberChange& change, std::size_t moves_max,
                                                   const std::vector<NodeId>& lost) = 0;
-    // Reads the key as a client does, which removes its expired values. Returns the next deadline of the others.
-    virtual Result<Deadline> remove_expired(Bytes key) = 0;
 
 protected:
     ~RingProtocol() = default;

@@ -33,6 +33,12 @@ struct ControlPlane::Parts {
         if (!traits.has_leader && traits.reads_see_writes &&
             opener.ring_identity().written() <= traits.copies - traits.read.needed)
             KVILT_TRY(reconcile_for_read_quorum());
+        (void)ReplicaAgreement(context).renew_if_due();
+        if (ring.supervisor() != nullptr &&
+            traits.maintenance.every != never) // it would reread a new ring after a minute
+            (void)ring.each([&](NodeId, Replica& replica) {
+                return replica.metadata().is_first_run() ? lifecycle.postpone_verification(replica) : Result<void>();
+            });
         return ring.supervisor() ? scheduler.run_every(traits.maintenance.every, traits.maintenance.options)
                                  : Result<void>();
     }
@@ -73,7 +79,7 @@ struct ControlPlane::Parts {
             must_prune |= slot->is_running() && slot->replica()->has_long_stamps();
         repairer.deliver_all_hints();
         if (std::uint64_t bytes = 0; must_prune && ring.placement().copies() == ring.traits().copies)
-            (void)repairer.purge(bytes);
+            (void)repairer.purge_indexed(bytes);
     }
 
     // Keep the result until the nodes have stopped.
@@ -102,6 +108,7 @@ struct ControlPlane::Parts {
         KVILT_TRY(ring.traits().has_leader ? repairer.repair_followers(no_node, work)
                                            : repairer.reconcile_all(can_communicate, work));
         round.conclude();
+        (void)ReplicaAgreement(context).renew();
         scheduler.note_outcome(RepairScheduler::Task::anti_entropy, {});
         return {};
     }
@@ -201,7 +208,9 @@ KVILT_DECL bool ControlPlane::prune() {
     // The lock's holder may be waiting for this thread to leave a node.
     const std::unique_lock lock(ring_->operator_mutex(), std::try_to_lock);
     std::uint64_t bytes = 0;
-    return lock && parts_->repairer.purge(bytes).ok();
+    if (!lock) return false;
+    const Result<std::uint64_t> purged = parts_->repairer.purge_indexed(bytes);
+    return purged.ok() && (*purged != 0 || parts_->repairer.purge(bytes).ok()); // see invariant 2 of ReclaimEntries
 }
 
 KVILT_DECL Result<void> ControlPlane::reconcile(detail::FunctionRef<bool(NodeId)> is_chosen) {
@@ -214,7 +223,8 @@ KVILT_DECL Result<void> ControlPlane::reconcile(detail::FunctionRef<bool(NodeId)
                 return failure(Errc::unavailable, "repair", name_of(from) + " cannot reach " + name_of(to));
         }
     AntiEntropyRound round(*ring_, /*is_full=*/true);
-    KVILT_TRY(parts_->repairer.reconcile_all([&](NodeId a, NodeId b) { return is_chosen(a) && is_chosen(b); }, work));
+    KVILT_TRY(parts_->repairer.reconcile_all([&](NodeId a, NodeId b) { return is_chosen(a) && is_chosen(b); }, work,
+                                             Exchange::both_ways, /*uses_logs=*/true));
     if (chosen == members) round.conclude();
     return {};
 }
@@ -283,6 +293,7 @@ KVILT_DECL Result<void> ControlPlane::stop(NodeId node) {
     KVILT_TRY(parts_->lifecycle.check_stoppable(node));
     ring_->drain();
     const auto reserve = opener_->use_reserve();
+    (void)ReplicaAgreement(parts_->context).renew_if_due();
     // If this fails, closing reports the error.
     if (ring_->is_running(node)) (void)parts_->lifecycle.begin_generation(/*skips_bad_disks=*/true);
     Result<void> closed = parts_->lifecycle.shut_down({node}, /*closes=*/true);

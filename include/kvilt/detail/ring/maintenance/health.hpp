@@ -64,6 +64,13 @@ private:
         return seconds < 48 * 3600 ? count(seconds / 3600, "hour") : count(seconds / 86400, "day");
     }
 
+    static std::string progress_of(const ReplicaState& state) {
+        if (!state.progress()) return {};
+        const auto [cells, bytes, expected] = *state.progress();
+        return "; copied so far: " + count(cells, "key") + ", " + std::to_string(bytes >> 20) +
+               (expected > bytes ? " of about " + std::to_string((expected >> 20) + 1) : "") + " MiB";
+    }
+
     void check_running(NodeId node, const ReplicaState& state, const Replica& replica) {
         if (check_disk(node, state)) return;
         if (const auto& why = state.retry().last_error(); why && Bytes(why->operation) == judge_restore)
@@ -100,7 +107,7 @@ private:
         if (state.failed_writes() != 0)
             note(Kind::replicas_differ, node,
                  "failed to store " + count(state.failed_writes(), "write") + ": once it can write, " + maintenance() +
-                     " compares it with the other replicas" + if_disk_lost);
+                     " compares it with the other replicas" + if_disk_lost + progress_of(state));
         else if (!state.has_all(Writes::reachable) || ring_.is_lagging(node))
             add_stale(node);
     }
@@ -109,7 +116,8 @@ private:
         note(Kind::replicas_differ, node,
              "was down, slow, unreachable or stopped without close(), and may be missing writes: reads from a single "
              "replica can be stale until " +
-                 maintenance() + " or repair() compares it with the others");
+                 maintenance() + " or repair() compares it with the others" +
+                 progress_of(ring_.slot(node).read_state()));
     }
 
     void add_damage(NodeId node, const ReplicaState& state) {
@@ -155,7 +163,9 @@ private:
         const std::string since = " for " + duration(ring_.slot(node).down_us());
         const auto& why = state.down_reason();
         const std::string down = " and has been down" + since + " (" + why.value_or(Error()).reason() + "): ";
-        if (state.files() == NodeFiles::foreign) {
+        if (state.progress()) {
+            note(Kind::node_incomplete, node, "is being filled from the other replicas" + progress_of(state));
+        } else if (state.files() == NodeFiles::foreign) {
             note(Kind::node_foreign, node,
                  "has found other data in its directory, which it leaves untouched," + down +
                      "mount its own disk there, or an empty one and rebuild() the node");

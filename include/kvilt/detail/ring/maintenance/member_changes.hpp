@@ -241,6 +241,7 @@ private:
                 began_us = ring_.now_us();
                 KVILT_TRY(move_batch(change, settled, report));
                 remove_departed();
+                if (settled) (void)ReplicaAgreement(*this).renew_if_due();
                 report.remaining = placement().remaining_moves();
             }
             const std::uint64_t taken_us = ring_.now_us() - began_us;

@@ -129,8 +129,9 @@ private:
             return true;
         if (const std::lock_guard lock(ring_.operator_mutex()); is_none_congested() && lifecycle_.needs_generation())
             (void)lifecycle_.share_generations();
-        const auto reclaim_expired = [this] { return expiry_reclaimer_.step(report_, [this] { purge_from_ = 0; }); };
-        return (is_none_congested() && (move_shards() || run_anti_entropy() || purge() || reclaim_expired())) ||
+        renew_marks();
+        return (is_none_congested() && (move_shards() || run_anti_entropy(/*is_full=*/false) || reclaim_expired() ||
+                                        purge() || run_anti_entropy(/*is_full=*/true))) ||
                retry_store_directory() || recovery_.scrub_file();
     }
 
@@ -152,13 +153,14 @@ private:
     }
 
     bool repair_missed_writes() {
+        renew_marks();
         std::uint64_t missed = 0;
         for (const ReplicaSlot* const slot : ring_.all_slots()) missed += slot->dropped_writes();
         is_repairing_ = std::exchange(missed_writes_, missed) != missed || is_repairing_;
         if (!is_repairing_) return false;
         if (deliver_hints()) return true;
         if (!is_none_congested()) return false;
-        if (run_anti_entropy()) return true;
+        if (run_anti_entropy(/*is_full=*/false)) return true;
         is_repairing_ = failed_rounds_ != 0;
         return false;
     }
@@ -206,63 +208,87 @@ private:
 
     // ---- Anti-entropy, and the tombstone purge that follows it
 
-    bool run_anti_entropy() {
+    void renew_marks() {
+        if (!ring_.traits().logs_changes || now_us() < next_marks_us_) return;
+        const std::lock_guard lock(ring_.operator_mutex());
+        ReplicaAgreement agreement(*this);
+        if (!(std::exchange(has_ended_round_, false) ? agreement.renew() : agreement.renew_if_due()))
+            next_marks_us_ = now_us() + second_us;
+    }
+
+    bool is_full_round_due() const {
+        const Duration interval = options_.anti_entropy_interval;
+        const bool is_recent = last_full_round_us_ && now_us() - *last_full_round_us_ < to_us(interval);
+        const auto is_due = [&](NodeId node) { return is_overdue(ring_, node, "compared", interval); };
+        return !is_recent && std::ranges::any_of(ring_.members(), is_due);
+    }
+
+    // A full round may take hours, so the rounds that close gaps run between its steps.
+    bool run_anti_entropy(bool is_full) {
         const std::uint64_t members_version = ring_.placement().members_version();
-        if (std::exchange(members_version_, members_version) != members_version) round_.reset();
-        if (!round_) {
-            if (now_us() < next_round_us_) return false;
-            const Duration interval = options_.anti_entropy_interval;
-            const bool is_recent = last_full_round_us_ && now_us() - *last_full_round_us_ < to_us(interval);
-            const auto is_due = [&](NodeId node) { return is_overdue(ring_, node, "compared", interval); };
-            round_.emplace(ring_, !is_recent && std::ranges::any_of(ring_.members(), is_due));
-            round_work_us_ = 0;
-            if (!round_->has_work()) {
-                note_outcome(Task::anti_entropy, {});
-                round_.reset();
+        if (std::exchange(members_version_, members_version) != members_version)
+            gap_round_.reset(), full_round_.reset();
+        std::optional<AntiEntropyRound>& round = is_full ? full_round_ : gap_round_;
+        if (!round) {
+            if (now_us() < next_round_us_ || (is_full && !is_full_round_due())) return false;
+            if (!round.emplace(ring_, is_full).has_work()) {
+                if (is_full || (!full_round_ && !is_full_round_due())) note_outcome(Task::anti_entropy, {});
+                round.reset();
                 return false;
             }
+            round_work_us_[is_full] = 0;
         }
         bool is_over = false;
-        run_repair([&](RepairWork& work) { is_over = !round_->step(repairer_, work); });
-        round_work_us_ += now_us() - task_began_us_;
-        if (is_over) end_round();
+        run_repair([&](RepairWork& work) { is_over = !round->step(repairer_, work); });
+        round_work_us_[is_full] += now_us() - task_began_us_;
+        if (is_over) end_round(round->result(), is_full), round.reset();
         return true;
     }
 
-    void end_round() {
-        note_outcome(Task::anti_entropy, round_->result());
-        if (!round_->result()) {
+    void end_round(const Result<void>& result, bool is_full) {
+        note_outcome(Task::anti_entropy, result);
+        if (!result) {
             const std::uint64_t wait_us = second_us << std::min(failed_rounds_++, 12U);
-            next_round_us_ = now_us() + std::min(wait_us, second_us + 10 * round_work_us_);
-        } else {
-            failed_rounds_ = 0;
-            if (round_->is_full()) {
-                // A node that cannot store the time now gets another chance after the next round.
-                (void)ring_.each(
-                    [&](NodeId, Replica& replica) { return replica.metadata().write("compared", ring_.wall_us()); });
-                last_full_round_us_ = now_us();
-            }
-            if (round_->is_full() || ring_.upkeep().has_tombstones.load()) purge_from_ = 0;
+            next_round_us_ = now_us() + std::min(wait_us, second_us + 10 * round_work_us_[is_full]);
+            return;
         }
-        round_.reset();
+        failed_rounds_ = 0;
+        has_ended_round_ = true;
+        if (ring_.upkeep().has_tombstones.load()) wants_purge_ = true, next_purge_us_ = 0;
+        if (!is_full) return;
+        // A node that cannot store the time now gets another chance after the next round.
+        (void)ring_.each(
+            [&](NodeId, Replica& replica) { return replica.metadata().write("compared", ring_.wall_us()); });
+        last_full_round_us_ = now_us();
+        purge_from_ = 0;
     }
 
-    // Purges a sixteenth of the shards per task, because finding tombstones takes a full scan. If a node is down, the
-    // purge is retried after the next anti-entropy round.
+    bool reclaim_expired() { return expiry_reclaimer_.step(report_) && (wants_purge_ = true); }
+
+    // After a full round, each task scans a sixteenth of the shards. Other purges read the nodes' indexes. If a node is
+    // down, the purge is retried after the next round.
     bool purge() {
-        const auto shards = static_cast<ShardId>(ring_.placement().shards());
         if (ring_.traits().has_leader) return drop_old_tombstones();
-        if (purge_from_ >= shards && have_scans_paid_for_purge()) purge_from_ = 0;
-        if (purge_from_ >= shards) return false;
+        if (full_round_ && full_round_->is_within_comparison()) return false;
+        const auto shards = static_cast<ShardId>(ring_.placement().shards());
+        const bool scans = purge_from_ < shards;
+        if (!scans && !(wants_purge_ && now_us() >= next_purge_us_) && !have_scans_paid_for_purge()) return false;
         for (std::uint32_t node = 0; node < nodes(); ++node) // clients wait while every node syncs the fence
             if (ring_.slot(NodeId{node}).liveness() == Liveness::suspect) return false;
-        const ShardId end = std::min(shards, purge_from_ + std::max<ShardId>(shards / 16, 1));
         const std::lock_guard lock(ring_.operator_mutex());
-        const std::uint64_t begin_us = now_us();
-        const auto purged = repairer_.purge(report_.bytes, purge_from_, end);
-        purge_us_ = (purge_from_ == 0 ? 0 : purge_us_) + now_us() - begin_us;
+        const std::uint64_t begin_us = now_us(), bytes_before = report_.bytes;
+        const ShardId end = scans ? purge_from_ + std::max<ShardId>(shards / 16, 1) : shards;
+        const auto purged =
+            scans ? repairer_.purge(report_.bytes, purge_from_, end) : repairer_.purge_indexed(report_.bytes);
         report_.purged_keys += purged.value_or(0);
-        purge_from_ = purged.ok() ? end : shards;
+        purge_from_ = purged.ok() && end < shards ? end : ~ShardId{0};
+        if (scans) return true;
+        // A full batch is listed once, and each replica confirms it both ways and drops it.
+        const std::uint64_t key_bytes = (report_.bytes - bytes_before) / (1 + 3 * ring_.placement().copies());
+        wants_purge_ = purged.value_or(0) != 0 && key_bytes >= ReplicaRepairer::purge_batch_bytes;
+        purge_us_ = now_us() - begin_us;
+        next_purge_us_ = wants_purge_ ? 0 : now_us() + std::max(10 * purge_us_, 5 * second_us);
+        ring_.upkeep().skipped_tombstones.store(0);
         return true;
     }
 
@@ -275,13 +301,9 @@ private:
     }
 
     // A queue would otherwise step over all of its erased entries for each pop, until the next anti-entropy round. A
-    // purge starts once that has taken about as long as the last purge, or 25 ms.
-    bool have_scans_paid_for_purge() {
-        constexpr std::uint64_t steps_per_us = 20;
-        auto& skipped = ring_.upkeep().skipped_tombstones;
-        if (skipped.load() < steps_per_us * std::max<std::uint64_t>(purge_us_, 25'000)) return false;
-        skipped.store(0);
-        return true;
+    // step takes about a microsecond, and a purge starts once they have taken as long as the last purge, or 25 ms.
+    bool have_scans_paid_for_purge() const {
+        return ring_.upkeep().skipped_tombstones.load() >= std::max<std::uint64_t>(purge_us_, 25'000);
     }
 
     RingDirectory* root_ = opener_.root();
@@ -300,7 +322,9 @@ private:
     std::uint32_t senders_done_ = 0;                     // the number of senders that this call has finished with
     std::uint64_t members_version_ = 0;                  // at the start of the current round
     std::uint64_t next_move_us_ = 0;                     // backoff after a failure
-    std::optional<AntiEntropyRound> round_{};
+    std::optional<AntiEntropyRound> gap_round_{}, full_round_{};
+    std::uint64_t next_marks_us_ = 0, next_purge_us_ = 0;
+    bool has_ended_round_ = false, wants_purge_ = false;
     std::uint64_t next_round_us_ = 0; // backoff after a failure
     std::optional<std::uint64_t> last_full_round_us_{};
     unsigned failed_rounds_ = 0;       // since the last success
@@ -310,7 +334,7 @@ private:
     bool is_repairing_ = false;        // heal() is still repairing those writes
     bool has_shared_ttl_marker_ = false;
     std::uint64_t task_began_us_ = 0;
-    std::uint64_t round_work_us_ = 0; // the time spent on the current round
+    std::uint64_t round_work_us_[2]{}; // the time spent on each of the two rounds
     std::atomic<bool> is_scheduled_{false};
     // Declared last, because its thread uses the other fields.
     std::unique_ptr<Worker> worker_{};

@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/engine/policies.hpp>
 #include <kvilt/detail/ring/member/ring_nodes.hpp>
+#include <kvilt/detail/ring/node/replica_store.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
@@ -28,6 +29,7 @@ struct ClusterOptions {
                           .copies = R::replication_factor,
                           .write = R::write_plan(ConsistencyLevel::standard, replication).value_or(WritePlan()),
                           .read = R::read_plan(ConsistencyLevel::standard, replication).value_or(ReadPlan())};
+        traits.logs_changes = ReplicaStore<typename Ring::P>::logs_changes;
         if constexpr (!Ring::has_leader && members_can_change<Ring> && Ring::P::on_disk &&
                       Ring::Placement::replication_factor_can_change)
             traits.nodes_of = [](std::string_view layout) -> std::optional<NodeList> {

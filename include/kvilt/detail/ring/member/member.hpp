@@ -180,6 +180,15 @@ public:
                             exchange == Exchange::receive_only};
         return AnyOperation(new Repair(coordinator_, replica_store_, comparer_, std::vector{leg}, 0));
     }
+    AnyOperation exchange_with(NodeId peer, std::vector<RepairKey> sent, std::vector<RepairKey> requested) override {
+        return AnyOperation(new typename Ring::Repair(coordinator_, replica_store_, comparer_, peer, std::move(sent),
+                                                      std::move(requested)));
+    }
+    AnyOperation fill_from(NodeId peer, std::vector<ShardId> shards) override {
+        const RepairLeg leg{.peer = peer, .shards = std::move(shards), .only_receives = true, .is_empty = true};
+        return AnyOperation(new typename Ring::Repair(coordinator_, replica_store_, comparer_, std::vector{leg}, 0));
+    }
+    ChangeLog& change_log() noexcept override { return replica_store_.change_log(); }
     AnyOperation deliver_hints_to(NodeId peer) override {
         return AnyOperation(new typename Ring::DeliverHints(coordinator_, hints_, peer));
     }
@@ -196,6 +205,18 @@ public:
         return false;
     }
 
+    Result<void> merge_all([[maybe_unused]] Bytes cells) override {
+        if constexpr (!Ring::has_leader)
+            return request_handler_.repairs().store_cells(cells, false, metadata_.fence_epoch());
+        return {};
+    }
+    Result<bool> take_expired([[maybe_unused]] Deadline now,
+                              [[maybe_unused]] detail::FunctionRef<Result<void>(Bytes)> store) override {
+        if constexpr (!Ring::has_leader && ExpiresWithoutLeader<typename Ring::Conflict>)
+            return request_handler_.repairs().take_expired(now, store);
+        return false;
+    }
+
     // ---- shard moves: see MemberTableOperation
 
     std::span<const ShardMove> incoming_moves() const noexcept override {
@@ -204,9 +225,10 @@ public:
         return {};
     }
     bool receives_shards() const noexcept { return !incoming_moves().empty(); }
-    Result<void> copy_incoming_shards([[maybe_unused]] RepairTotals& totals) override {
+    Result<void> copy_incoming_shards([[maybe_unused]] RepairTotals& totals,
+                                      [[maybe_unused]] bool replicas_agree) override {
         if constexpr (Coordinator::members_can_change) {
-            auto operation = receive_shards();
+            auto operation = receive_shards(replicas_agree);
             const Result<void>& done = operation.run();
             totals = operation.totals();
             if constexpr (!Ring::has_leader)
@@ -217,27 +239,30 @@ public:
     }
     // Fetches each incoming shard from the source of its move. Fetches from all replicas if the source is dead, and
     // also if the conflict policy needs the current cell: this node may have held the shard before, and would otherwise
-    // replace its own earlier writes that the source lacks.
-    ReceiveShards receive_shards()
+    // replace its own earlier writes that the source lacks. Neither is necessary if the replicas agree.
+    ReceiveShards receive_shards(bool replicas_agree = false)
         requires(!Ring::has_leader)
     {
         const auto& placement = coordinator_.placement();
-        std::map<std::pair<NodeId, bool>, std::vector<ShardId>> shards;
+        std::map<std::pair<bool, NodeId>, std::vector<ShardId>> shards; // the copies sort last, and so run first
         for (const ShardMove& move : members_.received_moves()) {
-            const bool is_there = placement.is_member(move.from);
-            if (is_there) shards[{move.from, true}].push_back(move.shard);
-            if (is_there && !Ring::Conflict::needs_current_value) continue;
-            for (const NodeId replica : placement.replicas(move.shard))
-                if (replica != coordinator_.self() && placement.is_member(replica))
-                    shards[{replica, false}].push_back(move.shard);
+            bool is_copied = placement.is_member(move.from);
+            if (is_copied) shards[{true, move.from}].push_back(move.shard);
+            if (is_copied && !Ring::Conflict::needs_current_value) continue;
+            for (const NodeId replica : placement.replicas(move.shard)) {
+                if (replica == coordinator_.self() || !placement.is_member(replica)) continue;
+                if (replicas_agree && (placement.may_lack(move.shard, replica) || std::exchange(is_copied, true)))
+                    continue;
+                shards[{replicas_agree, replica}].push_back(move.shard);
+            }
         }
         std::vector<RepairLeg> legs;
-        for (auto& [peer, of_peer] : shards) legs.push_back({peer.first, std::move(of_peer), peer.second});
+        for (auto& [peer, of_peer] : shards) legs.push_back({peer.second, std::move(of_peer), peer.first});
         return {coordinator_, replica_store_, comparer_, std::move(legs), members_.moves_version()};
     }
     // With leaders, fetches the shards from a leader confirmed by a majority that excludes this node. A smaller quorum
     // suffices only if too few replicas are left.
-    ReceiveShards receive_shards()
+    ReceiveShards receive_shards(bool /*replicas_agree*/ = false)
         requires(Ring::has_leader && Ring::has_member_table)
     {
         return gather({}, members_.moves_version());
@@ -320,6 +345,7 @@ private:
         coordinator_.set_links(context.links);
         coordinator_.learn_fence_epoch(metadata_.fence_epoch());
         replica_store_.follow(context.placement.splits());
+        if constexpr (ReplicaStore<P>::logs_changes) KVILT_TRY(change_log().open());
         if (!Ring::has_leader && metadata_.closed_cleanly()) {
             KVILT_TRY_ASSIGN(digests, metadata_.read_text("digests"));
             (void)replica_store_.tree().decode(digests); // on failure, the digests are recomputed

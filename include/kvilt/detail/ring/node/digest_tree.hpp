@@ -63,6 +63,9 @@ public:
         if (!flag.load(std::memory_order_relaxed)) flag.store(true, std::memory_order_release);
     }
     void mark_dirty(ShardId shard, Bytes key) noexcept { mark_dirty(leaf_of(shard, key)); }
+    void mark_shard_dirty(ShardId shard) noexcept {
+        for (std::size_t leaf = first(shard); leaf < first(shard + 1); ++leaf) mark_dirty(leaf);
+    }
 
     bool dirty(ShardId shard) const noexcept {
         for (std::size_t leaf = first(shard); leaf < first(shard + 1); ++leaf)

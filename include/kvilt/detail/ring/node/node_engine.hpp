@@ -17,6 +17,9 @@ public:
     virtual Result<bool> view(Bytes key, detail::FunctionRef<void(Bytes)> use) const = 0;
     // Verifies each record first, because a copy gets a new checksum.
     virtual Result<void> scan(const Range& range, UseRecord use) const = 0;
+    // 0 without SSTables, or after an error.
+    virtual std::uint64_t approximate_size(const Range& range) const = 0;
+    virtual Result<void> erase(const Range& range) = 0; // which must have an end
     virtual Result<void> put(Bytes key, Bytes value) = 0;
     virtual Result<void> put_metadata(Bytes key, Bytes value) = 0;
     virtual Result<void> sync() = 0;
@@ -58,6 +61,15 @@ public:
             KVILT_TRY(use({.key = cursor.key(), .cell = cursor.cell()}));
         }
         return cursor.status();
+    }
+    std::uint64_t approximate_size([[maybe_unused]] const Range& range) const override {
+        if constexpr (P::tables) return range.empty() ? 0 : engine_->approximate_size(range).value_or(0);
+        return 0;
+    }
+    Result<void> erase(const Range& range) override {
+        EngineBatch records;
+        records.remove_range(range.from, *range.to);
+        return write_batch(*engine_, records);
     }
     Result<void> put(Bytes key, Bytes value) override { return engine_->write(key, value, Always(), {}); }
     Result<void> put_metadata(Bytes key, Bytes value) override { return engine_->put_metadata(key, value); }

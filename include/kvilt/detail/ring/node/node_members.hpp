@@ -97,6 +97,10 @@ public:
             const ShardId before = table.origin(shard, shards_before);
             return own ? own->holds(before, self_) : placement_.was_initial_replica(before, self_);
         };
+        for (ShardId shard = 0; shard < table.shards(); ++shard) // the marks say nothing about additional shards
+            if (table.is_replica(shard, self_) &&
+                !(own ? own->is_replica(table.origin(shard, shards_before), self_) : held(shard)))
+                KVILT_TRY(replica_store_.change_log().clear());
         for (const ShardMove& move : table.moves)
             if (move.to == self_ && !held(move.shard))
                 KVILT_TRY(replica_store_.erase_shard(table.origin(move.shard, replica_store_.shards())));

@@ -30,6 +30,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 //   witness       the node's generation when it wrote `unsettled`. Earlier releases may omit nodes from that list
 //   listed        see NodeDirectories::listed_record()
 //   swept         with leaders, the stored key up to which no tombstone is stored as a cell
+//   marks         see ChangeLog, which also writes `unlogged`
 //   probe         written to find out whether the node accepts writes again, and never read
 //   whole         1 if the node has all keys that it replicates. An unfinished rebuild leaves no such record, and the
 //                 node must then not serve requests
@@ -38,6 +39,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 class NodeMetadata {
 public:
     explicit NodeMetadata(NodeEngine& engine) : engine_(engine) {}
+    NodeEngine& engine() const noexcept { return engine_; }
 
     // Starts a run, with a new incarnation unless the previous run closed cleanly. Call make_durable() before issuing a
     // stamp with it. The incarnation is random for in-memory nodes, and also for the first run on a disk, which may be

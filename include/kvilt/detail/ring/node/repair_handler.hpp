@@ -71,35 +71,6 @@ public:
         return {};
     }
 
-private:
-    // ---- anti-entropy
-
-    Result<void> compare(const Message& request, Message& reply, ReplySink& sink) {
-        const auto common = request.context.empty() ? coordinator_.placement().common(coordinator_.self(), request.from)
-                                                    : payload::decode_numbers<ShardId>(request.context);
-        for (const ShardId shard : common)
-            if (shard >= coordinator_.placement().shards()) return malformed_message();
-        KVILT_TRY_ASSIGN(encoded,
-                         request.kind == MessageKind::digests
-                             ? comparer_.digests(common, request.tree_level, request.payload)
-                             : comparer_.key_digests(common, payload::decode_numbers<std::uint32_t>(request.payload)));
-        return send_reply(reply, encoded, sink);
-    }
-
-    // Stores cells from other replicas, with a single sync for all of them, and returns the cells that the sender asked
-    // for.
-    Result<void> exchange(const Message& request, Message& reply, ReplySink& sink) {
-        KVILT_TRY(store_cells(request.payload, request.sync, request.fence_epoch));
-        std::string cells;
-        Result<bool> found = true;
-        const bool asked = payload::for_each_key_digest(request.context, [&](const payload::KeyDigest& key_digest) {
-            if (found.ok()) found = replica_store_.append_cell(cells, key_digest.shard, key_digest.key);
-        });
-        KVILT_TRY(found);
-        if (!asked) return malformed_message();
-        return send_reply(reply, cells, sink);
-    }
-
     // Stores the cells that another node sends during anti-entropy or hinted handoff, as encoded by
     // payload::append_cell(). One device sync makes all of them as durable as `sync` asks. Errc::unavailable if there
     // was a fence after `fence_epoch`.
@@ -124,6 +95,99 @@ private:
         return read ? Result<void>{} : malformed_message();
     }
 
+    // See Replica::take_expired().
+    Result<bool> take_expired(Deadline now, detail::FunctionRef<Result<void>(Bytes)> store)
+        requires ExpiresWithoutLeader<C>
+    {
+        EarliestDeadline& earliest = replica_store_.earliest_deadline();
+        if (now < earliest.get()) return false;
+        const Deadline horizon = now + 10'000'000,
+                       from = earliest.reset(horizon); // bounds the walk over erased entries
+        std::string cells, scratch;
+        std::size_t bytes = 0;
+        const Range due{std::string(StoredKey::expiring(from, {})), std::string(StoredKey::expiring(horizon, {}))};
+        Result<void> taken = walk_index(due, [&](Bytes entry) -> Result<bool> {
+            const Deadline deadline = StoredKey::number_of(entry);
+            if (deadline > now || bytes >= batch_bytes) return earliest.note(deadline), false;
+            const Bytes key = StoredKey::key_of_expiring(entry);
+            const ShardId shard = coordinator_.placement().shard_of(key);
+            const auto is_indexed = [&](const Cell& cell) {
+                return C::deadline(cell) == deadline && coordinator_.placement().holds(shard, coordinator_.self());
+            };
+            bytes += key.size() + 1_KiB;
+            KVILT_TRY(replica_store_.read_indexed(entry, shard, key, is_indexed, [&](const Cell& cell) {
+                bytes += cell.value.size();
+                payload::append_cell(cells, shard, key, C::expired(cell, now, scratch));
+            }));
+            return true;
+        });
+        if (taken) taken = store(cells);
+        if (!taken) earliest.note(from);
+        KVILT_TRY(taken);
+        return bytes != 0;
+    }
+
+private:
+    static constexpr std::size_t batch_bytes = 1_MiB;
+
+    // Calls visit() with each stored key in `range`, until it returns false.
+    Result<void> walk_index(const Range& range, detail::FunctionRef<Result<bool>(Bytes)> visit) {
+        Result<bool> more = true;
+        KVILT_TRY(replica_store_.walk_stored(
+            range, [&](Bytes entry, const Cell&) { return (more = visit(entry)).value_or(false); }));
+        KVILT_TRY(more);
+        return {};
+    }
+
+    // ---- anti-entropy
+
+    Result<void> compare(const Message& request, Message& reply, ReplySink& sink) {
+        const auto common = request.context.empty() ? coordinator_.placement().common(coordinator_.self(), request.from)
+                                                    : payload::decode_numbers<ShardId>(request.context);
+        for (const ShardId shard : common)
+            if (shard >= coordinator_.placement().shards()) return malformed_message();
+        if (request.page_bytes != 0) return send_page(common, request, reply, sink);
+        KVILT_TRY_ASSIGN(encoded,
+                         request.kind == MessageKind::digests
+                             ? comparer_.digests(common, request.tree_level, request.payload)
+                             : comparer_.key_digests(common, payload::decode_numbers<std::uint32_t>(request.payload)));
+        return send_reply(reply, encoded, sink);
+    }
+
+    Result<void> send_page(const std::vector<ShardId>& shards, const Message& request, Message& reply,
+                           ReplySink& sink) {
+        std::string cells;
+        for (const ShardId shard : shards) {
+            if (shard < request.shard) continue;
+            const auto add = [&](Bytes key, const Cell& cell) {
+                return payload::append_cell(cells, shard, StoredKey::key_of_data(key), cell), true;
+            };
+            const Range range = stored_range(coordinator_.placement().stored_shards(), shard,
+                                             shard == request.shard ? request.key : Bytes());
+            KVILT_TRY_ASSIGN(next, replica_store_.walk_page(range, request.page_bytes, cells, add));
+            if (next == range.to) continue;
+            reply.has_more = true;
+            reply.shard = shard;
+            reply.key = StoredKey::key_of_data(next);
+            return send_reply(reply, cells, sink);
+        }
+        return send_reply(reply, cells, sink);
+    }
+
+    // Stores cells from other replicas, with a single sync for all of them, and returns the cells that the sender asked
+    // for.
+    Result<void> exchange(const Message& request, Message& reply, ReplySink& sink) {
+        KVILT_TRY(store_cells(request.payload, request.sync, request.fence_epoch));
+        std::string cells;
+        Result<bool> found = true;
+        const bool asked = payload::for_each_key_digest(request.context, [&](const payload::KeyDigest& key_digest) {
+            if (found.ok()) found = replica_store_.append_cell(cells, key_digest.shard, key_digest.key);
+        });
+        KVILT_TRY(found);
+        if (!asked) return malformed_message();
+        return send_reply(reply, cells, sink);
+    }
+
     // ---- tombstone purge: see PurgeOperation
 
     // Returns the tombstone that replaces `cell` if all its values have expired at `now`. In a ring with leaders, only
@@ -136,12 +200,12 @@ private:
         return std::nullopt;
     }
 
-    // Lists a shard's purgeable cells. Expired values are converted to tombstones first.
+    // Lists a shard's purgeable cells. A scan converts expired values to tombstones first.
     Result<void> list_tombstones(const Message& request, Message& reply, ReplySink& sink) {
         std::string key_digests;
         std::string expired, scratch;
         const Deadline now = coordinator_.uses_ttls() ? coordinator_.wall_us() : 0;
-        KVILT_TRY(replica_store_.walk(request.shard, {}, false, [&](Bytes key, Cell cell) {
+        const auto list = [&](Bytes key, Cell cell) {
             if (const auto tombstone = tombstone_if_expired(cell, now, scratch)) {
                 cell = *tombstone;
                 payload::append_cell(expired, request.shard, key, cell);
@@ -150,7 +214,16 @@ private:
             payload::append_key_digest(key_digests, request.shard, key, digest_of(cell));
             reply.latest_time = std::max(reply.latest_time, C::time(cell));
             return true;
-        }));
+        };
+        const auto look_up = [&](Bytes entry) -> Result<bool> {
+            const Bytes key = StoredKey::key_of_data(entry);
+            const auto is_indexed = [](const Cell& cell) { return ReplicaStore<P>::is_purgeable(cell); };
+            KVILT_TRY(replica_store_.read_indexed(entry, request.shard, key, is_indexed,
+                                                  [&](const Cell& cell) { list(key, cell); }));
+            return key_digests.size() < request.page_bytes;
+        };
+        KVILT_TRY(request.page_bytes != 0 ? walk_index(replica_store_.purgeable_range(request.shard), look_up)
+                                          : replica_store_.walk(request.shard, {}, false, list));
         if constexpr (ExpiresWithoutLeader<C>) KVILT_TRY(store_cells(expired, false, request.fence_epoch));
         return send_reply(reply, key_digests, sink);
     }

@@ -3,9 +3,11 @@
 
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/engine/write/update.hpp>
+#include <kvilt/detail/ring/node/change_log.hpp>
 #include <kvilt/detail/ring/node/digest_tree.hpp>
 #include <kvilt/detail/ring/node/engine_batch.hpp>
 #include <kvilt/detail/ring/node/node_metadata.hpp>
+#include <kvilt/detail/ring/node/reclaim_index.hpp>
 #include <kvilt/detail/ring/node/unsynced_writes.hpp>
 #include <kvilt/detail/ring/protocol/cell_buffer.hpp>
 #include <kvilt/detail/ring/protocol/payload.hpp>
@@ -30,6 +32,8 @@ class ReplicaStore {
 public:
     using C = typename P::Conflict;
     using Tree = DigestTree<typename P::Threads>;
+    static constexpr bool has_leader = requires(const Cell& cell) { C::position(cell); };
+    static constexpr bool logs_changes = !has_leader && P::tables && P::durable;
 
     ReplicaStore(engine::EngineOf<P>& engine, NodeMetadata& metadata, std::size_t shards)
         : engine_(engine), updater_(engine), metadata_(metadata), shards_(shards), tree_(shards),
@@ -67,19 +71,27 @@ public:
         KVILT_TRY(metadata_.reserve_time(time, time_step));
         const std::size_t leaf = tree_.prefetch(shard, key);
         std::string scratch;
+        const ReclaimEntries entries = entries_of(cell);
         const auto join = [&](const Record* current, Cell& made) KVILT_INLINE_LAMBDA -> engine::Decision {
             KVILT_TRY(metadata_.admit(fence_epoch));
             newest_ = std::max(newest_, time);
             made = cell;
-            if (current == nullptr) return true;
-            const Cell& existing = current->cell;
-            if (C::covers(existing, cell)) return false;
-            if (!C::covers(cell, existing)) made = C::join(existing, cell, scratch);
+            if (current != nullptr) {
+                const Cell& existing = current->cell;
+                if (C::covers(existing, cell)) return false;
+                if (!C::covers(cell, existing)) made = C::join(existing, cell, scratch);
+            }
+            if (logs_changes || current != nullptr || entries.any()) track(shard, key, current, made);
             return true;
         };
         const bool syncs = sync_by == engine::SyncBy::commit && begin_synced(sync, leaf);
-        auto written = updater_.update(
-            stored(shard, key), {.sync = sync}, [&] { return !newest_wins || time <= newest_; }, join, sync_by);
+        // A key whose TTL is renewed again and again must not leave an entry behind each time.
+        const auto needs_current = [&] {
+            return !newest_wins || time <= newest_ || entries.deadline != no_deadline ||
+                   (entries.is_purgeable && (!P::tables || metadata_.has_ttl_marker()));
+        };
+        auto written = updater_.update(stored(shard, key), {.sync = sync}, needs_current, join, sync_by);
+        if (entries.deadline != no_deadline) earliest_deadline_.note(entries.deadline);
         if (syncs) end_synced(Unsynced::slot_of(leaf));
         if (written.value_or(true)) // also on error: the cell may be stored even though its sync failed
             tree_.mark_dirty(leaf);
@@ -99,14 +111,18 @@ public:
         const std::uint64_t time = C::time(cell);
         KVILT_TRY(metadata_.reserve_time(time, time_step));
         newest_ = std::max(newest_, time);
+        KVILT_ASSERT(!change_log_.is_on());
         batch.add(stored(shard, key), cell);
+        entries_of(cell).replace({}, shards_.number(shard), key,
+                                 [&](Bytes at, const Cell& entry) { batch.add(at, entry); });
         tree_.mark_dirty(shard, key);
         return {};
     }
 
     // Waits for whatever an update() of `key` that adds about `extra_bytes` would wait for. Changes no data.
     Result<void> prepare_update(ShardId shard, Bytes key, std::size_t extra_bytes) {
-        return updater_.prepare(stored(shard, key), extra_bytes);
+        return updater_.prepare(stored(shard, key),
+                                extra_bytes + (!has_leader ? 3 * (key.size() + 48) : 0)); // see track()
     }
 
     // Stores the cell returned by make(const Cell* present, std::string& scratch) -> Result<Cell>, and copies it to
@@ -121,6 +137,7 @@ public:
             KVILT_TRY_ASSIGN(cell, make(current == nullptr ? nullptr : &current->cell, scratch));
             result.assign(cell);
             made = *result.cell();
+            track(shard, key, current, made);
             return true;
         };
         const std::size_t leaf = tree_.leaf_of(shard, key);
@@ -129,6 +146,7 @@ public:
         bool is_in_doubt = false;
         auto written = update_record(stored(shard, key), {.sync = sync}, decide, sync_by, is_in_doubt);
         if (!written.ok() && !is_in_doubt) result.clear();
+        if (result.cell()) earliest_deadline_.note(entries_of(*result.cell()).deadline);
         if (syncs) end_synced(Unsynced::slot_of(leaf));
         tree_.mark_dirty(leaf); // also on error
         return written;
@@ -179,31 +197,21 @@ public:
             made = Cell{.kind = RecordKind::tombstone};
             if constexpr (Prunes<C>)
                 if (C::values(current->cell) != 0) made = pruned(current->cell, fence_epoch, scratch);
+            track(shard, key, current, made, /*is_purge=*/true);
             return true;
         };
-        KVILT_TRY_ASSIGN(gone, updater_.update_cold(stored(shard, key), {}, decide));
+        // Not synced: a tombstone that returns after a power loss is purged again.
+        KVILT_TRY_ASSIGN(gone, updater_.update_cold(stored(shard, key), {}, decide, engine::SyncBy::caller));
         if (gone) tree_.mark_dirty(shard, key);
         return {};
     }
 
     // Removes all data of a shard that this node does not replicate.
     Result<void> erase_shard(ShardId shard) {
-        constexpr std::size_t keys_per_batch = 1'000;
-        const auto erase = [](const Record* current, Cell& made) -> engine::Decision {
-            made = Cell{.kind = RecordKind::tombstone};
-            return current != nullptr;
-        };
-        for (std::vector<std::string> keys;; keys.clear()) {
-            KVILT_TRY(walk(shard, {}, false, [&](Bytes key, const Cell&) {
-                keys.emplace_back(key);
-                return keys.size() < keys_per_batch;
-            }));
-            for (const std::string& key : keys) {
-                KVILT_TRY(updater_.update_cold(stored(shard, key), {}, erase, engine::SyncBy::caller));
-                tree_.mark_dirty(shard, key);
-            }
-            if (keys.size() < keys_per_batch) return {};
-        }
+        if constexpr (!has_leader) KVILT_TRY(erase_keys(purgeable_range(shard)));
+        const Result<void> erased = erase_keys(stored_range(shard));
+        tree_.mark_shard_dirty(shard);
+        return erased;
     }
 
     // Removes the stored keys in `range`, which must have an end, without updating the digests.
@@ -317,14 +325,11 @@ public:
         return more;
     }
 
-    // With leaders, only differences() compares digests, so writes do not maintain them.
-    static constexpr bool has_leader = requires(const Cell& cell) { C::position(cell); };
     // Whether a comparison of replicas must tell the cell from an absent one.
     bool is_compared(const Cell& cell) const { return !has_leader || C::values(cell) != 0; }
 
     Result<void> refresh(ShardId shard) {
-        for (std::size_t leaf = 0; has_leader && leaf < tree_.leaves_per_shard(); ++leaf)
-            tree_.mark_dirty(shard * tree_.leaves_per_shard() + leaf);
+        if (has_leader) tree_.mark_shard_dirty(shard); // only differences() needs digests, so writes skip them
         if (!tree_.dirty(shard)) return {};
         return tree_.rebuild(shard, [&](auto add) {
             return walk(shard, {}, false, [&](Bytes key, const Cell& cell) {
@@ -343,6 +348,32 @@ public:
         return StoredKey::data(shards_.number(shard) + end.empty(), end);
     }
     Range stored_range(ShardId shard) const { return range_from(shard, {}); }
+
+    // ---- without leaders: the change log, and the indexes of tombstones and deadlines
+
+    ChangeLog& change_log() noexcept { return change_log_; }
+    EarliestDeadline& earliest_deadline() noexcept { return earliest_deadline_; }
+    Range purgeable_range(ShardId shard) const {
+        Range range = stored_range(shard);
+        range.from.front() = range.to->front() = StoredKey::purgeable_space;
+        return range;
+    }
+
+    // Calls use() with the cell of an index entry if is_indexed() accepts it, and otherwise removes the entry.
+    Result<void> read_indexed(Bytes entry, ShardId shard, Bytes key, detail::FunctionRef<bool(const Cell&)> is_indexed,
+                              UseCell use) {
+        for (const bool is_removed : {false, true}) { // a concurrent write may have renewed the entry
+            bool is_valid = false;
+            KVILT_TRY(read_cold(shard, key, [&](const Cell& cell) {
+                if ((is_valid = is_indexed(cell))) use(cell);
+            }));
+            if (is_valid != is_removed) break;
+            EngineBatch records;
+            is_valid ? records.add(entry, {}) : records.remove(entry);
+            KVILT_TRY(write_batch(engine_, records));
+        }
+        return {};
+    }
 
     // ---- reads at a snapshot of the engine
 
@@ -372,6 +403,24 @@ private:
     // After a restart, a node's stamps can be up to this far ahead of its clock. It is a fifth of the default
     // `drift_max`, so that other nodes do not reject them.
     static constexpr std::uint64_t time_step = std::uint64_t{100'000} << 12; // us, shifted as in a hybrid clock
+
+    [[KVILT_ALWAYS_INLINE]] static ReclaimEntries entries_of([[maybe_unused]] const Cell& cell) {
+        ReclaimEntries entries;
+        if constexpr (!has_leader) entries.is_purgeable = is_purgeable(cell);
+        if constexpr (!has_leader && ExpiresWithoutLeader<C>) entries.deadline = C::deadline(cell);
+        return entries;
+    }
+
+    // Adds the entries of the change log and the indexes to the frame in which `made` replaces `current`.
+    void track(ShardId shard, Bytes key, const Record* current, const Cell& made, bool is_purge = false) {
+        if (has_leader) return;
+        const auto write_also = [this](Bytes at, const Cell& entry) { updater_.write_also(at, entry); };
+        const ReclaimEntries previous = current != nullptr ? entries_of(current->cell) : ReclaimEntries(),
+                             next = made.kind == RecordKind::put ? entries_of(made) : ReclaimEntries();
+        if (previous.any() || next.any()) next.replace(previous, shards_.number(shard), key, write_also);
+        if (logs_changes && change_log_.is_on())
+            change_log_.add(key, is_purge ? ChangeLog::purged : digest_of(made), write_also);
+    }
 
     // Client writes take this path only if the conflict policy needs the current value.
     template <class Decide>
@@ -441,6 +490,8 @@ private:
     shards::StoredShards shards_;
     std::size_t splits_ = 0; // number of splits applied to shards_
     Tree tree_;
+    ChangeLog change_log_{metadata_};
+    EarliestDeadline earliest_deadline_{};
     Unsynced unsynced_{};
     // Set permanently by the first update that defers its sync to a later request, which unsynced_ cannot track.
     typename P::Threads::template Atomic<bool> has_deferred_syncs_{false};

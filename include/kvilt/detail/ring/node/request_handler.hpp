@@ -83,6 +83,8 @@ public:
         sink.reply(reply);
     }
 
+    RepairHandler<P>& repairs() noexcept { return repair_; }
+
     // Counts writes that arrived after a newer version was already stored.
     std::uint64_t superseded_writes() const noexcept { return superseded_writes_.load(); }
     std::uint64_t corruption_errors() const noexcept { return corruption_errors_.load(); }

@@ -21,6 +21,8 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // - Hints: 2 | u32 node | u32 shard | key. Writes held for another node.
 // - Undo records: 3 | u32 shard | key. The cells that an unfinished catch-up has replaced: see UndoLog.
 // - Key log: 4 | u32 group | name. The keys of a group's recent writes: see KeyLog.
+// - Without leaders, changed keys: 5 | u64 position. See ChangeLog.
+// - Without leaders, tombstones: 6 | u32 shard | key, and deadlines: 7 | u64 deadline | key. See ReclaimEntries.
 class StoredKey {
 public:
     static StoredKey own(Bytes name) { return StoredKey(prefix('\0'), name); }
@@ -44,6 +46,17 @@ public:
     static Bytes key_of_hint(Bytes stored) noexcept { return stored.substr(hint_prefix_bytes); }
     static ShardId shard_of_hint(Bytes stored) noexcept { return number_at(stored, 5); }
     static NodeId node_of_hint(Bytes stored) noexcept { return {number_at(stored, 1)}; }
+
+    static constexpr char purgeable_space = '\6';
+    static StoredKey all_data() { return StoredKey(prefix(data_space), {}); }
+    static StoredKey change(std::uint64_t position) { return numbered('\5', position, {}); }
+    static StoredKey purgeable(ShardId shard, Bytes key) { return StoredKey(prefix(purgeable_space, shard), key); }
+    static StoredKey expiring(std::uint64_t deadline, Bytes key) { return numbered('\7', deadline, key); }
+    static Bytes key_of_expiring(Bytes stored) noexcept { return stored.substr(9); }
+    // The position or the deadline.
+    static std::uint64_t number_of(Bytes stored) noexcept {
+        return std::uint64_t{number_at(stored, 1)} << 32 | number_at(stored, 5);
+    }
 
     StoredKey(const StoredKey&) = delete;
     StoredKey& operator=(const StoredKey&) = delete;
@@ -75,6 +88,10 @@ private:
         if (!key.empty()) std::memcpy(to + prefix_bytes, key.data(), key.size());
     }
 
+    static StoredKey numbered(char space, std::uint64_t number, Bytes key) {
+        return StoredKey(prefix(space, static_cast<std::uint32_t>(number >> 32), static_cast<std::uint32_t>(number)),
+                         key);
+    }
     static std::uint32_t number_at(Bytes stored, std::size_t at) noexcept {
         return std::byteswap(coding::load<std::uint32_t>(stored.data() + at));
     }

@@ -205,6 +205,12 @@ public:
         KVILT_TRY_ASSIGN(engine, opener_.open_engine(node, OpenMode::create));
         return open_replica(node, std::move(engine));
     }
+    // New files need no scrub and no full round of anti-entropy until a whole interval has passed.
+    Result<void> postpone_verification(Replica& replica) const {
+        KVILT_TRY(replica.metadata().write("compared", ring_.wall_us()));
+        return replica.metadata().write("checked", ring_.wall_us());
+    }
+
     // Starts a node from create_empty() once it has all of its shards.
     Result<void> start_new(NodeId node, std::unique_ptr<Replica> replica, ReplicaState::Start how) {
         if (ring_.traits().is_on_disk) {
@@ -212,6 +218,7 @@ public:
             KVILT_TRY(replica->metadata().write_own("listed", listed));
             KVILT_TRY(opener_.ring_identity().replace_node(node, replica->storage()));
         }
+        KVILT_TRY(postpone_verification(*replica));
         KVILT_TRY(replica->metadata().set_complete());
         ring_.slot(node).report()->on_release();
         ring_.slot(node).attach(std::move(replica), how);

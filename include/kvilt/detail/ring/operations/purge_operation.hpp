@@ -24,12 +24,14 @@ template <class Coordinator>
 class PurgeOperation final : public SequentialOperation<Coordinator> {
 public:
     // Purges the shards in [begin, end). Run only one purge at a time per ring. Calls hold_requests(true) before step
-    // 2, and hold_requests(false) after it succeeds. Every node must have entered the fence epoch `entered`.
+    // 2, and hold_requests(false) after it succeeds. Every node must have entered the fence epoch `entered`. With
+    // `batch_bytes`, it reads the index of tombstones instead of all cells, and takes about that many bytes of keys.
     explicit PurgeOperation(Coordinator& coordinator, ShardId begin = 0, ShardId end = ~ShardId{0},
-                            std::function<void(bool)> hold_requests = {}, std::uint64_t entered = 0)
+                            std::function<void(bool)> hold_requests = {}, std::uint64_t entered = 0,
+                            std::uint32_t batch_bytes = 0)
         : SequentialOperation<Coordinator>(coordinator, "purge tombstones"), hold_requests_(std::move(hold_requests)),
-          shard_(begin), end_(std::min(end, static_cast<ShardId>(coordinator.placement().shards()))),
-          entered_(entered) {}
+          shard_(begin), end_(std::min(end, static_cast<ShardId>(coordinator.placement().shards()))), entered_(entered),
+          batch_bytes_(batch_bytes) {}
 
     RepairTotals totals() const noexcept override { return {this->bytes(), 0, purged_keys_}; }
 
@@ -42,7 +44,8 @@ private:
             return failure(Errc::unavailable, "purge tombstones", "shards are moving between nodes: try again later");
         switch (phase_) {
         case Phase::list:
-            this->ask(placement.replicas(shard_)[0], {.kind = MessageKind::list_tombstones, .shard = shard_});
+            this->ask(placement.replicas(shard_)[0],
+                      {.kind = MessageKind::list_tombstones, .shard = shard_, .page_bytes = batch_bytes_});
             break;
         case Phase::confirm:
             this->ask(placement.replicas(shard_)[replica_index_],
@@ -81,6 +84,7 @@ private:
             key_digests_ = reply.payload;
             if (++replica_index_ < this->coordinator().replication_factor() && !key_digests_.empty()) break;
             if (!key_digests_.empty()) confirmed_.emplace_back(shard_, key_digests_);
+            if (batch_bytes_ != 0 && (confirmed_bytes_ += key_digests_.size()) >= batch_bytes_) end_ = shard_ + 1;
             next_shard();
             break;
         case Phase::fence:
@@ -127,6 +131,8 @@ private:
     ShardId shard_; // in the last phase: an index into confirmed_
     ShardId end_;
     std::uint64_t entered_;
+    std::uint32_t batch_bytes_;
+    std::size_t confirmed_bytes_ = 0;
     std::size_t replica_index_ = 0;
     std::uint32_t node_ = 0;
     std::string key_digests_{};

@@ -17,11 +17,9 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 struct RepairLeg {
     NodeId peer{};
     std::vector<ShardId> shards{}; // ascending
-    bool only_receives = false;    // the peer is giving up these shards, so nothing is sent to it
+    bool only_receives = false;    // this node has few of the cells, so it copies them all instead of comparing
+    bool is_empty = false;         // it has none, and no request can reach it
 };
-
-// A key whose cell a repair still has to send or request.
-using RepairKey = std::pair<ShardId, std::string>;
 
 // Descends both nodes' Merkle trees where the digests differ, compares the keys in the leaves that it reaches, and
 // exchanges the cells that differ, so traffic is proportional to the divergence. Afterwards both nodes have the join of
@@ -41,16 +39,24 @@ public:
                     std::vector<RepairLeg> legs, std::uint64_t moves_version)
         : SequentialOperation<Coordinator>(coordinator, "receive shards"), replica_store_(replica_store),
           comparer_(comparer), compares_only_(false), legs_(std::move(legs)), moves_version_(moves_version) {}
+    // Exchanges the cells of the given keys, without comparing anything.
+    RepairOperation(Coordinator& coordinator, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer, NodeId peer,
+                    std::vector<RepairKey> to_send, std::vector<RepairKey> to_request)
+        : RepairOperation(coordinator, replica_store, comparer, peer) {
+        to_send_ = std::move(to_send);
+        to_request_ = std::move(to_request);
+        phase_ = Phase::exchange;
+    }
+
     std::uint64_t moves_version() const noexcept { return moves_version_; }
 
     RepairTotals totals() const noexcept override { return {this->bytes(), cells_, differing_}; }
 
 private:
-    static constexpr std::size_t leaves_per_message = 64;
     static constexpr std::size_t cells_per_message = 64;
     static constexpr std::size_t bytes_per_message = 256 * 1024;
 
-    enum class Phase : std::uint8_t { compare, list, exchange };
+    enum class Phase : std::uint8_t { compare, list, exchange, copy };
 
     Result<void> send_next() override {
         switch (phase_) {
@@ -60,6 +66,12 @@ private:
             return list();
         case Phase::exchange:
             return exchange();
+        case Phase::copy:
+            this->ask(leg_.peer, {.kind = MessageKind::keys,
+                                  .shard = next_.first,
+                                  .page_bytes = bytes_per_message,
+                                  .key = next_.second,
+                                  .context = encoded_shards_});
         }
         return {};
     }
@@ -71,6 +83,10 @@ private:
         case Phase::list:
             return on_key_digests(reply);
         case Phase::exchange:
+            return on_cells(reply);
+        case Phase::copy:
+            next_ = RepairKey(reply.shard, reply.key);
+            if (!reply.has_more) phase_ = Phase::list;
             return on_cells(reply);
         }
         return {};
@@ -120,7 +136,7 @@ private:
             begin_next_leg();
             return {};
         }
-        const std::size_t end = std::min(listed_ + leaves_per_message, leaves_.size());
+        const std::size_t end = std::min(listed_ + leaves_per_message_, leaves_.size());
         asked_leaves_.assign(leaves_.begin() + static_cast<std::ptrdiff_t>(listed_),
                              leaves_.begin() + static_cast<std::ptrdiff_t>(end));
         listed_ = end;
@@ -134,7 +150,8 @@ private:
         leg_ = std::move(legs_.back());
         legs_.pop_back();
         encoded_shards_ = payload::encode_numbers(leg_.shards);
-        phase_ = Phase::compare;
+        phase_ = leg_.only_receives && !leg_.shards.empty() ? Phase::copy : Phase::compare;
+        next_ = {};
         level_ = 0;
         nodes_.clear();
         leaves_.clear();
@@ -143,6 +160,10 @@ private:
 
     Result<void> on_key_digests(const Message& reply) {
         KVILT_TRY_ASSIGN(ours, comparer_.key_digests(leg_.shards, asked_leaves_));
+        // Each message walks its shards, so it covers a whole one if the keys fit in memory.
+        leaves_per_message_ =
+            std::clamp<std::size_t>(8_MiB * asked_leaves_.size() / (ours.size() + reply.payload.size() + 1), 64,
+                                    std::max<std::size_t>(replica_store_.tree().leaves_per_shard(), 64));
         std::map<std::pair<ShardId, Bytes>, std::uint64_t> here;
         payload::for_each_key_digest(ours, [&](const payload::KeyDigest& key_digest) {
             here[{key_digest.shard, key_digest.key}] = key_digest.digest;
@@ -157,7 +178,7 @@ private:
         if (!read) return malformed();
         std::set<std::pair<ShardId, Bytes>> differing(to_request_.begin(), to_request_.end());
         for (const auto& [repair_key, digest] : here) {
-            if (!leg_.only_receives) to_send_.emplace_back(repair_key);
+            to_send_.emplace_back(repair_key);
             differing.insert(repair_key);
         }
         differing_ += differing.size();
@@ -196,6 +217,7 @@ private:
     Result<void> on_cells(const Message& reply) {
         if (!this->has_current_placement()) // this node may have given up or split these shards
             return failure(Errc::unavailable, "repair", "the ring's membership has changed: try again");
+        if (leg_.is_empty) return fill(reply.payload);
         return replica_store_.write_and_sync(false, [&]() -> Result<void> {
             Result<bool> written = true;
             const bool read = payload::for_each_cell(reply.payload, [&](const payload::Entry& entry) {
@@ -209,6 +231,21 @@ private:
             if (!written.ok()) return std::unexpected(std::move(written).error());
             return {};
         });
+    }
+
+    // Needs no lookups, and no sync until the node is complete.
+    Result<void> fill(Bytes cells) {
+        EngineBatch batch;
+        Result<void> written;
+        const bool read = payload::for_each_cell(cells, [&](const payload::Entry& entry) {
+            if (!written || !P::Conflict::well_formed(entry.cell)) return;
+            this->coordinator().adopt(P::Conflict::time(entry.cell));
+            written = replica_store_.add_to_batch(batch, entry.shard, entry.key, entry.cell);
+            if (written && batch.is_large()) written = write_batch(replica_store_.engine(), std::exchange(batch, {}));
+            ++cells_;
+        });
+        KVILT_TRY(read ? written : malformed());
+        return batch.count() == 0 ? Result<void>() : write_batch(replica_store_.engine(), batch);
     }
 
     static Result<void> malformed() { return failure(Errc::corruption, "repair", "a response is malformed"); }
@@ -226,7 +263,8 @@ private:
     std::vector<std::uint64_t> digests_{}; // this node's digests of nodes_
     std::vector<std::uint32_t> leaves_{};  // leaves whose digests differ
     std::vector<std::uint32_t> asked_leaves_{};
-    std::size_t listed_ = 0;
+    std::size_t listed_ = 0, leaves_per_message_ = 64;
+    RepairKey next_{}; // the start of the next page of a copy
     std::vector<RepairKey> to_request_{};
     std::vector<RepairKey> to_send_{};
     std::uint64_t cells_ = 0; // sent or received

@@ -8,6 +8,9 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
+// A key whose cell a repair still has to send or request.
+using RepairKey = std::pair<ShardId, std::string>;
+
 // The progress of a repair operation.
 struct RepairTotals {
     std::uint64_t bytes = 0; // requests and replies

@@ -14,8 +14,11 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 //    nodes are too few to have acknowledged one, or if a leader, which has them all, has caught them up.
 class AntiEntropyRound {
 public:
-    // A full round compares all replicas. So does one after hints were dropped, because their targets are unknown.
+    // A full round verifies all replicas with their Merkle trees. Any other uses the change logs where it can. It
+    // covers
+    // all replicas too if hints were dropped, because their targets are unknown.
     AntiEntropyRound(RingCore& ring, bool is_full) : ring_(ring), parts_(ring.slot_count()), is_full_(is_full) {
+        if (!is_full && ring.traits().logs_changes) cursor_ = {.uses_logs = true};
         bool has_dropped_hints = false;
         for (const NodeId node : ring.members()) {
             Part& part = parts_[node.number] = {ring.slot(node).read_state(), true};
@@ -34,7 +37,7 @@ public:
         ring.drain();
     }
 
-    bool is_full() const noexcept { return is_full_; }
+    bool is_within_comparison() const noexcept { return cursor_.operation != nullptr; } // a fence would fail it
     bool has_work() const { return std::ranges::any_of(parts_, &Part::is_wanted); }
     const Result<void>& result() const noexcept { return result_; } // the latest error
 
@@ -47,7 +50,7 @@ public:
         return stepped.has_value();
     }
     Result<void> run(const ReplicaRepairer& repairer, RepairWork& work) {
-        for (cursor_.by_shard = false; step(repairer, work);) {
+        for (cursor_.by_shard = has_short_steps_ = false; step(repairer, work);) {
         }
         return result_;
     }
@@ -76,7 +79,7 @@ public:
 private:
     struct Part {
         ReplicaState at_start = ReplicaState();
-        bool takes_part = false, is_wanted = false;
+        bool takes_part = false, is_wanted = false, is_left_out = false;
     };
 
     // Once false, it stays false.
@@ -105,6 +108,8 @@ private:
     std::optional<Result<void>> compare_next(const ReplicaRepairer& repairer, RepairWork& work) {
         const auto is_wanted = [&](NodeId a, NodeId b) {
             if (!parts_[a.number].is_wanted && !parts_[b.number].is_wanted) return false;
+            if (cursor_.uses_logs && ChangeComparison::common_marks(ring_, a, b)) logged_pairs_.emplace(a, b);
+            if (cursor_.uses_logs != logged_pairs_.contains(std::minmax(a, b))) return false;
             bool can_compare = ring_.can_communicate(a, b);
             for (const NodeId node : {a, b})
                 if (!takes_part(node)) {
@@ -112,16 +117,22 @@ private:
                     // It must be compared once it has recovered. A restart has already opened that gap, and a later
                     // round may have closed it.
                     const auto state = ring_.slot(node).report();
-                    if (!can_compare || state->run() == parts_[node.number].at_start.run()) state->on_missed_write();
+                    Part& part = parts_[node.number];
+                    if (!can_compare || (state->run() == part.at_start.run() && !std::exchange(part.is_left_out, true)))
+                        state->on_missed_write();
                 }
             return can_compare;
         };
+        if (auto result = repairer.reconcile_next(cursor_, is_wanted, work); result || !cursor_.uses_logs)
+            return result;
+        cursor_ = {.by_shard = has_short_steps_};
         return repairer.reconcile_next(cursor_, is_wanted, work);
     }
 
     RingCore& ring_;
     std::vector<Part> parts_;
-    bool is_full_, had_hints_ = false;
+    bool is_full_, had_hints_ = false, has_short_steps_ = true;
+    std::set<std::pair<NodeId, NodeId>> logged_pairs_{}; // a first pass covers these, and a second all others
     Result<void> result_{};
     ReplicaRepairer::Cursor cursor_{.by_shard = true};
 };

@@ -16,6 +16,13 @@ inline bool members_are_changing(const RingCore& ring) {
            (ring.traits().has_leader && placement.members_version() != 0 && placement.remaining_moves() != 0);
 }
 
+// Whether all members but `except` are running and have missed no write, so that any replica can stand for the others.
+inline bool are_all_current(const RingCore& ring, NodeId except = no_node) {
+    return std::ranges::all_of(ring.members(except), [&](NodeId node) {
+        return ring.is_running(node) && ring.is_current(node) && ring.is_current(node, Writes::reachable);
+    });
+}
+
 // Membership changes, restores and the opening of a ring are made of these steps. Requires operator_mutex().
 class MemberTableUpdater : ControlContext {
 public:
@@ -41,7 +48,7 @@ public:
             if (moves == 0) return {};
             if (!ring_.traits().has_leader) inherit_gaps(node, replica);
             RepairTotals totals;
-            Result<void> copied = replica.copy_incoming_shards(totals);
+            Result<void> copied = replica.copy_incoming_shards(totals, are_all_current(ring_));
             report.shards += copied ? moves : 0;
             report.cells += totals.cells;
             report.bytes += totals.bytes;

@@ -10,6 +10,7 @@
 #pragma once
 
 #include <kvilt/detail/ring/open/node_lifecycle.hpp>
+#include <kvilt/detail/ring/repair/change_comparison.hpp>
 #include <kvilt/detail/ring/repair/throttle.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
@@ -36,8 +37,9 @@ public:
 
     explicit ReplicaRepairer(const ControlContext& context) : ControlContext(context) {}
 
-    // Runs the operation until it is done or the budget is used up. The latter counts as success.
-    Result<void> advance(Operation& operation, RepairWork& work) const {
+    // Runs the operation until it is done or the budget is used up. The latter counts as success. health() shows the
+    // progress for the `receivers`.
+    Result<void> advance(Operation& operation, RepairWork& work, const std::vector<NodeId>& receivers = {}) const {
         const auto short_timeout = ring_.scoped_timeout();
         do {
             const RepairTotals before = operation.totals();
@@ -46,6 +48,7 @@ public:
                                 cells = operation.totals().cells - before.cells;
             work.bytes += bytes;
             work.cells += cells;
+            for (const NodeId node : receivers) ring_.slot(node).report()->on_copied(cells, bytes);
             ring_.monitor().count(Repaired::bytes, bytes);
             ring_.monitor().count(Repaired::cells, cells);
             KVILT_TRY(operation.result());
@@ -93,7 +96,8 @@ public:
     // The position within a pass over all pairs of replicas.
     struct Cursor {
         Exchange exchange = Exchange::both_ways;
-        bool by_shard = false; // compares one shard at a time, which takes more messages but keeps each step short
+        bool by_shard = false;  // compares one shard at a time, which takes more messages but keeps each step short
+        bool uses_logs = false; // prefers the change logs to the Merkle trees, which alone verify all cells
         ShardId shard = 0;
         std::uint32_t first = 0, second = 1; // indexes into the shard's replicas if `by_shard`, otherwise node numbers
         AnyOperation operation{};            // set between steps if a comparison has paused
@@ -123,8 +127,11 @@ public:
     }
 
     // Runs a whole pass, and stops at the first error.
-    Result<void> reconcile_all(PairFilter is_wanted, RepairWork& work, Exchange exchange = Exchange::both_ways) const {
-        for (Cursor at{exchange}; const auto result = reconcile_next(at, is_wanted, work);) KVILT_TRY(*result);
+    Result<void> reconcile_all(PairFilter is_wanted, RepairWork& work, Exchange exchange = Exchange::both_ways,
+                               bool uses_logs = false) const {
+        for (Cursor at{.exchange = exchange, .uses_logs = uses_logs};
+             const auto result = reconcile_next(at, is_wanted, work);)
+            KVILT_TRY(*result);
         return {};
     }
     // Puts every write on all of its replicas. Errc::unavailable: a node is down.
@@ -141,14 +148,17 @@ public:
             if ((node == no_node || each == node) && ring_.is_lagging(each))
                 lagging.emplace_back(ring_.slot(each).isolated())->begin_catch_up();
         const AnyOperation operation = protocol_.repair_followers(node, only_node);
+        const auto receivers =
+            nodes_where(ring_.members(), [&](NodeId at) { return at == node && ring_.is_running(at); });
         // The log would outgrow a catch-up that kept to the budget. close() waits for a short one only.
         RepairWork part = work;
         while (!operation->done()) {
             if (part.bytes - work.bytes >= 16_MiB && ring_.upkeep().closing.load())
                 return failure(Errc::closed, "catch up", "the store is being closed");
             part.bytes_max = part.bytes + 256_KiB;
-            KVILT_TRY(advance(*operation, part));
+            KVILT_TRY(advance(*operation, part, receivers));
         }
+        for (const NodeId receiver : receivers) ring_.slot(receiver).report()->on_copy_ended();
         work.bytes = part.bytes, work.cells = part.cells;
         work.comparisons += operation->totals().items;
         for (IsolatedNode* const follower : lagging) follower->end_catch_up();
@@ -157,7 +167,9 @@ public:
 
     // Removes tombstones and prunes vector clocks that are identical on all replicas, and returns the number of keys
     // affected. Adds its network traffic to `bytes`. Errc::unavailable: a node is down or has undelivered hints.
-    Result<std::uint64_t> purge(std::uint64_t& bytes, ShardId begin = 0, ShardId end = ~ShardId{0}) const {
+    // See PurgeOperation for `batch_bytes`.
+    Result<std::uint64_t> purge(std::uint64_t& bytes, ShardId begin = 0, ShardId end = ~ShardId{0},
+                                std::uint32_t batch_bytes = 0) const {
         if (ring_.traits().has_leader) return 0; // its erases leave no cells
         KVILT_TRY(ring_.check_none_congested());
         std::uint64_t lowest_epoch = protocol_.fence_epoch(); // the lowest fence epoch of any node
@@ -175,7 +187,7 @@ public:
         const auto hold_requests = [&](bool hold) {
             (is_dropping = !hold) ? closed.reset() : void(closed.emplace(ring_.gate()));
         };
-        const AnyOperation operation = protocol_.purge(begin, end, hold_requests, lowest_epoch);
+        const AnyOperation operation = protocol_.purge(begin, end, hold_requests, lowest_epoch, batch_bytes);
         ring_.upkeep().has_tombstones.store(false);
         // A purge may stop after any request, so close() need not wait for it.
         while (!operation->done() && !ring_.upkeep().closing.load()) operation->run_part(1);
@@ -188,6 +200,12 @@ public:
             if (!purged && is_dropping) ring_.slot(node).report()->on_partial_write();
         KVILT_TRY(purged);
         return operation->totals().items;
+    }
+
+    // Like purge(), for a batch of the keys in the nodes' indexes.
+    static constexpr std::uint32_t purge_batch_bytes = 256_KiB;
+    Result<std::uint64_t> purge_indexed(std::uint64_t& bytes) const {
+        return purge(bytes, 0, ~ShardId{0}, purge_batch_bytes);
     }
 
 private:
@@ -205,9 +223,14 @@ private:
             at.operation.reset();
         if (!slot.is_running()) return failure(Errc::unavailable, "repair", name_of(node) + " is down");
         const auto shard = at.by_shard ? std::optional(at.shard) : std::nullopt;
+        const auto stale =
+            nodes_where({node, peer}, [&](NodeId each) { return !ring_.is_current(each, Writes::reachable); });
         const auto attempt = [&] {
+            if (at.operation == nullptr && at.uses_logs)
+                if (const auto marks = ChangeComparison::common_marks(ring_, node, peer))
+                    at.operation.reset(new ChangeComparison(ring_, node, peer, *marks));
             if (at.operation == nullptr) at.operation = slot.replica()->compare_with(peer, at.exchange, shard);
-            Result<void> advanced = advance(*at.operation, work);
+            Result<void> advanced = advance(*at.operation, work, stale);
             if (advanced && at.operation->done()) work.differing_keys += at.operation->totals().items;
             if (!advanced || at.operation->done()) at.operation.reset();
             return advanced;

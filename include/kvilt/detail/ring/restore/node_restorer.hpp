@@ -10,6 +10,7 @@
 
 #include <kvilt/detail/ring/repair/anti_entropy_round.hpp>
 #include <kvilt/detail/ring/repair/member_table_updater.hpp>
+#include <kvilt/detail/ring/repair/replica_agreement.hpp>
 #include <kvilt/detail/ring/restore/refill.hpp>
 #include <kvilt/detail/ring/restore/repaired_copy.hpp>
 
@@ -59,19 +60,21 @@ public:
     Result<RebuildReport> rebuild(std::vector<NodeId> nodes, Relocate relocate = {}) {
         const NodeId moved = relocate ? nodes.front() : no_node;
         KVILT_TRY(ring_.check_none_congested(moved));
-        std::vector<NodeId> all = ring_.members(moved); // one that cannot write would fail the fences of the others
-        std::ranges::partition(all, [&](NodeId node) { return ring_.slot(node).is_failing(); });
-        for (const NodeId node : all) {
-            if (ring_.slot(node).read_state().is_stopped() && !among(nodes, node)) continue;
-            if (const auto intact = lifecycle_.examine(node); intact || intact.error() != Errc::corruption) continue;
-            const Result<void> repaired = restore(node, /*is_damaged=*/true);
-            if (repaired && std::erase(nodes, node) == 0) report_.rebuilt.pop_back();
-            if (!repaired && needs_consent(repaired.error())) // health() must no longer call a rebuild safe
-                ring_.slot(node).report()->on_attempt(repaired, ring_.now_us(), 0);
-        }
+        const bool verifies = loss_ == DataLoss::accept || !std::ranges::all_of(nodes, [&](NodeId node) {
+                                  return gives_up_no_copy(node, node == moved);
+                              });
+        repair_damaged(nodes, moved, verifies);
         relocate_ = std::move(relocate);
         std::ranges::sort(nodes, {}, [&](NodeId node) { return std::pair(ring_.is_running(node), node); });
-        for (const NodeId node : nodes) KVILT_TRY(restore(node, /*is_damaged=*/false));
+        for (const NodeId node : nodes) {
+            Result<void> restored = restore(node, /*is_damaged=*/false);
+            if (std::vector<NodeId> none; !restored && !verifies && has_failed_to_fill_ &&
+                                          restored.error() != Errc::closed && restored.error() != Errc::full) {
+                relocate_ = {}; // it has moved
+                if (repair_damaged(none, node, /*verifies=*/true)) restored = restore(node, /*is_damaged=*/false);
+            }
+            KVILT_TRY(restored);
+        }
         report_.lost = ring_.down_nodes();
         return report_;
     }
@@ -90,6 +93,37 @@ public:
     }
 
 private:
+    // A copy verifies what it reads. The sources need to be verified beforehand only if it would then be too late to
+    // repair them from the node's old files, and they may not be able to repair each other.
+    bool gives_up_no_copy(NodeId node, bool keeps_files) {
+        if (!ring_.is_running(node) && !keeps_files) (void)lifecycle_.examine(node);
+        if (ring_.slot(node).read_state().files() == NodeFiles::missing) return true;
+        return (keeps_files || opener_.has_lost_files(node)) && ring_.placement().copies() > 2 &&
+               !ring_.placement().is_moving() && are_all_current(ring_, node);
+    }
+
+    // Returns whether any node was damaged, and takes the repaired ones out of `wanted`. Unless it `verifies` all
+    // nodes, it reads only those that have had errors.
+    bool repair_damaged(std::vector<NodeId>& wanted, NodeId except, bool verifies) {
+        bool is_any_damaged = false;
+        std::vector<NodeId> all = ring_.members(except); // one that cannot write would fail the fences of the others
+        std::ranges::partition(all, [&](NodeId node) { return ring_.slot(node).is_failing(); });
+        for (const NodeId node : all) {
+            const ReplicaState state = ring_.slot(node).read_state();
+            if (state.is_stopped() && !among(wanted, node)) continue;
+            if (!verifies && state.files() == NodeFiles::intact && (lifecycle_.is_working(node) || among(wanted, node)))
+                continue;
+            const Result<void> intact = lifecycle_.examine(node);
+            is_any_damaged = is_any_damaged || (!intact && is_damage(intact.error()));
+            if (intact || intact.error() != Errc::corruption) continue;
+            const Result<void> repaired = restore(node, /*is_damaged=*/true);
+            if (repaired && std::erase(wanted, node) == 0) report_.rebuilt.pop_back();
+            if (!repaired && needs_consent(repaired.error())) // health() must no longer call a rebuild safe
+                ring_.slot(node).report()->on_attempt(repaired, ring_.now_us(), 0);
+        }
+        return is_any_damaged;
+    }
+
     // Updates what is known about the other nodes, and returns those that are lost.
     Result<std::vector<NodeId>> prepare(NodeId node) {
         KVILT_TRY(ring_.check_none_congested(node));
@@ -141,6 +175,7 @@ private:
         RepairWork work{.throttle = &throttle_};
         (void)repairer_.deliver_hints(no_node, no_node, work);
         (void)AntiEntropyRound(ring_, /*is_full=*/false).run(repairer_, work); // on failure, maintenance tries again
+        (void)ReplicaAgreement(*this).renew();
         for (const NodeId node : ring_.members())
             if (ring_.is_lagging(node)) (void)repairer_.repair_followers(node, work, /*only_node=*/true);
     }
@@ -162,7 +197,8 @@ private:
         // A follower that lags is of no use as a source, and with Ack::async only a leader has its latest writes.
         if (RepairWork work; ring_.traits().has_leader && ring_.is_running(node) && !ring_.slot(node).is_congested())
             (void)repairer_.repair_followers(node, work);
-        if (!is_damaged && !plan_refill(node, relocate_ != nullptr, false)) catch_up(); // it may prove that all is safe
+        // A round may prove that all is safe, or that one source for each shard is enough.
+        if (!is_damaged && (ring_.traits().logs_changes || !plan_refill(node, relocate_ != nullptr, false))) catch_up();
         Result<RestorePlan> plan = is_damaged ? patch(node, lost, false) : refill(node);
         if (is_damaged && !plan && plan.error() == Errc::corruption && loss_ == DataLoss::accept)
             plan = patch(node, lost, true);
@@ -264,9 +300,12 @@ private:
         throttle_.begin(sleeps ? &ring_.clock() : nullptr);
         KVILT_TRY(lifecycle_.share_members_if_needed(node));
         repairer_.deliver_all_hints(&throttle_); // a hint may be the only other copy of a write that the node had
+        const bool was_compared = ring_.is_current(node, Writes::reachable);
         return while_stopped(node, [&, &peers = hoped.sources](std::unique_ptr<Replica>& old) -> Result<RestorePlan> {
             NodeEngine* const storage = old != nullptr ? &old->storage() : reopened.get();
-            Result<bool> handed_over = can_hand_over ? hand_over(node, *storage, peers, nullptr) : Result<bool>(false);
+            const bool only_hints = can_hand_over && have_its_cells(peers, node, was_compared);
+            Result<bool> handed_over =
+                can_hand_over ? hand_over(node, *storage, peers, nullptr, only_hints) : Result<bool>(false);
             const bool goes_to_successor = keeps_files && !handed_over.ok() && handed_over.error() == Errc::full;
             if (!goes_to_successor) KVILT_TRY(handed_over);
             KVILT_TRY_ASSIGN(plan, plan_refill(node, keeps_files, handed_over.value_or(true)));
@@ -279,7 +318,8 @@ private:
             std::unique_ptr<Replica> retired = std::move(old);
             if (!goes_to_successor) retired.reset(), reopened.reset();
             if (done && !keeps_files) done = opener_.remove_files(node);
-            if (done) done = fill(node, plan, goes_to_successor ? storage : nullptr);
+            if (done) has_failed_to_fill_ = !(done = fill(node, plan, goes_to_successor ? storage : nullptr));
+            ring_.slot(node).report()->on_copy_ended();
             if (!done)
                 ring_.slot(node).report()->on_files_examined(
                     NodeFiles::missing,
@@ -289,7 +329,28 @@ private:
         });
     }
 
+    // Whether the peers are known to have every cell of a node that has just stopped.
+    bool have_its_cells(const std::vector<NodeId>& peers, NodeId node, bool was_compared) const {
+        ring_.drain();
+        const auto has_weak_writes = [&](NodeId peer) { return ring_.is_current(peer, Writes::acknowledged); };
+        return ring_.traits().logs_changes && ring_.placement().copies() > 1 && peers == ring_.members(node) &&
+               !ring_.placement().is_moving() && are_all_current(ring_, node) &&
+               (was_compared || std::ranges::all_of(peers, has_weak_writes));
+    }
+
+    // The size that the node's shards have on the disks of the sources, if all shards are equally large.
+    std::uint64_t expected_bytes(const RestorePlan& plan) const {
+        const auto short_timeout = ring_.scoped_timeout();
+        std::uint64_t bytes = 0, shards = 0;
+        for (const NodeId source : plan.sources) {
+            bytes += ring_.slot(source).replica()->storage().approximate_size(prefix(StoredKey::all_data()));
+            shards += ring_.placement().common(source, source).size();
+        }
+        return shards == 0 ? 0 : bytes / shards * plan.shards;
+    }
+
     Result<void> fill(NodeId node, const RestorePlan& plan, NodeEngine* predecessor) {
+        ring_.slot(node).report()->on_copy_begun(expected_bytes(plan));
         KVILT_TRY_ASSIGN(replica, lifecycle_.create_empty(node));
         Refill steps(*replica, plan, ring_.traits().has_leader);
         {
@@ -299,17 +360,23 @@ private:
             KVILT_TRY(fence->run());
         }
         if (predecessor != nullptr) KVILT_TRY(hand_over(node, *predecessor, {node}, replica.get()));
+        ReplicaAgreement agreement(*this);
+        const bool sources_agree =
+            ring_.traits().logs_changes && predecessor == nullptr && agreement.prove_for(plan.sources);
+        if (sources_agree) steps.divide_among_sources(ring_.placement(), node);
         RepairWork work{.throttle = &throttle_};
         for (auto operation = steps.next(); !operation || *operation != nullptr; operation = steps.next())
-            KVILT_TRY(operation ? repairer_.advance(**operation, work) : std::unexpected(operation.error()));
+            KVILT_TRY(operation ? repairer_.advance(**operation, work, {node}) : std::unexpected(operation.error()));
         report_.cells += work.cells;
         report_.bytes += work.bytes;
+        if (sources_agree) agreement.record_copy(node, *replica, plan.sources);
         return lifecycle_.start_new(node, std::move(replica), ReplicaState::Start::restored);
     }
 
     // Durably merges the readable cells and hints of a node into their replicas among `peers`, or into its successor.
     // Returns false if any record was unreadable or had no receiver, and fails if a receiver does.
-    Result<bool> hand_over(NodeId node, NodeEngine& storage, const std::vector<NodeId>& peers, Replica* successor) {
+    Result<bool> hand_over(NodeId node, NodeEngine& storage, const std::vector<NodeId>& peers, Replica* successor,
+                           bool only_hints = false) {
         const PlacementBase& placement = ring_.placement();
         const auto short_timeout = ring_.scoped_timeout();
         const auto replica_of = [&](NodeId peer) { return successor ? successor : ring_.slot(peer).replica(); };
@@ -332,7 +399,8 @@ private:
         };
         std::vector<Range> ranges{prefix(StoredKey::all_hints())};
         for (ShardId shard = 0; shard < placement.shards(); ++shard)
-            if (placement.holds(shard, node)) ranges.push_back(stored_range(placement.stored_shards(), shard));
+            if (!only_hints && placement.holds(shard, node))
+                ranges.push_back(stored_range(placement.stored_shards(), shard));
         ReplicaSource source = opener_.source_of(node, &storage);
         Result<void> sent;
         const Result<void> read = source.read(ranges, [&](const Record& record) { return sent = send(record); });
@@ -348,6 +416,7 @@ private:
     ReplicaRepairer repairer_{*this};
     DataLoss loss_;
     Relocate relocate_{};
+    bool has_failed_to_fill_ = false;
     Throttle throttle_{ring_.upkeep().closing};
     RebuildReport report_{};
 };

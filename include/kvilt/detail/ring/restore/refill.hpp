@@ -17,12 +17,24 @@ public:
 
     std::uint64_t new_fence_epoch() const noexcept { return fence_epoch_; }
 
+    // Without leaders, copies each shard only once. Call it after the fence, if the sources agree and the node is
+    // empty.
+    void divide_among_sources(const PlacementBase& placement, NodeId self) {
+        shares_.emplace();
+        for (const ShardId shard : placement.common(self, self)) {
+            const auto replicas = placement.replicas(shard);
+            const auto source = std::ranges::find_first_of(replicas, plan_.sources);
+            if (source != replicas.end()) (*shares_)[*source].push_back(shard);
+        }
+    }
+
     // Call once the previous operation has succeeded. Returns null if the node is complete.
     Result<AnyOperation> next() {
         const std::size_t step = steps_++;
         if (step == 0) return node_.fence(plan_.lost);
         if (step == 1) KVILT_TRY(node_.enter_fence_epoch(fence_epoch_));
         if (step > (has_leader_ ? 1 : plan_.sources.size())) return AnyOperation();
+        if (shares_) return node_.fill_from(plan_.sources[step - 1], (*shares_)[plan_.sources[step - 1]]);
         return has_leader_ ? node_.fetch_from_leaders(plan_.lost)
                            : node_.compare_with(plan_.sources[step - 1], Exchange::receive_only);
     }
@@ -31,6 +43,7 @@ private:
     Replica& node_;
     RestorePlan plan_;
     bool has_leader_;
+    std::optional<std::map<NodeId, std::vector<ShardId>>> shares_{};
     std::uint64_t fence_epoch_ = node_.fence_epoch() + 1;
     std::size_t steps_ = 0;
 };

@@ -149,7 +149,8 @@ private:
     // The copy gets a new incarnation, because it may lack stamps that the node has issued.
     Result<void> write_metadata(RestorePlan& plan, NodeMetadata& metadata) {
         auto records = own().all_metadata();
-        for (const char* name : {"incarnation", "borrowed", "closed", "ended", "digests", "time", "whole"})
+        for (const char* name :
+             {"incarnation", "borrowed", "closed", "ended", "digests", "time", "whole", "marks", "unlogged"})
             records.erase(name);
         std::erase_if(records, [](const auto& record) { // the copy has neither undo logs nor key logs
             return record.first.starts_with(fallback_prefix) || record.first.starts_with(log_prefix);
