@@ -124,7 +124,7 @@ TEST_CASE("erases leave no cells, even while a disk is out, and a range erase is
     f.store.erase_range(prefix("key")).value();
     CHECK(leader.metadata().writes() - before == 3); // with its log entry and the position
     int cells = 0;
-    leader.replica_store().walk(0, {}, false, [&](Bytes, const ext::Cell&) { return ++cells != 0; }).value();
+    leader.replica_store().walk(0, {}, false, [&](Bytes, const Cell&) { return ++cells != 0; }).value();
     CHECK(cells == 3);
 }
 
@@ -151,13 +151,13 @@ TEST_CASE("maintenance drops the tombstones that earlier releases have stored as
     Inside f;
     auto& node = *f.ring().node_slot(f.leader()).member();
     std::string stamp;
-    const auto tombstone = detail::BackendIn<Mirrored>::C::make({1, 1}, ext::RecordKind::tombstone, {}, stamp);
+    const auto tombstone = detail::BackendIn<Mirrored>::C::make({1, 1}, RecordKind::tombstone, {}, stamp);
     node.replica_store().write(0, "old", tombstone, false, node.fence_epoch()).value();
     node.metadata().write_own("swept", {}).value();
     CHECK(f.store.cluster().differences().value() == 0);
     while (f.store.cluster().maintain().more) {
     }
-    CHECK(!node.replica_store().read_cold(0, "old", [](const ext::Cell&) {}).value());
+    CHECK(!node.replica_store().read_cold(0, "old", [](const Cell&) {}).value());
     CHECK(f.read_all() == "0000");
 }
 

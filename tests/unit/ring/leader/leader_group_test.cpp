@@ -359,7 +359,7 @@ TEST_CASE("a follower receives only what it has missed, even after restarts in t
     leader.elect(2);
     CHECK(catch_up(follower, leader).cells < 200);
     follower.elect(3);
-    CHECK(catch_up(third, follower).cells == 100);
+    CHECK(catch_up(third, follower).cells < 200);
 }
 
 TEST_CASE("a range that was erased during an outage is neither sent nor saved in the undo log") {

@@ -69,7 +69,8 @@ private:
             if (read.is_one_key()
                     ? written.contains(first)
                     : written.overlaps(first, replica_store_.stored_end(shard, read.second.value_or(Bytes()))))
-                return Verdict::conflict;
+                // The entries of earlier terms may name more keys than were written, so the values must decide.
+                return snapshot.term == state_.position().term ? Verdict::conflict : Verdict::too_old;
         }
         return Verdict::committed;
     }

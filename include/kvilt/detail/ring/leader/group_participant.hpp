@@ -53,7 +53,7 @@ public:
                      ReplicaStore<P>& replica_store, NodeMetadata& metadata, const GroupSettings& settings)
         : self_(self), is_replica_(is_replica), shards_(shards), replica_store_(replica_store), settings_(settings),
           incarnation_(metadata.incarnation()), state_(replica_store, metadata, group),
-          log_(replica_store, state_, group, settings.log_bytes_min, settings.groups) {
+          log_(replica_store, state_, group, own_, settings.log_bytes_min, settings.groups) {
         lose_keys();
     }
 
@@ -68,7 +68,7 @@ public:
         const std::scoped_lock lock(mutex_, parent.mutex_);
         known_leader_ = parent.known_leader_;
         failures_at_election_ = parent.failures_at_election_;
-        if (state_.reload_after_failure()) (void)log_.inherit(parent.log_, own_); // or else the log starts here
+        if (state_.reload_after_failure()) (void)log_.inherit(parent.log_); // or else the log starts here
         last_erase_.store(parent.last_erase_.load());
         last_sequence_.store(parent.last_sequence());
         leading_term_.store(parent.leading_term(), std::memory_order_release);
@@ -184,6 +184,7 @@ public:
         }
         last_erase_.store(floor);
         EngineBatch records;
+        KVILT_TRY(log_.drop_after(records, floor));
         KVILT_TRY(state_.advance_to(records, {term, floor + 1}, false, history));
         KVILT_TRY(state_.make_durable());
         too_far_ = 0;

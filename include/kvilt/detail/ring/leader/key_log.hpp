@@ -21,10 +21,11 @@ public:
     static constexpr std::size_t entry_bytes_max = 16_KiB; // exceeded by at most one key
     static constexpr std::uint64_t no_end = ~std::uint64_t{0} - 1;
 
-    // `bytes_min` is for all `groups` of the node together. The number may change, and must outlive the log.
-    KeyLog(ReplicaStore<P>& store, GroupState<P>& state, GroupId group, std::size_t bytes_min,
+    // `own` has the stored keys of the group, and `bytes_min` is for all `groups` of the node together. Keeps the
+    // references.
+    KeyLog(ReplicaStore<P>& store, GroupState<P>& state, GroupId group, const RangeSet& own, std::size_t bytes_min,
            const std::size_t& groups)
-        : store_(store), state_(state), group_(group), bytes_min_(P::tables ? bytes_min : bytes_min / 64),
+        : store_(store), state_(state), group_(group), own_(own), bytes_min_(P::tables ? bytes_min : bytes_min / 64),
           groups_(groups) {}
 
     void open() { bytes_ = store_.engine().approximate_size(range({}, no_end)).value_or(0); }
@@ -77,20 +78,25 @@ public:
     }
 
     // For a group that has just split off. Takes over enough entries for a follower that happens to lag.
-    [[KVILT_COLD]] Result<void> inherit(const KeyLog& parent, const RangeSet& own) {
+    [[KVILT_COLD]] Result<void> inherit(const KeyLog& parent) {
         const std::uint64_t last = state_.position().sequence;
-        const std::uint64_t floor = std::max(parent.state_.log_floor(), last - std::min<std::uint64_t>(last, 1'024));
+        const std::uint64_t floor = std::max(parent.state_.log_floor(), last - std::min<std::uint64_t>(last, 256));
         if (floor >= state_.log_floor()) return {};
         EngineBatch records;
         bool fits = true;
         KVILT_TRY(store_.walk_stored(parent.range(after(floor), no_end), [&](Bytes stored, const Cell& entry) {
             KeySet named;
             fits = named.add_list(entry.value) && records.bytes().size() < 256_KiB;
-            std::erase_if(named.keys, [&](Bytes key) { return !own.contains(key); });
+            std::erase_if(named.keys, [&](Bytes key) { return !own_.contains(key); });
             if (!named.empty()) add(records, sequence_of(StoredKey::key_of_data(stored)), named.to_list(), true);
             return fits;
         }));
         return fits ? state_.write_log_floor(records, floor) : Result<void>();
+    }
+
+    // For a new leader, whose entries must name only its own writes.
+    Result<void> drop_after(EngineBatch& records, std::uint64_t last) const {
+        return store_.add_erase(records, range(after(last), no_end));
     }
 
     // Removes all entries.
@@ -112,9 +118,9 @@ private:
         if (bytes_ <= 2 * (budget_ = bytes_min_ / groups_)) return {};
         if (detail::NoWait::is_active()) return detail::would_wait();
         if (!is_full) {
-            const Stats stats = store_.engine().stats();
-            budget_ =
-                std::max<std::uint64_t>(bytes_min_, (stats.sstable_bytes + stats.live_bytes) / data_share) / groups_;
+            std::uint64_t data_bytes = 0;
+            for (const auto& [from, to] : own_) data_bytes += store_.engine().approximate_size({from, to}).value_or(0);
+            budget_ = std::max<std::uint64_t>(budget_, data_bytes / data_share);
             if (is_held_) budget_ = std::max<std::size_t>(2 * budget_, P::tables ? 4_MiB : 64_KiB);
         }
         if (bytes_ <= 2 * budget_) return {};
@@ -135,6 +141,7 @@ private:
     ReplicaStore<P>& store_;
     GroupState<P>& state_;
     GroupId group_;
+    const RangeSet& own_;
     std::size_t bytes_min_;
     const std::size_t& groups_;
     std::size_t bytes_ = 0, budget_ = 0;
