@@ -69,7 +69,9 @@ public:
     /// writes or shares with the previous backup, and rewrites any shared file that has become corrupt.
     ///
     /// A backup of a ring includes the nodes that are running, and Backup::lost_nodes lists the others. An attempt to
-    /// stop a node waits until the backup is finished.
+    /// stop a node waits until the backup is finished. A backup of presets::Mirrored holds the data once: it takes
+    /// the files of one intact replica that has every acknowledged write. It includes all running replicas only if
+    /// they have no quorum, or while a replica is moving to another node.
     ///
     /// @retval Errc::corruption The store is damaged. No backup is added.
     /// @retval Errc::exists The directory contains unrelated files or backups of a different store, or its latest
@@ -122,7 +124,7 @@ public:
     /// its `health()` reports those nodes, and any that the backup did not include. All nodes are
     /// restored inside `to`. Opening the ring moves them to the directories in its options if all of those exist and
     /// are empty. Otherwise, it runs inside `to`, leaves the original's data alone, and reports
-    /// HealthProblem::Kind::node_misplaced.
+    /// HealthProblem::Kind::node_misplaced. The one copy in a mirror's backup is restored to every replica.
     ///
     /// @param to The directory to restore to. It must be empty or not yet exist.
     /// @param number The backup to restore, or 0 for the latest.
@@ -184,10 +186,10 @@ private:
     // `run` is RingBackup::run().
     KVILT_DECL Result<Backup> add_nodes(detail::FunctionRef<Result<void>(detail::ring::WriteBackup)> run);
 
-    // `earlier` is the directory of the previous backup with a trailing slash, or empty.
+    // `earlier` is the previous backup, or null.
     KVILT_DECL Result<void> write_all(detail::engine::BackupWriter& writer, const detail::engine::StoreFiles& store,
                                       const detail::ring::BackupPlaces& nodes,
-                                      const detail::engine::BackupSource& source, const std::string& earlier);
+                                      const detail::engine::BackupSource& source, const Place* earlier);
 
     KVILT_DECL std::string path_of(std::uint64_t number) const;
 

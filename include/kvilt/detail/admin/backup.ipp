@@ -39,8 +39,8 @@ KVILT_DECL Result<Backup> Backups::add_files(const detail::engine::StoreFiles& s
     KVILT_TRY_ASSIGN(places, find());
     KVILT_TRY_ASSIGN(next, begin_backup(places.empty() ? 1 : places.back().number + 1, permissions));
     std::erase_if(places, [](const Place& one) { return one.list.files.empty(); });
-    detail::engine::BackupWriter writer(environment_, next, places.empty() ? nullptr : &places.back(), progress_);
-    const std::string earlier = places.empty() ? "" : detail::join_path(places.back().directory, "");
+    const Place* const earlier = places.empty() ? nullptr : &places.back();
+    detail::engine::BackupWriter writer(environment_, next, earlier, progress_);
     if (auto written = write_all(writer, store, nodes, source, earlier); !written) {
         (void)remove_backup(next.directory, writer.list()); // the partial backup may have filled the disk
         return std::unexpected(std::move(written).error());
@@ -55,19 +55,22 @@ KVILT_DECL Result<Backup> Backups::add_files(const detail::engine::StoreFiles& s
 KVILT_DECL Result<void> Backups::write_all(detail::engine::BackupWriter& writer,
                                            const detail::engine::StoreFiles& store,
                                            const detail::ring::BackupPlaces& nodes,
-                                           const detail::engine::BackupSource& source, const std::string& earlier) {
+                                           const detail::engine::BackupSource& source, const Place* earlier) {
     FileSystem& files = *environment_.files;
     detail::engine::PinnedStore pinned = store.pin();
     auto& images = pinned.engines;
     std::uint64_t identity = store.root == nullptr ? images[0]->identity() : pinned.root.identity;
-    if (nodes.root && !earlier.empty()) // a ring that has lost its own directory is recognized by its nodes
-        for (std::size_t node = 0; node < images.size(); ++node)
-            if (detail::ring::backed_up_identity(files, earlier + nodes.place_of(node)) == images[node]->identity())
-                identity = detail::ring::backed_up_identity(files, earlier).value_or(identity);
+    // A ring that has lost its own directory is recognized by its nodes.
+    if (nodes.root && earlier != nullptr && detail::ring::shares_node(files, *earlier, pinned, nodes))
+        identity =
+            detail::ring::backed_up_identity(files, detail::join_path(earlier->directory, "")).value_or(identity);
     KVILT_TRY(writer.check_same_store(identity, source));
+    if (!pinned.sources.empty()) detail::ring::keep_one_replica(pinned, nodes, writer);
+    writer.list().replicas = pinned.replicas;
     progress_.begin(0);
-    for (const auto& image : images) progress_.all += image->bytes();
+    for (const auto& image : images) progress_.all += image != nullptr ? image->bytes() : 0;
     for (std::size_t shard = 0; shard < images.size(); ++shard) {
+        if (images[shard] == nullptr) continue;
         const std::string place = store.root == nullptr ? "" : nodes.place_of(shard);
         if (!place.empty())
             KVILT_TRY(create_marked(detail::join_path(writer.directory(), place), {files, writer.directory()}));
@@ -248,26 +251,33 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
     const detail::engine::StorePermissions permissions(*environment_.files, target);
     std::vector<std::string> directories{target};
     for (const detail::engine::BackupFile& file : one.list.files) {
-        const Bytes below = detail::first_directory_of(file.path);
-        const std::string directory = below.empty() ? target : detail::join_path(target, below);
         const NodeId node = detail::ring::node_of(file.path);
         if (node != no_node && std::find(lost.begin(), lost.end(), node) != lost.end()) continue;
-        if (std::find(directories.begin(), directories.end(), directory) == directories.end()) {
-            KVILT_TRY(create_marked(directory, permissions));
-            directories.push_back(directory);
-        }
         std::vector<std::uint64_t> all = sharing(places, file);
         const std::string from = find_file(one, file, all);
-        const std::string to = detail::join_path(target, file.path);
-        KVILT_TRY_ASSIGN(copied, copy_backup_file(environment_, from, file, to, progress_));
-        KVILT_TRY_ASSIGN(good, copied ? has_valid_checksums(to) : false);
+        const std::vector<std::string> paths = detail::ring::restored_paths(one.list, file.path);
+        std::string directory;
+        bool copied = true;
+        for (std::size_t n = 0; copied && n < paths.size(); ++n) {
+            const Bytes below = detail::first_directory_of(paths[n]);
+            directory = below.empty() ? target : detail::join_path(target, below);
+            if (std::find(directories.begin(), directories.end(), directory) == directories.end()) {
+                KVILT_TRY(create_marked(directory, permissions));
+                directories.push_back(directory);
+            }
+            detail::engine::CopyProgress unseen; // the total counts each file once
+            const std::string to = detail::join_path(target, paths[n]);
+            KVILT_TRY_ASSIGN(matches, copy_backup_file(environment_, from, file, to, n == 0 ? progress_ : unseen));
+            copied = matches;
+        }
+        KVILT_TRY_ASSIGN(good, copied ? has_valid_checksums(detail::join_path(target, file.path)) : false);
         if (good) continue;
         std::erase_if(all, [&](std::uint64_t number) { // a backup with a copy of its own may be intact
             const std::string other = detail::join_path(path_of(number), file.path);
             return number != one.number && environment_.files->exists(other).value_or(false) &&
                    !is_same_file(from, other);
         });
-        if (node == no_node) return damaged(one.directory, file.path, all);
+        if (node == no_node || paths.size() > 1) return damaged(one.directory, file.path, all);
         lost.push_back(node);
         KVILT_TRY(detail::engine::remove_copy(*environment_.files, directory, paths_in(target, one.list)));
         KVILT_TRY(environment_.files->remove(directory));
@@ -279,7 +289,12 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
         const std::string ring_id = std::to_string(environment_.random->next() | 1) + "\n";
         for (const std::string& directory : directories) {
             const std::string marker = detail::join_path(directory, detail::restored_name);
-            KVILT_TRY(write_text(marker, ring_id + ring_id)); // twice, so that damage shows
+            std::string text = ring_id + ring_id; // twice, so that damage shows
+            for (const detail::engine::MirrorReplica& replica : one.list.replicas)
+                if (directory != target &&
+                    detail::ring::node_of(detail::file_name_of(directory)).number == replica.node)
+                    text += detail::restored_as(replica.node);
+            KVILT_TRY(write_text(marker, text));
             permissions.apply_to_file(*environment_.files, marker);
             KVILT_TRY(environment_.files->sync_directory(directory));
         }
@@ -468,7 +483,8 @@ KVILT_DECL Result<void> Backups::remove_backup(const std::string& directory, con
 KVILT_DECL std::vector<std::string> Backups::paths_in(const std::string& directory, const BackupList& list) {
     std::vector<std::string> paths;
     for (const detail::engine::BackupFile& file : list.files)
-        detail::engine::take_offset(paths.emplace_back(detail::join_path(directory, file.path)));
+        for (const std::string& path : detail::ring::restored_paths(list, file.path))
+            detail::engine::take_offset(paths.emplace_back(detail::join_path(directory, path)));
     return paths;
 }
 

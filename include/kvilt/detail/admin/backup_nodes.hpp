@@ -6,6 +6,7 @@
 #include <kvilt/detail/database/any_backend.hpp>
 #include <kvilt/detail/engine/backup_files.hpp>
 #include <kvilt/detail/engine/store_copies.hpp>
+#include <kvilt/detail/ring/leader/position.hpp>
 #include <kvilt/detail/ring/open/members_file.hpp>
 
 #include <algorithm>
@@ -25,12 +26,19 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 
 template <class P>
 class Engine;
+// See live_files.hpp.
 template <class P>
-std::vector<std::unique_ptr<PinnedFiles>> pin_live_files(const std::vector<Engine<P>*>& engines); // see live_files.hpp
+std::vector<std::unique_ptr<PinnedFiles>> pin_live_files(const std::vector<Engine<P>*>& engines,
+                                                         detail::FunctionRef<void()> inspect);
 
 } // namespace kvilt::inline KVILT_ABI::detail::engine
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
+
+template <class Ring>
+class LeaderReads;
+
+inline std::string node_place(std::uint32_t node) { return detail::join_path("node-" + std::to_string(node), ""); }
 
 // The location of each node within a backup.
 struct BackupPlaces {
@@ -66,8 +74,10 @@ template <class Cluster>
 class OpenNodes {
 public:
     using Engine = typename Cluster::Engine;
+    // Without a WAL, the files of a replica do not reach its position.
+    static constexpr bool is_mirror = Cluster::Ring::commits_any_keys && Cluster::Ring::P::durable;
 
-    OpenNodes(Cluster& cluster, NodeId left_out) {
+    OpenNodes(Cluster& cluster, NodeId left_out) : cluster_(cluster) {
         cluster.nodes().drain();
         for (std::uint32_t number = 0; number < cluster.placement().nodes(); ++number) {
             if (!cluster.known(NodeId{number})) continue;
@@ -79,7 +89,8 @@ public:
             }
             guards_.push_back(std::move(guard));
             engines_.push_back(&node_slot.member()->engine());
-            places_.directories.push_back(detail::join_path("node-" + std::to_string(number), ""));
+            nodes_.push_back(NodeId{number});
+            places_.directories.push_back(node_place(number));
         }
         MemberTable table = cluster.placement().members();
         if (table.version == 0) return;
@@ -89,15 +100,49 @@ public:
     }
 
     const std::vector<Engine*>& engines() const noexcept { return engines_; }
-    // The caller holds the locks that guard the ring's manifest.
+    // The caller holds the locks that guard the ring's manifest and its members.
     engine::PinnedStore pin(const engine::ManifestState& root) const {
-        return {root, engine::pin_live_files(engines_)};
+        if constexpr (is_mirror)
+            for (int attempt = 0; attempt < 3 && !cluster_.placement().is_moving(); ++attempt) { // leaders may change
+                auto pinned = pin_mirror(root);
+                if (!pinned) break; // without a quorum, only an election after the restore can tell what is committed
+                if (!pinned->sources.empty()) return std::move(*pinned);
+            }
+        return {root, engine::pin_live_files(engines_, [] {})};
     }
     const BackupPlaces& places() const noexcept { return places_; }
 
 private:
     using Guard = typename std::remove_reference_t<decltype(std::declval<Cluster&>().node_slot({}))>::CallGuard;
 
+    // A replica is a source if it is complete, has every write that was acknowledged before this call, and has only
+    // committed writes. docs/decisions/0123-reduce-the-overhead-of-a-mirror.md
+    Result<engine::PinnedStore> pin_mirror(const engine::ManifestState& root) const {
+        const LeaderReads<typename Cluster::Ring> leader(cluster_);
+        KVILT_TRY_ASSIGN(snapshot, leader.take_snapshot(0));
+        const Position acknowledged = snapshot->position();
+        cluster_.nodes().drain();
+        std::vector<Position> positions;
+        const auto read_positions = [&] {
+            for (const NodeId node : nodes_) {
+                const auto* const group = cluster_.node_slot(node).member()->serving_group(0);
+                positions.push_back(group != nullptr ? group->stored_position() : Position());
+            }
+        };
+        engine::PinnedStore pinned{root, engine::pin_live_files(engines_, read_positions)};
+        for (const NodeId node : cluster_.placement().replicas(0)) {
+            const auto at = static_cast<std::size_t>(std::find(nodes_.begin(), nodes_.end(), node) - nodes_.begin());
+            pinned.replicas.push_back({node.number, at == nodes_.size() ? 0 : pinned.engines[at]->identity()});
+            if (at == nodes_.size() || positions[at] < acknowledged) continue;
+            const auto files = cluster_.node_slot(node).read_state().files();
+            KVILT_TRY_ASSIGN(is_committed, leader.confirm({}, positions[at]));
+            if (is_committed && files == decltype(files)::intact) pinned.sources.push_back(at);
+        }
+        return pinned;
+    }
+
+    Cluster& cluster_;
+    std::vector<NodeId> nodes_{};
     std::vector<std::unique_ptr<Guard>> guards_{};
     std::vector<Engine*> engines_{};
     BackupPlaces places_{};
@@ -130,14 +175,16 @@ class RingBackup {
 public:
     explicit RingBackup(Cluster& ring) noexcept : ring_(ring) {}
 
-    // Calls write() a second time, without that node, if a single node turns out to be unreadable.
+    // Calls write() a second time, without that node, if a single node turns out to be unreadable. A mirror also
+    // avoids the replicas that have turned out to be damaged.
     Result<void> run(WriteBackup write) {
         Result<void> written = run_without(no_node, write);
         if (written ||
             (written.error() != Errc::io && written.error() != Errc::not_found && written.error() != Errc::corruption))
             return written;
         const NodeId unreadable = ring::find_unreadable_node(ring_);
-        return unreadable == no_node ? written : run_without(unreadable, write);
+        const bool avoids_damage = OpenNodes<Cluster>::is_mirror && written.error() == Errc::corruption;
+        return unreadable != no_node || avoids_damage ? run_without(unreadable, write) : written;
     }
 
 private:
@@ -202,6 +249,40 @@ inline NodeId node_of(Bytes path) {
     return node;
 }
 
+// Returns whether the ring has a node that it had at the time of an earlier backup.
+inline bool shares_node(FileSystem& files, const engine::BackupWriter::Place& earlier, const engine::PinnedStore& ring,
+                        const BackupPlaces& places) {
+    for (std::size_t at = 0; at < ring.engines.size(); ++at) {
+        const std::uint64_t identity = ring.engines[at]->identity();
+        if (backed_up_identity(files, detail::join_path(earlier.directory, places.place_of(at))) == identity)
+            return true;
+        for (const engine::MirrorReplica& replica : earlier.list.replicas)
+            if (replica.identity == identity) return true;
+    }
+    return false;
+}
+
+// Unpins all replicas of a mirror but one, and moves that to the front of the list. Each replica flushes and compacts
+// on its own, so only the one in the previous backup has files to share.
+inline void keep_one_replica(engine::PinnedStore& mirror, const BackupPlaces& places, const engine::BackupTarget& to) {
+    std::size_t kept = mirror.sources.front();
+    for (const std::size_t source : mirror.sources)
+        if (to.earlier_bytes(places.place_of(source) + engine::manifest_name(1)) != 0) kept = source;
+    for (std::size_t at = 0; at < mirror.engines.size(); ++at)
+        for (engine::MirrorReplica& replica : mirror.replicas)
+            if (node_place(replica.node) == places.place_of(at))
+                at == kept ? std::swap(replica, mirror.replicas.front()) : mirror.engines[at].reset();
+}
+
+// Returns the paths to which a file of the backup is restored. Its own comes first.
+inline std::vector<std::string> restored_paths(const engine::BackupList& list, const std::string& path) {
+    if (list.replicas.empty() || node_of(path).number != list.replicas.front().node) return {path};
+    std::vector<std::string> paths;
+    for (const engine::MirrorReplica& replica : list.replicas)
+        paths.push_back(node_place(replica.node).append(detail::file_name_of(path)));
+    return paths;
+}
+
 // For each of a store's backups, returns the numbers of the nodes that are missing from that backup. The sets are empty
 // unless the store is a ring. A backup has no member table if the ring's membership had never changed. In that case,
 // the expected nodes are all those that occur in any backup without a member table.
@@ -220,6 +301,8 @@ missing_nodes(FileSystem& files, const std::vector<const engine::BackupWriter::P
         }
         for (const engine::BackupFile& file : backup->list.files)
             if (const NodeId node = node_of(file.path); !table && node != no_node) first_members.insert(node.number);
+        for (const engine::MirrorReplica& replica : backup->list.replicas)
+            if (!table) first_members.insert(replica.node);
     }
     std::vector<std::set<std::uint32_t>> missing(backups.size());
     for (std::size_t n = 0; n < backups.size(); ++n) {
@@ -227,6 +310,7 @@ missing_nodes(FileSystem& files, const std::vector<const engine::BackupWriter::P
         for (std::uint32_t number = 0; tables[n] && number < tables[n]->members.size(); ++number)
             if (tables[n]->is_member(NodeId{number})) missing[n].insert(number);
         for (const engine::BackupFile& file : backups[n]->list.files) missing[n].erase(node_of(file.path).number);
+        for (const engine::MirrorReplica& replica : backups[n]->list.replicas) missing[n].erase(replica.node);
     }
     return missing;
 }

@@ -55,9 +55,19 @@ public:
     virtual Result<void> write(BackupTarget& to, const std::string& place) = 0;
 };
 
+// A node of a mirror that holds the data.
+struct MirrorReplica {
+    std::uint32_t node = 0;
+    std::uint64_t identity = 0; // of its engine, or 0 if it is not running
+};
+
 struct PinnedStore {
     ManifestState root{}; // if StoreFiles::root is set
     std::vector<std::unique_ptr<PinnedFiles>> engines{};
+    // Both are empty unless the store is a mirror. Any one of the `sources`, which are indexes into `engines`, can fill
+    // all `replicas`.
+    std::vector<MirrorReplica> replicas{};
+    std::vector<std::size_t> sources{};
 };
 
 // Valid while the store is open.

@@ -85,6 +85,7 @@ struct BackupList {
 
     std::uint64_t made_s = 0; // creation time in seconds since the Unix epoch
     std::vector<BackupFile> files{};
+    std::vector<MirrorReplica> replicas{}; // the backup has the files of the first, which also stand for the others
 
     KVILT_DECL const BackupFile* find(Bytes path) const noexcept;
 

@@ -56,7 +56,10 @@ KVILT_DECL const BackupFile* BackupList::find(Bytes path) const noexcept {
 }
 
 KVILT_DECL std::string BackupList::encode() const {
-    std::string text = "kvilt backup 1\nmade " + std::to_string(made_s) + "\n";
+    std::string text = replicas.empty() ? "kvilt backup 1\n" : "kvilt backup 2\n";
+    text += "made " + std::to_string(made_s) + "\n";
+    for (const MirrorReplica& replica : replicas)
+        text += "replica " + std::to_string(replica.node) + " " + hexadecimal(replica.identity) + "\n";
     for (const BackupFile& file : files)
         text += hexadecimal(file.hash) + " " + std::to_string(file.origin) + " " + std::to_string(file.bytes) + " " +
                 file.path + "\n";
@@ -74,7 +77,14 @@ KVILT_DECL std::optional<BackupList> BackupList::decode(Bytes text) {
         return word;
     };
     BackupList list;
-    if (take('\n') != "kvilt backup 1" || take(' ') != "made" || !parse(take('\n'), 10, list.made_s)) return {};
+    const Bytes version = take('\n');
+    if (take(' ') != "made" || !parse(take('\n'), 10, list.made_s)) return {};
+    for (std::uint64_t node = 0, identity = 0; rest.starts_with("replica ");) {
+        take(' ');
+        if (!parse(take(' '), 10, node) || node > UINT32_MAX || !parse(take('\n'), 16, identity)) return {};
+        list.replicas.push_back({static_cast<std::uint32_t>(node), identity});
+    }
+    if (version != (list.replicas.empty() ? "kvilt backup 1" : "kvilt backup 2")) return {};
     while (!rest.empty()) {
         BackupFile file;
         const bool valid =

@@ -162,9 +162,11 @@ private:
     std::shared_ptr<typename VersionOf<P>::type> tables_{};
 };
 
-// Pins the files of all engines at a single point in time. The results are in shard order.
+// Pins the files of all engines at a single point in time. The results are in shard order. `inspect` may read
+// the engines at that point.
 template <class P>
-std::vector<std::unique_ptr<PinnedFiles>> pin_live_files(const std::vector<Engine<P>*>& engines) {
+std::vector<std::unique_ptr<PinnedFiles>> pin_live_files(const std::vector<Engine<P>*>& engines,
+                                                         detail::FunctionRef<void()> inspect) {
     std::vector<std::unique_lock<decltype(State<P>::maintainer)>> maintainers;
     for (Engine<P>* const engine : engines) maintainers.emplace_back(engine->state().maintainer);
     std::vector<std::unique_lock<typename State<P>::WriterMutex>> writers;
@@ -172,6 +174,7 @@ std::vector<std::unique_ptr<PinnedFiles>> pin_live_files(const std::vector<Engin
     std::vector<std::unique_ptr<PinnedFiles>> pinned;
     for (Engine<P>* const engine : engines)
         pinned.push_back(std::unique_ptr<PinnedFiles>(new LiveFiles<P>(engine->state())));
+    inspect();
     return pinned;
 }
 

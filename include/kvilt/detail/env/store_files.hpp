@@ -39,6 +39,8 @@ inline constexpr Bytes backup_mark = "a backup\n";
 
 // Marks a restored ring, whose nodes are inside its directory until they can move to their own.
 inline constexpr const char* restored_name = "KVILT-RESTORED";
+// The last line of that file in a replica of a mirror, whose files may have come from another node.
+inline std::string restored_as(std::uint32_t node) { return "node " + std::to_string(node) + "\n"; }
 inline constexpr const char* moving_name = "KVILT-MOVING";                 // see ring::DirectoryMove
 inline constexpr const char* directory_history_name = "KVILT-DIRECTORIES"; // see engine::DirectoryHistory
 

@@ -276,7 +276,7 @@ public:
         files.pin = [&backend = backend_, root = files.root, engines] {
             [[maybe_unused]] const auto held = detail::hold_back_batches(backend);
             return engine::PinnedStore{root != nullptr ? root->manifest->state() : engine::ManifestState(),
-                                       engine::pin_live_files(engines)};
+                                       engine::pin_live_files(engines, [] {})};
         };
         return {};
     }

@@ -297,6 +297,105 @@ TEST_CASE("a mirrored database is backed up, restored and copied, even with a no
     }
 }
 
+// Restores the latest backup, and checks that every disk has `expected` and can take part in writes.
+void check_restored(MemoryWorld& world, const std::string& expected) {
+    (void)remove_tree(world.files(), "restored");
+    CHECK(Backups("backups", world.environment()).restore("restored").value().lost_nodes.empty());
+    for (std::size_t run = 0; run < 3; ++run) {
+        auto store = Mirrored::open("restored", {}, world.environment()).value();
+        if (run == 0) CHECK(store.cluster().differences().value() == 0);
+        store.cluster().repair().value();
+        for (const HealthProblem& problem : store.cluster().health()) FAIL_CHECK(problem.text);
+        store.cluster().faults().crash(store.cluster().nodes()[run].node).value();
+        for (const char* key : {"a", "b", "c", "d"}) CHECK(store.get(key).value() == expected);
+        store.put("later", "1").value();
+    }
+}
+
+// Adds a backup, and returns the numbers of the nodes whose files it has.
+std::string back_up(Inside& f) {
+    Backups backups("backups", f.world.environment());
+    const std::string place = "backups/00000" + std::to_string(backups.add(f.store).value().number) + "/node-";
+    backups.keep_last(1).value();
+    CHECK(backups.list().value().size() == 1);
+    std::string nodes;
+    for (const char node : Bytes("01234"))
+        if (f.world.files().exists(place + node).value()) nodes += node;
+    return nodes;
+}
+
+void damage_tables(MemoryWorld& world, const std::string& directory) {
+    const auto names = world.files().list(directory).value();
+    for (const std::string& name : names)
+        if (name.starts_with("table-")) world.flip(directory + "/" + name, 5'000, 1).value();
+}
+
+TEST_CASE("a mirror's backups keep to one replica for as long as it is current and intact") {
+    Inside f;
+    for (int n = 0; n < 20; ++n) f.store.put("large" + std::to_string(n), std::string(2'000, 'v')).value();
+    f.store.flush().value();
+    REQUIRE(back_up(f) == "0");
+    check_restored(f.world, "0");
+    SUBCASE("it lags") { f.cut_off(NodeId{0}); }
+    SUBCASE("it has an uncommitted write") {
+        for (const char* node : {"bank/node-1", "bank/node-2"})
+            f.world.inject({.kind = CallKind::write, .for_ever = true, .path = node});
+        REQUIRE(!f.write_all("lost"));
+        f.world.clear_faults();
+        f.store.resume().value();
+        f.cut_off(NodeId{0});
+    }
+    SUBCASE("it is damaged") { damage_tables(f.world, "bank/node-0"); }
+    SUBCASE("it is lost together with the store's directory") {
+        f.store.close().value();
+        for (const char* node : {"node-1", "node-2"}) f.world.files().rename(std::string("bank/") + node, node).value();
+        ring::lose_disk(f.world, "bank");
+        for (const char* node : {"node-1", "node-2"}) f.world.files().rename(node, std::string("bank/") + node).value();
+        f.store = Mirrored::open("bank", {}, f.world.environment()).value();
+    }
+    f.write_all("1").value();
+    REQUIRE(back_up(f) == "1");
+    check_restored(f.world, "1");
+
+    f.ring().network().heal_all();
+    f.store.cluster().repair().value();
+    CHECK(back_up(f) == "1");
+    Backups backups("backups", f.world.environment());
+    CHECK(backups.list().value().back().written_bytes < 20'000);
+    damage_tables(f.world, "backups/000003/node-1");
+    CHECK(error_of(backups.restore("damaged")) == Errc::corruption);
+    CHECK(!f.world.files().exists("damaged/node-0").value());
+}
+
+TEST_CASE("a follower that lags within the term, or is incomplete, does not become the backup") {
+    Inside f;
+    f.cut_off(NodeId{0});
+    f.write_all("1").value();
+    REQUIRE(back_up(f) == "1");
+    f.ring().network().heal_all();
+    f.cut_off(NodeId{1});
+    f.write_all("2").value();
+    f.ring().network().heal_all();
+    f.store.cluster().repair().value();
+    f.cut_off(NodeId{1});
+    SUBCASE("lagging") { f.write_all("2").value(); }
+    SUBCASE("incomplete") {
+        auto& metadata = f.ring().node_slot(NodeId{1}).member()->metadata();
+        const std::string name = detail::ring::position_record(f.ring().placement().group_of(0));
+        metadata.write_own(name, metadata.read_text(name).value().substr(0, 16) + '\1').value();
+    }
+    CHECK(back_up(f) == "0");
+    check_restored(f.world, "2");
+}
+
+TEST_CASE("a mirror's backup also has the members that hold no replica") {
+    Inside f;
+    f.store.cluster().join().value();
+    f.write_all("1").value();
+    CHECK(back_up(f).size() == 2);
+    check_restored(f.world, "1");
+}
+
 TEST_CASE("a mirrored database has metrics if it is monitored, and refuses a change feed") {
     Fixture f;
     CHECK_THROWS_AS((void)metrics_of(f.db), Exception);

@@ -98,6 +98,9 @@ public:
         return make_status(true);
     }
 
+    // See GroupState. Takes no lock.
+    Position stored_position() const { return state_.stored_position(); }
+
     // ---- the durable position, if the WAL syncs every write
 
     // Call when all writes up to `position` are durable.

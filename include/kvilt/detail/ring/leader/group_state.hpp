@@ -39,6 +39,15 @@ public:
     bool incomplete() const noexcept { return incomplete_; }
     const TermHistory& history() const noexcept { return history_; }
 
+    // Reads the position from the engine, so any thread may call it. Returns the zero position if the node is
+    // incomplete, or on error.
+    Position stored_position() const {
+        const std::string record = metadata_.read_text(position_name_).value_or("");
+        coding::Reader reader(record);
+        const Position position = Position::decode(reader);
+        return reader.fixed<std::uint8_t>() == 0 && reader.done() ? position : Position();
+    }
+
     static constexpr std::uint64_t no_log = ~std::uint64_t{0};
     // `no_log` only while the node is incomplete.
     std::uint64_t log_floor() const noexcept { return log_floor_; }

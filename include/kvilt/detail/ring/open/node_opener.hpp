@@ -457,8 +457,12 @@ private:
         return ring != 0 && ring == ring_identity_->ring_id();
     }
     Result<RingRecord> with_ring_id(NodeId node, Result<RingRecord> record) const {
-        if (record && record->ring != 0 && record->ring != ring_identity_->ring_id() && awaits_ring_id(node))
-            record->ring = ring_identity_->ring_id();
+        if (!record || record->ring == 0 || record->ring == ring_identity_->ring_id() || !awaits_ring_id(node))
+            return record;
+        record->ring = ring_identity_->ring_id();
+        KVILT_TRY_ASSIGN(files, root_->files_at(directory_of(node)));
+        KVILT_TRY_ASSIGN(marker, detail::read_head(*files, join_path(directory_of(node), detail::restored_name), 64));
+        if (marker.ends_with(detail::restored_as(node.number))) record->node = node.number;
         return record;
     }
 
