@@ -16,6 +16,9 @@ struct Options {
     /// In a store with SSTables, the memtable is frozen and flushed when it reaches this size. A larger memtable
     /// reduces write amplification, but uses more memory and leaves more of the write-ahead log (WAL) to replay on
     /// open. With memtable::Cache, this is the capacity of the cache. Other stores ignore it.
+    ///
+    /// In a ring with a WAL, the default is only an upper limit. The nodes share 16 MiB, with at least 2 MiB each, and
+    /// a memtable grows to a quarter of the size of its node's SSTables.
     std::size_t bytes_max = 64_MiB;
 
     /// The number of distinct keys at which the memtable is flushed, or 0 for no limit. A higher limit means fewer,

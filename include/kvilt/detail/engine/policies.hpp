@@ -89,7 +89,8 @@ struct EngineOptions : OpenOptions {
     typename P::MemTable::Options memtable{};
     typename P::LogKind::Options log{};
     typename P::Table::Options table{};
-    std::size_t memory_bytes_max = 0; // 0 leaves each component with its own limit
+    std::size_t memory_bytes_max = 0;   // 0 leaves each component with its own limit
+    std::size_t memtable_bytes_min = 0; // see SpaceManager::Options
     // The slot and format name of each policy that stores data on disk. On open, they must match the manifest.
     std::vector<std::pair<std::string, std::string>> formats{};
     [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<P::expires, ExpiryOptions<P>, NoOptions> expiry{};

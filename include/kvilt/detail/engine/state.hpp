@@ -458,6 +458,7 @@ private:
             const Reserve local = options.log.spare_bytes_max == 0 ? Reserve::none : Reserve::for_erases;
             return SpaceManager({.reserve = options.reserve_users != nullptr ? Reserve::for_metadata : local,
                                  .memtable_bytes_max = options.memtable.bytes_max,
+                                 .memtable_bytes_min = options.memtable_bytes_min,
                                  .segment_bytes_min = options.log.segment_bytes_min,
                                  .shards = options.shards},
                                 disk, reserved_space);

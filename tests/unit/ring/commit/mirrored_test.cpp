@@ -396,6 +396,12 @@ TEST_CASE("a mirror's backup also has the members that hold no replica") {
     check_restored(f.world, "1");
 }
 
+TEST_CASE("the memory of a small mirror does not grow with its overwrites") {
+    Inside f;
+    for (int n = 0; n < 400; ++n) f.store.put("key", std::string(64_KiB, 'v')).value();
+    CHECK(f.store.stats().memory_bytes() < 60_MiB);
+}
+
 TEST_CASE("a mirrored database has metrics if it is monitored, and refuses a change feed") {
     Fixture f;
     CHECK_THROWS_AS((void)metrics_of(f.db), Exception);

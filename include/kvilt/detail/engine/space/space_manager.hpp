@@ -56,6 +56,7 @@ public:
     struct Options {
         Reserve reserve = Reserve::for_erases;
         std::size_t memtable_bytes_max = 0;
+        std::size_t memtable_bytes_min = 0; // if set, a larger memtable is limited to a quarter of the SSTables
         std::size_t segment_bytes_min = 0;
         std::size_t shards = 1; // the number of engines that share the free space
     };
@@ -190,6 +191,7 @@ private:
     std::atomic<bool> drops_{false};                  // see announce_drop()
     std::atomic<Estimate> estimate_{Estimate::right}; // as of the last attempt to start a segment
     std::atomic<std::size_t> free_share_bytes_{unlimited};
+    std::atomic<std::size_t> fitted_memtable_bytes_{unlimited}; // see Options::memtable_bytes_min
     std::atomic<std::size_t> budget_bytes_{unlimited};
     std::size_t wanted_bytes_ = 0;
     std::size_t waiting_body_bytes_ = 0; // the largest frame that is waiting

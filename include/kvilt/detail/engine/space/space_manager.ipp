@@ -21,7 +21,7 @@ KVILT_DECL std::size_t SpaceManager::measure(std::size_t own_bytes) {
 }
 
 KVILT_DECL std::size_t SpaceManager::memtable_bytes_max() const noexcept {
-    return std::min(options_.memtable_bytes_max, 2 * table_bytes_max());
+    return std::min({options_.memtable_bytes_max, fitted_memtable_bytes_.load(), 2 * table_bytes_max()});
 }
 
 KVILT_DECL std::size_t SpaceManager::table_bytes_max() const noexcept {
@@ -29,6 +29,8 @@ KVILT_DECL std::size_t SpaceManager::table_bytes_max() const noexcept {
 }
 
 KVILT_DECL Result<bool> SpaceManager::start_segment(Wal& wal, const Usage& usage, std::size_t body_bytes, bool grows) {
+    if (options_.memtable_bytes_min != 0)
+        fitted_memtable_bytes_.store(std::max(options_.memtable_bytes_min, usage.table_bytes / 4));
     KVILT_ASSERT(state() != SpaceState::reclaiming);
     std::size_t free = measure(usage.table_bytes + usage.log_bytes);
     if (options_.reserve == Reserve::for_erases && usage.table_bytes + usage.unflushed_bytes >= small_store_bytes)

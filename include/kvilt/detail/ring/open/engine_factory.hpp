@@ -36,7 +36,11 @@ public:
         if constexpr (P::lsm) return detail::codecs_of<typename P::Table::Compression>(options_.table.codecs);
         return {};
     }
-    void share_among(std::size_t nodes) override { options_ = engine::options_per_shard(options_, nodes); }
+    void share_among(std::size_t nodes) override {
+        options_ = engine::options_per_shard(options_, nodes);
+        if (options_.memtable.bytes_max == typename P::MemTable::Options().bytes_max)
+            options_.memtable_bytes_min = std::max<std::size_t>(16_MiB / nodes, 2_MiB);
+    }
 
     Result<std::unique_ptr<NodeEngine>>
     open([[maybe_unused]] const std::string& directory, [[maybe_unused]] const Environment& environment, OpenMode mode,
