@@ -132,7 +132,8 @@ struct Message {
     bool reverse = false;                    ///< Whether `read_page` scans in descending key order.
     bool sync = false;                       ///< Whether the write must be durable before the receiver replies.
     /// In a request, allows the receiver to reply before it has synced the write. In a reply, says that the write is
-    /// not known to be durable, either for that reason or because the disk has failed.
+    /// not known to be durable, either for that reason or because the disk has failed. In an `append_write`, it instead
+    /// says that a majority has the write, so the receiver may delay the system call for it.
     bool sync_deferred = false;
     /// Asks the receiver to reply `is_busy` rather than wait for its disk, because another node can take the request.
     bool only_if_ready = false;

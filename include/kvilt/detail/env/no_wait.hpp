@@ -28,6 +28,12 @@ public:
     static bool is_active() noexcept { return current() != nullptr; }
     static bool is_durable() noexcept { return current() != nullptr && current()->is_durable_; }
 
+    // Says that the writes of the current scope, if there is one, need not survive the process: see WriteBehindWriter.
+    static void allow_write_behind() noexcept {
+        if (current() != nullptr) current()->allows_write_behind_ = true;
+    }
+    static bool allows_write_behind() noexcept { return current() != nullptr && current()->allows_write_behind_; }
+
     // Returns true if `error` came from would_wait(). The caller must then drop the error instead of reporting it,
     // because the owner of the scope will repeat the request.
     static bool absorb(const Error& error) noexcept { return is_refusal(error) && (current()->must_repeat_ = true); }
@@ -38,6 +44,7 @@ private:
     static NoWait*& current() noexcept { return ThreadState::current().no_wait; }
 
     bool is_durable_;
+    bool allows_write_behind_ = false;
     mutable bool must_repeat_ = false;
     NoWait* outer_;
 };

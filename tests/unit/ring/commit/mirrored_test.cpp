@@ -9,7 +9,7 @@
 
 #include "../../env/temporary_directory.hpp"
 #include "../../error_of.hpp"
-#include "../ring.hpp"
+#include "../isolation/slow_world.hpp"
 #include "faulty_links.hpp"
 #include <atomic>
 #include <thread>
@@ -400,6 +400,58 @@ TEST_CASE("the memory of a small mirror does not grow with its overwrites") {
     Inside f;
     for (int n = 0; n < 400; ++n) f.store.put("key", std::string(64_KiB, 'v')).value();
     CHECK(f.store.stats().memory_bytes() < 60_MiB);
+}
+
+// Returns the number of nodes whose WAL files contain `text`.
+int count_in_files(MemoryWorld& world, const std::string& text) {
+    int nodes = 0;
+    for (const std::string node : {"ring/node-0", "ring/node-1", "ring/node-2"}) {
+        const auto names = world.files().list(node).value();
+        nodes += std::any_of(names.begin(), names.end(), [&](const std::string& name) {
+            return name.starts_with("log-") &&
+                   detail::engine::read_text(world.files(), node + "/" + name)->contains(text);
+        });
+    }
+    return nodes;
+}
+
+TEST_CASE("only a replica that no acknowledgement depends on writes behind") {
+    ring::SlowWorld world;
+    Mirrored::Options options = ring::synced<Mirrored>();
+    options.memtable = {};
+    options.log = {.segment_bytes_min = 128_KiB};
+    auto store = world.open<Mirrored>(options);
+    int writes = 0;
+    const auto last = [&] { return "<" + std::to_string(writes) + ">"; };
+    const auto write = [&](ConsistencyLevel level = ConsistencyLevel::standard) {
+        ++writes;
+        store.put("key", last(), {.level = level}).value();
+        detail::BackendAccess::backend(store).nodes().drain();
+    };
+    const auto write_until_held = [&] {
+        for (int n = 0; n < 300; ++n) write();
+        for (int n = 0; n < 1'000 && count_in_files(world.memory(), last()) == 3; ++n) write();
+        REQUIRE(count_in_files(world.memory(), last()) == 2);
+    };
+    write_until_held();
+    CHECK(store.verify().ok());
+    store.sync().value();
+    CHECK(count_in_files(world.memory(), last()) == 3);
+    write_until_held();
+    for (int n = 0; n < 3; ++n) {
+        write(ConsistencyLevel::all);
+        CHECK(count_in_files(world.memory(), last()) == 3);
+    }
+    const auto check_kill = [&](std::uint32_t lost) {
+        const auto after = world.memory().kill();
+        ring::lose_disk(*after, "ring/node-" + std::to_string(lost));
+        CHECK(Mirrored::open("ring", options, after->environment()).value().get("key").value() == last());
+    };
+    write_until_held();
+    for (const std::uint32_t lost : {0U, 1U, 2U}) check_kill(lost);
+    store.cluster().faults().crash(NodeId{1}).value();
+    write();
+    check_kill(0);
 }
 
 TEST_CASE("a mirrored database has metrics if it is monitored, and refuses a change feed") {

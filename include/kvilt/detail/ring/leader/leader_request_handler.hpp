@@ -357,6 +357,7 @@ private:
         if (!reader.ok() || !(request.is_commit || (request.cell && C::well_formed(*request.cell))))
             return failure(Errc::corruption, "follow", "the message is malformed");
         const Position at = request.is_commit ? before.next() : C::position(*request.cell);
+        if (request.sync_deferred) detail::NoWait::allow_write_behind();
         if (at.term != request.term)
             return failure(Errc::corruption, "follow", "the write belongs to a different term");
         const auto status = group.replicate(leader_of(request), before, at, request, reader.rest());

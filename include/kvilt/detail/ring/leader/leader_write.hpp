@@ -140,6 +140,13 @@ private:
         }
     }
 
+    // Once a majority has the write and the client has its result, nothing depends on another follower's file.
+    bool send(Message& message, NodeId to) override {
+        if (message.kind == MessageKind::append_write)
+            message.sync_deferred = this->done() && written_.replicas >= R::majority;
+        return Base::send(message, to);
+    }
+
     void ask_leader_to_sync() {
         Message sync = this->group_message(MessageKind::group_status);
         sync.sync = request_.sync;
