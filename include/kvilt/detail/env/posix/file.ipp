@@ -12,6 +12,9 @@
 namespace kvilt::inline KVILT_ABI::detail {
 
 KVILT_DECL bool within_file_size_limit(std::uint64_t bytes) noexcept {
+#ifdef KVILT_LINUX // which sends SIGXFSZ to the calling thread, and fails the call with EFBIG
+    if (ThreadState::current().blocks_signals) return true;
+#endif
     rlimit limit{};
     return ::getrlimit(RLIMIT_FSIZE, &limit) == -1 || limit.rlim_cur == RLIM_INFINITY || bytes <= limit.rlim_cur;
 }

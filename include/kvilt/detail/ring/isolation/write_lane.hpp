@@ -9,6 +9,7 @@
 #pragma once
 
 #include <kvilt/detail/core/assert.hpp>
+#include <kvilt/detail/core/process/process.hpp>
 #include <kvilt/detail/ring/isolation/steady_time.hpp>
 #include <kvilt/env/file_system.hpp>
 #include <kvilt/env/thread_executor.hpp>
@@ -116,6 +117,7 @@ private:
     }
 
     void work() {
+        detail::ThreadState::current().blocks_signals = true; // like every Thread; saves a system call per write
         thread_is_awake_.store(true);
         while (spin_until_posted_is(true) || sleep_for_work()) {
             KVILT_TRY_BLOCK { result_ = file_->write_at(offset_, Bytes(buffer_.data(), count_)); }

@@ -92,7 +92,9 @@ public:
     }
 
 private:
-    CommitCondition(Type type, Deadline deadline) : bytes_(1, static_cast<char>(type)) {
+    CommitCondition(Type type, Deadline deadline) {
+        bytes_.reserve(128);
+        bytes_.push_back(static_cast<char>(type));
         coding::append(bytes_, deadline);
     }
 

@@ -56,6 +56,7 @@ protected:
         target_ = wanted;
         ++generation_;
         followers_.clear();
+        followers_.reserve(R::replication_factor);
         for (const NodeId replica : this->replicas())
             if (replica != leader.node) followers_.push_back({.node = replica, .status = {}});
     }

@@ -2,6 +2,7 @@
 // docs/decisions/0011-apply-rafts-rules-to-the-replicas.md
 #pragma once
 
+#include <kvilt/detail/core/containers/small_buffer.hpp>
 #include <kvilt/detail/ring/leader/position.hpp>
 #include <kvilt/detail/ring/node/group_records.hpp>
 #include <kvilt/detail/ring/node/replica_store.hpp>
@@ -123,7 +124,8 @@ private:
             coding::store(floor, *next_log_floor_);
             records.put_metadata(StoredKey::own(log_record(group_)), {floor, sizeof floor});
         }
-        std::string encoded = to.encode();
+        SmallBuffer<Position::bytes + 1> encoded;
+        to.append_to(encoded);
         encoded.push_back(incomplete ? '\1' : '\0');
         records.put_metadata(StoredKey::own(position_name_), encoded);
         const std::string terms = history == nullptr ? std::string() : history->encode();

@@ -202,7 +202,8 @@ private:
         return {};
     }
     static void send_status(const GroupStatus& status, Message& reply, ReplySink& sink) {
-        const std::string encoded = status.encode();
+        SmallBuffer<32> encoded;
+        status.append_to(encoded);
         reply.context = encoded;
         sink.reply(reply);
     }

@@ -118,7 +118,8 @@ private:
         this->coordinator().leader_cache().confirm_leader(this->group(), {at.term, sent.node});
         this->end_turn_after_sending();
         this->set_target({at.term, sent.node}, at);
-        send_to_followers(before.encode() += reader.rest());
+        (append_context_ = before.encode()) += reader.rest();
+        send_to_followers();
         if (reply.sync_deferred)
             ask_leader_to_sync();
         else
@@ -126,7 +127,7 @@ private:
         conclude();
     }
 
-    void send_to_followers(const std::string& context) {
+    void send_to_followers() {
         for (const NodeId replica : this->replicas()) {
             if (replica == this->leader().node || !this->coordinator().alive(replica)) continue;
             Message append = this->group_message(MessageKind::append_write, this->leader());
@@ -134,9 +135,10 @@ private:
             append.key = request_.key;
             append.sync = request_.sync;
             append.cell = cell_.cell();
+            append.context = append_context_;
             append.is_commit = request_.commit != nullptr;
             if (append.is_commit) append.payload = request_.commit->records;
-            this->ask(replica, Purpose::append_write, 0, append, {context, {}});
+            this->ask(replica, Purpose::append_write, 0, append);
         }
     }
 
@@ -185,6 +187,7 @@ private:
     Leader asked_{};
     bool sent_ = false;
     CellBuffer cell_{};
+    std::string append_context_{};
     WriteSummary written_{};
 };
 

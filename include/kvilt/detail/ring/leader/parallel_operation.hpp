@@ -1,13 +1,13 @@
 // Base class for operations that send requests to several nodes concurrently and match each reply to its request.
 #pragma once
 
+#include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/ring/isolation/client_request.hpp>
 #include <kvilt/detail/ring/leader/position.hpp>
 #include <kvilt/detail/ring/protocol/coordinator.hpp>
 #include <kvilt/detail/ring/protocol/operation.hpp>
 
 #include <algorithm>
-#include <deque>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -56,7 +56,10 @@ public:
 
     explicit ParallelOperation(Coordinator& coordinator)
         : Operation(coordinator.next_operation()), coordinator_(coordinator),
-          placement_version_(coordinator.placement().placement_version()), fence_epoch_(coordinator.fence_epoch()) {}
+          placement_version_(coordinator.placement().placement_version()), fence_epoch_(coordinator.fence_epoch()) {
+        outbox_.reserve(2);
+        unanswered_.reserve(4);
+    }
 
     void start() final {
         begin();
@@ -211,7 +214,7 @@ private:
             if (bytes_ >= pause_at_ && outbox_.front().sent.purpose == Purpose::read_catch_up && !turn_ && !done())
                 break;
             OutgoingRequest outgoing = std::move(outbox_.front());
-            outbox_.pop_front();
+            outbox_.erase(outbox_.begin());
             if (!outgoing.owned.context.empty()) outgoing.message.context = outgoing.owned.context;
             if (!outgoing.owned.payload.empty()) outgoing.message.payload = outgoing.owned.payload;
             count_bytes(outgoing.message, outgoing.sent.node);
@@ -238,7 +241,7 @@ private:
     PlacementVersion placement_version_;
     std::uint64_t fence_epoch_;
     std::uint32_t asked_ = 0;
-    std::deque<OutgoingRequest> outbox_{};
+    LeanVector<OutgoingRequest> outbox_{};
     std::vector<SentRequest> unanswered_{};
     bool sending_ = false;
     static constexpr std::uint64_t never_pauses = ~std::uint64_t{0};

@@ -21,9 +21,11 @@ struct Position {
     static constexpr std::size_t bytes = 16;
 
     Position next() const noexcept { return {term, sequence + 1}; }
-    void append_to(std::string& to) const {
-        coding::append(to, term);
-        coding::append(to, sequence);
+    void append_to(auto& to) const {
+        char encoded[bytes];
+        coding::store(encoded, term);
+        coding::store(encoded + sizeof term, sequence);
+        to.append(encoded, bytes);
     }
     std::string encode() const {
         std::string encoded;
@@ -123,12 +125,16 @@ struct GroupStatus {
     bool is_torn = false;    // whether it is incomplete and cannot roll those writes back
 
     // u8 flags | u64 current_term | u32 leader | position
-    std::string encode() const {
-        std::string encoded(
-            1, static_cast<char>((done ? 1 : 0) | (is_leader ? 2 : 0) | (incomplete ? 4 : 0) | (is_torn ? 8 : 0)));
+    void append_to(auto& encoded) const {
+        encoded.push_back(
+            static_cast<char>((done ? 1 : 0) | (is_leader ? 2 : 0) | (incomplete ? 4 : 0) | (is_torn ? 8 : 0)));
         coding::append(encoded, current_term);
         coding::append(encoded, leader);
         position.append_to(encoded);
+    }
+    std::string encode() const {
+        std::string encoded;
+        append_to(encoded);
         return encoded;
     }
     static std::optional<GroupStatus> decode(Bytes encoded) {

@@ -79,6 +79,7 @@ public:
     template <std::size_t replicas>
     void prefetch(ShardId shard, Bytes key, engine::LookupPurpose purpose) const {
         if constexpr (SteppedLookupIndex<typename Ring::P::Index> && replicas > 1) {
+            if (Ring::commits_any_keys && key.empty()) return; // a commit, whose key only selects the shard
             const StoredKey stored = StoredKey::data(placement().stored_number(shard), key);
             prefetch_replicas<Ring, replicas>(*this, placement().replicas(shard).first(replicas), stored, purpose);
         }
