@@ -130,14 +130,17 @@ private:
             }
         };
         engine::PinnedStore pinned{root, engine::pin_live_files(engines_, read_positions)};
+        std::vector<std::size_t>
+            suspects; // one I/O error makes a node count as damaged, and a backup verifies its files
         for (const NodeId node : cluster_.placement().replicas(0)) {
             const auto at = static_cast<std::size_t>(std::find(nodes_.begin(), nodes_.end(), node) - nodes_.begin());
             pinned.replicas.push_back({node.number, at == nodes_.size() ? 0 : pinned.engines[at]->identity()});
             if (at == nodes_.size() || positions[at] < acknowledged) continue;
             const auto files = cluster_.node_slot(node).read_state().files();
             KVILT_TRY_ASSIGN(is_committed, leader.confirm({}, positions[at]));
-            if (is_committed && files == decltype(files)::intact) pinned.sources.push_back(at);
+            if (is_committed) (files == decltype(files)::intact ? pinned.sources : suspects).push_back(at);
         }
+        if (pinned.sources.empty()) pinned.sources = std::move(suspects);
         return pinned;
     }
 

@@ -348,9 +348,10 @@ TEST_CASE("a mirror's backups keep to one replica for as long as it is current a
     SUBCASE("it is damaged") { damage_tables(f.world, "bank/node-0"); }
     SUBCASE("it is lost together with the store's directory") {
         f.store.close().value();
-        for (const char* node : {"node-1", "node-2"}) f.world.files().rename(std::string("bank/") + node, node).value();
-        ring::lose_disk(f.world, "bank");
-        for (const char* node : {"node-1", "node-2"}) f.world.files().rename(node, std::string("bank/") + node).value();
+        ring::lose_disk(f.world, "bank/node-0");
+        const auto names = f.world.files().list("bank").value();
+        for (const std::string& name : names)
+            if (!name.starts_with("node-")) f.world.files().remove("bank/" + name).value();
         f.store = Mirrored::open("bank", {}, f.world.environment()).value();
     }
     f.write_all("1").value();
@@ -398,8 +399,8 @@ TEST_CASE("a mirror's backup also has the members that hold no replica") {
 
 TEST_CASE("the memory of a small mirror does not grow with its overwrites") {
     Inside f;
-    for (int n = 0; n < 400; ++n) f.store.put("key", std::string(64_KiB, 'v')).value();
-    CHECK(f.store.stats().memory_bytes() < 60_MiB);
+    for (int n = 0; n < 600; ++n) f.store.put("key", std::string(64_KiB, 'v')).value();
+    CHECK(f.store.stats().memory_bytes() < 96_MiB); // the nodes have written 112 MiB
 }
 
 // Returns the number of nodes whose WAL files contain `text`.
