@@ -8,6 +8,7 @@
 #include <kvilt/conflict/version.hpp>
 #include <kvilt/detail/collections/schema/catalogue.hpp>
 #include <kvilt/detail/ring/leader/leader_order.hpp>
+#include <kvilt/detail/ring/node/node_metadata.hpp>
 #include <kvilt/env/system.hpp>
 
 #include "ring_nodes.hpp"
@@ -79,6 +80,7 @@ class RingCursor final : public Cursor {
 public:
     RingCursor(RingNodes& ring, Conflicts conflicts, kvilt::Range range)
         : ring_(ring), conflicts_(conflicts), range_(std::move(range)) {
+        read_clock();
         seek(range_.from);
     }
 
@@ -93,7 +95,7 @@ public:
         if (!values_.empty()) values_.erase(values_.begin());
         while (status_ && values_.empty() && !runs_.empty()) merge_next_key();
         if (!status_ || values_.empty()) return false;
-        stamp_ = kvilt::ext::DeadlineStamp(values_.begin()->second);
+        stamp_ = kvilt::ext::DeadlineStamp(kvilt::ext::shift_deadline(values_.begin()->second, -clock_shift_));
         return true;
     }
     bool prev() override {
@@ -125,6 +127,21 @@ private:
         std::optional<std::string> unread; // the first key that is not yet in `buffer`
         std::vector<Replica> buffer{};     // in descending order
     };
+    // A ring with leaders has a time of its own, which does not follow the system clock when that is set back.
+    void read_clock() {
+        using kvilt::detail::ring::ClockRecord;
+        Bytes latest;
+        for (const auto& [number, node] : ring_.all())
+            if (const auto own = node.metadata.find("clock");
+                own != node.metadata.end() && ClockRecord::version(own->second) > ClockRecord::version(latest))
+                latest = own->second;
+        if (latest.empty()) return;
+        kvilt::detail::engine::ExpiryClock<kvilt::threads::One> clock(*kvilt::Environment::system().clock);
+        clock.restore(ClockRecord::state(latest));
+        now_ = clock.now();
+        clock_shift_ = static_cast<std::int64_t>(clock.shift());
+    }
+
     static bool is_later(const Run& a, const Run& b) { return a.buffer.back().key > b.buffer.back().key; }
 
     Cursor& seek_in(const RingNode& node, Bytes stored) {
@@ -241,6 +258,7 @@ private:
     Conflicts conflicts_;
     kvilt::Range range_;
     Deadline now_ = kvilt::detail::to_us(kvilt::Environment::system().clock->wall_time());
+    std::int64_t clock_shift_ = 0;
     std::map<std::uint32_t, std::unique_ptr<Cursor>> cursors_{}; // by node
     std::vector<Run> runs_{};                                    // a heap
     std::string key_{};

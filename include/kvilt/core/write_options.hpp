@@ -70,7 +70,7 @@ constexpr std::chrono::microseconds ttl_until(Deadline deadline, Deadline now) n
 /// @tparam Check An empty type whose constructor may reject the write at compile time, as conflict::Crdt does for puts.
 template <bool expires, bool replicated, class Check = detail::NoWriteCheck>
 struct alignas(8) BasicWriteOptions { // aligned so that one instruction clears the placeholders and `sync`
-    /// How long the value lives, measured from the time of the write. A ring uses its coordinator's clock.
+    /// How long the value lives, measured from the time of the write.
     std::conditional_t<expires, std::optional<Duration>, detail::NeedsTtl<replicated>> expires_in{};
 
     /// The wall-clock time at which the value expires.

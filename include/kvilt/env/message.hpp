@@ -99,6 +99,8 @@ enum class MessageKind : std::uint8_t {
     /// Installs the member table in `payload`. The table takes effect with `new_fence_epoch`. `context` has
     /// the same meaning as in a `fence` request.
     adopt_members,
+    /// Makes the state of the TTL clock in `payload` durable, unless the receiver has a later one. Only with leaders.
+    save_clock,
 };
 
 /// Returns the name of the enumerator, such as `"read_page"`.
@@ -143,9 +145,6 @@ struct Message {
     bool is_busy = false;
     bool has_more = false;  ///< Whether more cells follow the page in a reply.
     bool has_hints = false; ///< Whether the replying node stores hints.
-    /// In a ring with leaders, whether a `read` or `read_page` found expired values. If the request was addressed to
-    /// the leader, the reply carries the tombstones that have replaced them.
-    bool found_expired = false;
     /// Whether an `update` or `append_write` is a multi-key commit. Its `payload` then holds the records of a Batch,
     /// and the `context` of an `update` holds the condition that the leader must check.
     bool is_commit = false;

@@ -75,7 +75,7 @@ struct MaintainReport {
     std::uint64_t shards_moved = 0;    ///< Shard replicas moved to finish an interrupted membership change.
     std::uint64_t comparisons = 0;     ///< Anti-entropy comparisons, each covering one shard on two nodes.
     std::uint64_t cells = 0;           ///< Entries copied to replicas that were missing them.
-    std::uint64_t expired_keys = 0;    ///< Keys from which values were removed because their TTL had run out.
+    std::uint64_t expired_keys = 0;    ///< Keys from which expired values were removed. Always 0 with leaders.
     std::uint64_t purged_keys = 0;     ///< Keys whose tombstone was removed or whose vector clock was pruned.
     std::uint64_t checked_files = 0;   ///< Files scrubbed. A node's entire log counts as one file.
     std::uint64_t bytes = 0;           ///< Bytes sent between nodes.

@@ -124,7 +124,7 @@ struct ClientBackend {
     {
         RemainingTtl left;
         KVILT_TRY(requests.read(key, at.level, [&](const std::optional<Cell>& cell, const auto&) {
-            left = ring::remaining_ttl<Conflict>(cell, requests.ring()->front_coordinator().wall_us());
+            left = ring::remaining_ttl<Conflict>(cell, requests.ring()->now());
         }));
         return left;
     }

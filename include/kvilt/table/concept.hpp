@@ -302,4 +302,26 @@ concept CheckedTable = TablePolicy<P> || is_table_policy<P, true>();
 } // namespace kvilt::inline KVILT_ABI::detail
 /// @endcond
 
+namespace kvilt::inline KVILT_ABI::detail {
+
+// The input to a flush or compaction: the snapshot sequences, and the time up to which records have expired for every
+// reader.
+struct ExpiringReadPoints : std::vector<Sequence> {
+    Deadline expired_until = 0; // may not be durable, so it is only for planning
+    void* clock = nullptr;
+    void (*persist)(void* clock, Deadline time) = nullptr;
+    DeadlineFormat format = DeadlineFormat::stamp;
+
+    Deadline deadline_of(const ext::Record& record) const noexcept { return read_deadline(format, record); }
+
+    // Returns true if records with this deadline may be dropped. That can take a sync; see ExpiryClock::persist().
+    bool confirm_expired(Deadline deadline) const {
+        if (deadline > expired_until) return false;
+        if (clock != nullptr) persist(clock, deadline);
+        return true;
+    }
+};
+
+} // namespace kvilt::inline KVILT_ABI::detail
+
 #include <kvilt/detail/core/restore_macros.def>

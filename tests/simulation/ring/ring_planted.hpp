@@ -26,7 +26,6 @@ enum class Bug : std::uint8_t {
     agreement_is_enough, // a read accepts the answer if all replicas that it asked agree
     believes_leader,     // a read accepts any node that claims to be the leader
     counts_at_once,      // a receiver answers, votes and acknowledges before its move has ended
-    expires_locally,     // a read does not wait until the followers have the tombstone of an expired value
     observes_no_time,
     last_arrival_wins,
     tie_by_arrival,
@@ -137,30 +136,12 @@ private:
 
 inline NodeId taken_for_lost = no_node; // receivers do not wait for what this replica has
 
-// Answers a read of an erased or expired key as if the key had never been written.
-class OmitsTombstone final : public ReplySink {
-public:
-    explicit OmitsTombstone(ReplySink& sink) : sink_(sink) {}
-    void reply(const Message& message) override {
-        Message changed = message;
-        if (changed.cell && changed.cell->value.empty()) changed.cell.reset();
-        sink_.reply(changed);
-    }
-
-private:
-    ReplySink& sink_;
-};
-
 template <class P, class Coordinator>
 class LeaderRequestHandler : public detail::ring::LeaderRequestHandler<P, Coordinator> {
 public:
     using Base = detail::ring::LeaderRequestHandler<P, Coordinator>;
     using Base::Base;
     void handle(const Message& request, ReplySink& sink) {
-        if (bug == Bug::expires_locally && request.kind == MessageKind::read) {
-            OmitsTombstone omitting(sink);
-            return Base::handle(request, omitting);
-        }
         bug == Bug::counts_at_once ? Base::handle_own(request, sink) : Base::handle(request, sink);
     }
 };

@@ -20,6 +20,9 @@ struct Login {
 };
 using Sessions = Table<Login, PrimaryKey<&Login::token>>;
 
+template <class S>
+constexpr bool has_leader = S::template has<Capability::leader>;
+
 void turn_back(MemoryWorld& world) { world.clock().set_wall_time(world.clock().wall_time() - 1h); }
 
 template <class S>
@@ -75,15 +78,16 @@ TEST_CASE_TEMPLATE("every operation on a ring treats a value as absent from its 
     sessions.put({"t2", 6}).value();
 
     CHECK(keys_of(store) == "cart lock offer user ");
-    world.clock().advance(1h - 1us);
+    const std::chrono::microseconds tick = has_leader<S> ? 1ms : 1us; // the resolution of the clock
+    world.clock().advance(1h - tick);
     CHECK(store.get("cart").value() == "tea");
-    CHECK(store.ttl("cart").value() == 1us);
+    CHECK(store.ttl("cart").value() == tick);
     CHECK(store.ttl("user").value() == forever);
-    CHECK(sessions.ttl("t1").value() == 1us);
+    CHECK(sessions.ttl("t1").value() == tick);
     CHECK(sessions.get("t1").value()->requests == 5);
     CHECK_FALSE(store.get("past").value());
 
-    world.clock().advance(1us);
+    world.clock().advance(tick);
     CHECK(store.get_many({"cart", "offer", "lock", "user"}).value() ==
           std::vector<std::optional<std::string>>{std::nullopt, std::nullopt, std::nullopt, "ann"});
     CHECK(store.fetch("cart").value().values.empty());
@@ -108,7 +112,7 @@ TEST_CASE_TEMPLATE("a value that a ring read or scan saw expire stays absent whe
         CHECK_FALSE(store.get("read").value());
         turn_back(world);
         CHECK_FALSE(any_node_has(store, "read"));
-        CHECK(any_node_has(store, "unseen")); // the clock was wrong before anybody looked
+        CHECK(any_node_has(store, "unseen") == !has_leader<S>); // without leaders, each key expires on its own
     }
     SUBCASE("by a scan") {
         CHECK(keys_of(store) == "");
@@ -131,7 +135,7 @@ TEST_CASE_TEMPLATE("a value that a ring read or scan saw expire stays absent whe
         store.cluster().rebuild(replicas[1]).value();
         store.cluster().faults().crash(replicas[0]).value();
         CHECK_FALSE(store.get("read").value());
-        CHECK(store.ttl("unseen").value() == 30min);
+        CHECK(store.ttl("unseen").value() == (has_leader<S> ? RemainingTtl() : RemainingTtl(30min)));
     }
 }
 
@@ -197,7 +201,7 @@ TEST_CASE_TEMPLATE("the entries of a map on a ring have TTLs", S, Ring, ring::Le
 
 // ---- maintenance
 
-TEST_CASE_TEMPLATE("maintain() reclaims expired values without a read", S, Ring, ring::Leaders, ring::Sloppy) {
+TEST_CASE_TEMPLATE("maintain() reclaims expired values without a read", S, Ring, ring::Sloppy) {
     MemoryWorld world;
     auto store = open_ring<S>(world);
     for (int i = 0; i < 600; ++i) store.put(ring::key(i), std::string(1000, 'v'), {.expires_in = 30min}).value();
@@ -233,13 +237,13 @@ TEST_CASE("maintain() frees the disk space of an idle ring in which most data ha
     store.flush().value();
     const std::uint64_t full_bytes = store.stats().sstable_bytes;
     world.clock().advance(1h);
-    CHECK(reclaim(store) == Reclaimed(9, 9));
+    store.cluster().stop(NodeId{0}).value();
+    CHECK(reclaim(store) == Reclaimed(0, 0));
     CHECK(store.stats().sstable_bytes < full_bytes / 4);
     CHECK(store.get("stays").value() == "value");
 }
 
-TEST_CASE_TEMPLATE("maintain() removes an expired value while a node is down and purges it later", S, ring::Leaders,
-                   ring::Siblings) {
+TEST_CASE_TEMPLATE("maintain() removes an expired value while a node is down and purges it later", S, ring::Siblings) {
     MemoryWorld world;
     auto store = open_ring<S>(world, 3);
     store.put("key", "value", {.expires_in = 30min}).value();
@@ -352,7 +356,7 @@ TEST_CASE_TEMPLATE("a session accepts that a value it wrote has expired", S, rin
     CHECK(session.ttl("read").value() == 1h);
     world.clock().advance(1h);
     CHECK_FALSE(session.get("read", level::one).value());
-    CHECK(reclaim(store).second == 2);
+    CHECK(reclaim(store).second == (has_leader<S> ? 0 : 2));
     CHECK_FALSE(session.get("purged", level::one).value());
 }
 
@@ -375,20 +379,47 @@ TEST_CASE("with conflict::Version an expired value counts as absent") {
     CHECK(store.ttl("lease").value() == forever);
 }
 
-TEST_CASE("a read at level::one lets the leader decide that a value has expired") {
+TEST_CASE("even a read at level::one reveals an expiry only once a majority has the time") {
     MemoryWorld world;
     auto store = open_ring<ring::Leaders>(world, 3);
-    for (const char* key : {"a", "b"}) store.put(key, "value", {.expires_in = 30min}).value();
+    store.put("a", "value", {.expires_in = 30min}).value();
+    store.put("b", "value", {.expires_in = 90min}).value();
+    store.put("c", "value", {.expires_in = 9h}).value();
     world.clock().advance(1h);
-    const auto replicas = store.cluster().owners("a");
-    CHECK_FALSE(store.via(replicas[2]).get("a", level::one).value());
-    for (const NodeId node : {replicas[0], replicas[2]}) store.cluster().stop(node).value();
-    CHECK(store.get("b", level::one).error() == Errc::unavailable);
-    turn_back(world);
+    CHECK_FALSE(store.via(NodeId{2}).get("a", level::one).value());
+    for (const std::uint32_t node : {0U, 2U}) store.cluster().stop(NodeId{node}).value();
+    world.clock().advance(1h);
     CHECK_FALSE(store.get("a", level::one).value());
+    CHECK(store.get("b", level::one).error() == Errc::unavailable);
+    CHECK(store.get("c", level::one).value() == "value");
 }
 
-TEST_CASE("with Ack::async the followers receive the tombstone of an expired value") {
+TEST_CASE("keys expire while other shards have lost their majority") {
+    MemoryWorld world;
+    auto store = open_ring<ring::Leaders>(world);
+    store.put("key", "value", {.expires_in = 30min}).value();
+    const auto owners = store.cluster().owners("key");
+    for (const NodeStatus& status : store.cluster().nodes())
+        if (status.node != owners[0] && status.node != owners[1]) store.cluster().stop(status.node).value();
+    world.clock().advance(1h);
+    CHECK_FALSE(store.get("key").value());
+}
+
+TEST_CASE("with leaders an idle log drops expired values, also after a restart") {
+    MemoryWorld world;
+    auto store = open_ring<ring::Leaders>(world, 3);
+    for (int i = 0; i < 600; ++i) store.put(ring::key(i), std::string(4000, 'v'), {.expires_in = 30min}).value();
+    store.close().value();
+    store = open_ring<ring::Leaders>(world, 3);
+    const std::uint64_t full_bytes = store.stats().live_bytes;
+    world.clock().advance(1h);
+    CHECK(reclaim(store) == Reclaimed(0, 0));
+    CHECK(store.stats().live_bytes < full_bytes / 2); // the active segment stays
+    store.compact().value();
+    CHECK(store.stats().live_bytes < full_bytes / 20);
+}
+
+TEST_CASE("with Ack::async a failover does not revive an expired value") {
     MemoryWorld world;
     auto options = ring::small<ring::Leaders>(3);
     options.replication.ack = Ack::async;

@@ -131,6 +131,24 @@ private:
 
 } // namespace ext
 
+namespace detail {
+
+// Where the records of an engine keep their deadlines.
+enum class DeadlineFormat : std::uint8_t {
+    stamp,        // as a DeadlineStamp
+    leader_order, // in the stamps of ring::LeaderOrder. Only data expires: an undo record must outlive its cell
+    none,
+};
+
+[[KVILT_ALWAYS_INLINE]] inline Deadline read_deadline(DeadlineFormat format, const ext::Record& record) noexcept {
+    if (format == DeadlineFormat::stamp) return ext::DeadlineStamp::read(record.cell);
+    if (record.cell.stamp.size() != 25 || format == DeadlineFormat::none || !record.key.starts_with('\1'))
+        return no_deadline;
+    return coding::load<Deadline>(record.cell.stamp.data() + 16);
+}
+
+} // namespace detail
+
 } // namespace kvilt::inline KVILT_ABI
 
 #include <kvilt/detail/core/restore_macros.def>

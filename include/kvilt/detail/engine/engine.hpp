@@ -229,14 +229,14 @@ public:
             const auto some = keys.subspan(done, std::min(interleaved_lookups_max, keys.size() - done));
             const Pin pin(state_->epochs);
             KVILT_TRY(reader_.find_each(pin, some, snapshot, [&](std::size_t n, const Record& record) {
-                if (is_live(record.cell)) use(done + n, record);
+                if (is_live(record)) use(done + n, record);
             }));
             maintenance_.after_read(pin);
         }
         return {};
     }
 
-    // Reads the newest record of a key. Used by ring nodes, which take no snapshots and check deadlines themselves.
+    // Reads the newest record of a key. A cheaper read() for ring nodes.
     template <class Use>
     [[KVILT_ALWAYS_INLINE]] Result<bool> read_newest(Bytes key, Use&& use) const
         requires(!expires)
@@ -245,7 +245,7 @@ public:
         const Pin pin(state_->epochs);
         bool live = false;
         KVILT_TRY(reader_.find_newest(pin, key, [&](const Record& record) {
-            live = record.cell.kind == RecordKind::put;
+            live = state_->snapshots.shows(record);
             if (live) use(record);
         }));
         maintenance_.after_read(pin);
@@ -290,13 +290,35 @@ public:
             KVILT_TRY(expiry_.enable());
         }
         const Deadline time = now();
-        const Deadline shift = state_->snapshots.clock().shift();
-        const Deadline ahead = std::min(shift, time);
-        Deadline deadline = options.deadline(time - ahead);
-        if (shift != 0) [[unlikely]]
-            deadline = shift_deadline(deadline, static_cast<std::int64_t>(ahead));
+        const Deadline deadline = state_->snapshots.clock().deadline_of(options, time);
         if constexpr (P::on_disk) state_->snapshots.clock().note_deadline(time, deadline);
         return deadline;
+    }
+
+    // For ring nodes: see ReplicaClock, Expiry::latest_due() and Expiry::reclaim().
+    ExpiryClockOf<P>& ttl_clock() const noexcept
+        requires P::is_replica
+    {
+        return state_->snapshots.clock();
+    }
+    Deadline latest_expiry(Deadline limit)
+        requires P::is_replica
+    {
+        return expiry_.latest_due(limit);
+    }
+    bool reclaim_expired()
+        requires P::is_replica
+    {
+        return expiry_.reclaim();
+    }
+
+    // Moves a snapshot to the latest commit, but keeps its time.
+    void advance_snapshot(ReadPoint& at) const
+        requires P::is_replica
+    {
+        ReadPoint later = take_snapshot();
+        state_->snapshots.move(later, at.now);
+        release_snapshot(std::exchange(at, later));
     }
 
     // See ExpiryClock::raise_to().
@@ -685,7 +707,7 @@ public:
         const auto prepare = [&]() KVILT_INLINE_LAMBDA KVILT_REQUIRES(writer_lock) {
             return writer_.prepare(body_bytes, grows);
         };
-        if constexpr (expires)
+        if constexpr (P::drops_expired)
             return expiry_.write(body_bytes,
                                  [&] { return commit_loop(body_bytes, prepare, check, append, options, sync_by); });
         else
@@ -751,12 +773,13 @@ public:
 private:
     // Returns a predicate that is true for cells that are neither tombstones nor expired. It is stateless without TTLs.
     auto liveness_at([[maybe_unused]] const ReadPoint* snapshot) const noexcept {
-        if constexpr (expires)
-            return [this, snapshot](const Cell& cell) {
-                return snapshot != nullptr ? state_->snapshots.shows(cell, *snapshot) : state_->snapshots.shows(cell);
+        if constexpr (P::drops_expired)
+            return [this, snapshot](const Record& record) {
+                return snapshot != nullptr ? state_->snapshots.shows(record, *snapshot)
+                                           : state_->snapshots.shows(record);
             };
         else
-            return [](const Cell& cell) { return cell.kind == RecordKind::put; };
+            return [](const Record& record) { return record.cell.kind == RecordKind::put; };
     }
 
     // Forwards live records to `use`. This is a struct rather than a lambda, because a lambda would have to store a
@@ -764,7 +787,7 @@ private:
     template <class IsLive, class Use>
     struct UseIfLive {
         void operator()(const Record& record) {
-            live = is_live(record.cell);
+            live = is_live(record);
             if (live) use(record);
         }
 
@@ -825,7 +848,7 @@ private:
     }
 
     auto hold_time() {
-        if constexpr (expires)
+        if constexpr (P::drops_expired)
             return expiry_.hold_time();
         else
             return Absent();

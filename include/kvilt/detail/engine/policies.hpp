@@ -21,8 +21,10 @@
 
 namespace kvilt::inline KVILT_ABI::detail::engine {
 
-// The conflict policy that a replica's engine uses. Records carry stamps, which the engine stores but never interprets.
+// The conflict policy that a replica's engine uses. Records carry stamps, of which the engine interprets only
+// the deadline, and only in a ring with leaders: see ReplicaClock.
 struct OpaqueStamps {
+    using Options = NoOptions;
     static constexpr Capabilities provides{};
     static constexpr std::size_t stamp_bytes = 1; // only ever compared with 0
 };
@@ -49,8 +51,10 @@ struct EnginePolicies {
     static constexpr bool on_disk = durable || tables;         // the store has a directory
     static constexpr bool keeps_history = LogKind::Implementation::keeps_history; // if the store's feed is on
     static constexpr bool erases_ranges = tables || (ordered && !evicting);
-    // True if the engine itself checks deadlines. In a ring, the nodes check them instead.
+    // True if the engine has TTLs and a clock of its own. A replica follows the clock of its ring instead.
     static constexpr bool expires = Conflict::provides.has(Capability::expires) && Conflict::stamp_bytes == 0;
+    static constexpr bool is_replica = std::same_as<Conflict, OpaqueStamps>;
+    static constexpr bool drops_expired = expires || is_replica;
 
     // The capabilities of the four policies, plus those that every engine or router built from them has.
     static constexpr Capabilities provides =
@@ -72,13 +76,17 @@ struct EnginePolicies {
 };
 
 template <ThreadsTag Threads>
-class ExpiryClock; // detail/engine/expiry/expiry_clock.hpp
+class ExpiryClock;  // detail/engine/expiry/expiry_clock.hpp
+class ReplicaClock; // detail/engine/expiry/replica_clock.hpp
+
+template <class P>
+using ExpiryClockOf = std::conditional_t<P::is_replica, ReplicaClock, ExpiryClock<typename P::Threads>>;
 
 // The extra options of an engine with TTLs.
 template <class P>
 struct ExpiryOptions {
     typename P::Conflict::Options chosen{};
-    std::shared_ptr<ExpiryClock<typename P::Threads>> clock{}; // shared by all engines of a store
+    std::shared_ptr<ExpiryClockOf<P>> clock{}; // shared by all engines of a store
 };
 
 // The number of live ReserveAccess objects in a ring, shared by all of its engines.
@@ -93,7 +101,7 @@ struct EngineOptions : OpenOptions {
     std::size_t memtable_bytes_min = 0; // see SpaceManager::Options
     // The slot and format name of each policy that stores data on disk. On open, they must match the manifest.
     std::vector<std::pair<std::string, std::string>> formats{};
-    [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<P::expires, ExpiryOptions<P>, NoOptions> expiry{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<P::drops_expired, ExpiryOptions<P>, NoOptions> expiry{};
     [[KVILT_NO_UNIQUE_ADDRESS]] typename MonitorOf<P>::Options monitor{};
     // Set for ring nodes with SSTables and a WAL; see Writer::prepare_in_reserve(). If null, the engine keeps no
     // reserve.

@@ -104,7 +104,7 @@ private:
 
     Result<void> lock_and_read() {
         Formats& formats = state_->options.formats;
-        if constexpr (std::same_as<typename P::Conflict, OpaqueStamps>) formats.emplace_back(replica_format, "2");
+        if constexpr (P::is_replica) formats.emplace_back(replica_format, "2");
         const std::size_t always = formats.size(); // the formats added below are recorded only on first use
         if constexpr (P::expires) formats.emplace_back(expiry_format, "1");
         if constexpr (P::erases_ranges) formats.emplace_back(range_tombstone_format, "1");
@@ -149,14 +149,24 @@ private:
             return ~std::size_t{0};
     }
 
+    // Releases before 0.29 did not record the deadlines in a replica's SSTables. Those files count as expired, so each
+    // is rewritten once, provided that the ring uses TTLs.
+    std::vector<TableFile> listed_tables() {
+        std::vector<TableFile> files = disk().manifest->state().tables;
+        if constexpr (P::is_replica)
+            if (state_->snapshots.clock().format() != DeadlineFormat::none &&
+                !has_format(disk().manifest->state().formats, replica_format))
+                for (TableFile& file : files) file.deadlines = {1, 1};
+        return files;
+    }
+
     Result<void> open_tables() {
         if constexpr (P::tables) {
             const TableContext context{.environment = disk().environment,
                                        .directory = disk().directory,
                                        .identity = disk().manifest->identity(),
                                        .read_only = state_->options.read_only};
-            KVILT_TRY_ASSIGN(tables,
-                             TablesOf<P>::type::open(context, state_->options.table, disk().manifest->state().tables));
+            KVILT_TRY_ASSIGN(tables, TablesOf<P>::type::open(context, state_->options.table, listed_tables()));
             state_->tables = std::move(tables);
         }
         return {};
@@ -251,6 +261,7 @@ private:
         KVILT_ASSERT(!state_->options.read_only); // invariant 3
         ManifestState next = disk().manifest->state();
         next.formats = state_->options.formats;
+        if constexpr (P::is_replica) next.tables = listed_tables();
         // A log with history starts a new timeline on every open, so there is always something to write.
         bool is_new_timeline = false;
         if constexpr (P::keeps_history) is_new_timeline = state_->log->begin_timeline(state_->published.load());

@@ -61,25 +61,26 @@ struct TablesOf {
     using type = Absent;
 };
 template <class P>
-    requires(P::lsm && !P::expires)
+    requires(P::lsm && !P::drops_expired)
 struct TablesOf<P> {
     using type = typename P::Table::template Tables<typename P::Threads>;
 };
 template <class P>
-    requires(P::lsm && P::expires)
+    requires(P::lsm && P::drops_expired)
 struct TablesOf<P> {
     using type = typename P::Table::template ExpiringTables<typename P::Threads, ExpiringReadPoints>;
 };
 template <class P>
     requires(P::tables && !P::lsm)
 struct TablesOf<P> {
-    using type = table::detail::CustomTables<typename P::Table,
-                                             std::conditional_t<P::expires, ExpiringReadPoints, std::vector<Sequence>>>;
+    using type =
+        table::detail::CustomTables<typename P::Table,
+                                    std::conditional_t<P::drops_expired, ExpiringReadPoints, std::vector<Sequence>>>;
 };
 
 template <class P>
-using SnapshotsOf =
-    std::conditional_t<P::expires, ExpiringSnapshots<typename P::Threads>, Snapshots<typename P::Threads>>;
+using SnapshotsOf = std::conditional_t<P::drops_expired, ExpiringSnapshots<typename P::Threads, ExpiryClockOf<P>>,
+                                       Snapshots<typename P::Threads>>;
 
 template <class P>
 struct VersionOf {
@@ -194,7 +195,9 @@ struct State {
     using Atomic = typename Threads::template Atomic<T>;
 
     explicit State(EngineOptions<P> chosen) : options(std::move(chosen)) {
-        if constexpr (P::expires) snapshots.use(options.expiry.clock);
+        if constexpr (P::is_replica)
+            if (options.expiry.clock == nullptr) options.expiry.clock = std::make_shared<ExpiryClockOf<P>>();
+        if constexpr (P::drops_expired) snapshots.use(options.expiry.clock);
         if constexpr (Monitored<P>) {
             monitor.use(options.monitor);
             if (monitor.is_on()) snapshots.use_monitor(monitor.shared());

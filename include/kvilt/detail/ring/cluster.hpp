@@ -47,6 +47,8 @@ public:
     static Result<std::unique_ptr<Cluster>> open(Options options, const std::string& directory,
                                                  const Environment& environment) {
         static_assert(Backend<Cluster>);
+        if constexpr (Ring::has_leader)
+            options.engine.expiry.clock = std::make_shared<engine::ReplicaClock>(*environment.clock);
         std::unique_ptr<EngineFactory> engines(new EngineFactoryOf<typename P::Storage>(options.engine));
         auto control = std::make_unique<ControlPlane>(options.traits(), std::move(engines), directory, environment);
         KVILT_TRY(with_ring_advice(control->open_directory(options.partition.nodes), ""));
@@ -117,7 +119,7 @@ public:
         Batch checked;
         (checked.require(schema_checks), ...);
         return commits().compare_and_set(key, value, expected,
-                                         all.has_deadline() ? std::optional(all.deadline(now())) : std::nullopt,
+                                         all.has_deadline() ? std::optional(choose_deadline(all)) : std::nullopt,
                                          detail::as_ring_options<EraseOptions>(options), std::move(checked));
     }
 
@@ -148,11 +150,18 @@ public:
     }
     void release_snapshot(const ReadPoint&) const noexcept {} // its last copy does
 
-    Deadline now() const { return front_->wall_us(); }
+    // With leaders, this is 0 until the first deadline.
+    Deadline now() const { return Ring::has_leader ? ttl_state().clock->ring_time() : front_->wall_us(); }
+    // See detail::clock_shift(). Reading the time notices a step of the system clock.
+    std::int64_t clock_shift() const
+        requires Ring::has_leader
+    {
+        return now() == 0 ? 0 : static_cast<std::int64_t>(ttl_state().clock->source().shift());
+    }
     std::chrono::microseconds time_until(Deadline deadline) const { return ttl_until(deadline, now()); }
     template <class Options = PutOptions>
     Result<Deadline> deadline_of(const Options& options) const {
-        return options.has_deadline() ? options.deadline(now()) : no_deadline;
+        return options.has_deadline() ? choose_deadline(options) : no_deadline;
     }
 
     // The least that a successful write at this level has achieved, for callers that have made it as a commit.
@@ -272,7 +281,7 @@ public:
                              std::span<const detail::SchemaCheck* const> schema_checks = {}) {
         Deadline deadline = no_deadline;
         if constexpr (HasDeadlines<C>)
-            if (options.has_deadline()) deadline = options.deadline(now());
+            if (options.has_deadline()) deadline = choose_deadline(options);
         auto written = write({key, RecordKind::put, value, options.context, options.level, options.sync, deadline,
                               nullptr, nullptr, schema_checks},
                              via, see);
@@ -296,6 +305,7 @@ public:
         KVILT_TRY(Engine::check_sync({.sync = request.sync}));
         if constexpr (marks_first_ttl<C>)
             if (request.deadline != no_deadline && !ttl_state().in_use()) control_->enable_ttls();
+        if (Ring::has_leader && ttl_state().in_use()) control_->before_write(request.deadline);
         if (request.level != ConsistencyLevel::standard) note_write_level(request.level, P::durable && !request.sync);
         StoreCall call = request.kind == RecordKind::put ? StoreCall::put : StoreCall::erase;
         std::size_t bytes = request.value.size();
@@ -380,12 +390,15 @@ public:
         return synced;
     }
     Result<void> flush() {
+        let_engines_expire();
         return EngineCalls(nodes_).run("flush", [](NodeEngine& engine) { return engine.flush(); });
     }
     Result<void> compact() {
+        let_engines_expire();
         return EngineCalls(nodes_).run("compact", [](NodeEngine& engine) { return engine.compact(); });
     }
     Result<void> compact_range(const Range& range) {
+        let_engines_expire();
         if constexpr (P::tables)
             return EngineCalls(nodes_).run("compact", in_each_shard(range, [](Engine& engine, const Range& keys) {
                                                return engine.compact_range(keys);
@@ -456,6 +469,7 @@ private:
     Cluster(const Options& options, const Environment& given, std::unique_ptr<ControlPlane> control)
         : options_(options), placement_(initial_placement(Ring::Replication::replication_factor)),
           nodes_(options_.traits(), given, placement_), control_(std::move(control)) {
+        ttl_state().clock = options_.engine.expiry.clock;
         if (options_.monitored) nodes_.monitor().enable();
         if constexpr (Ring::has_leader) leases_.emplace(placement().groups_max());
         engine::OptionsOf<P> whole = options_.engine;
@@ -572,6 +586,18 @@ private:
 
     // ---- Helpers of the requests
 
+    Deadline choose_deadline(const auto& options) const {
+        if (!Ring::has_leader) return options.deadline(now());
+        auto& clock = ttl_state().clock->source();
+        clock.start();
+        return clock.deadline_of(options, clock.now());
+    }
+
+    // If this fails, the engines keep the cells that have expired since the last success.
+    void let_engines_expire() const {
+        if (Ring::has_leader && ttl_state().in_use()) (void)nodes_.persist_clock(now());
+    }
+
     // Like read(), for callers outside the hot paths, which share one instantiation.
     Result<void> read_copy(Bytes key, ConsistencyLevel level, CellBuffer& found) const {
         return read(key, level, front(), [&](const std::optional<Cell>& cell, const ReadSummary&) {
@@ -621,7 +647,7 @@ private:
     [[KVILT_ALWAYS_INLINE]] std::invoke_result_t<Act&, Coordinator&> retry_through(NodeId via, Act&& act) const {
         for (typename RingNodes<Ring>::Attempts attempts(nodes_);;) {
             auto result = coordinate(via, act);
-            if (result.ok() || result.error() != Errc::unavailable || !attempts.again()) return result;
+            if (result.ok() || !attempts.again(result.error())) return result;
         }
     }
 

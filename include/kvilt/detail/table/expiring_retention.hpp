@@ -9,7 +9,7 @@
 
 namespace kvilt::inline KVILT_ABI::table::detail {
 
-// Wraps Retention and treats expired records as tombstones. `Snapshots_` is engine::ExpiringReadPoints.
+// Wraps Retention and treats expired records as tombstones. `Snapshots_` is ExpiringReadPoints.
 // Not thread-safe.
 template <class Snapshots_>
 class ExpiringRetention {
@@ -23,9 +23,9 @@ public:
     template <class Oldest, class Emit>
     Result<void> process(const Record& record, Oldest&& oldest, Emit&& emit) {
         Record seen = record;
-        if (snapshots_.confirm_expired(DeadlineStamp::read(record.cell))) seen.cell = {.kind = RecordKind::tombstone};
+        if (snapshots_.confirm_expired(snapshots_.deadline_of(record))) seen.cell = {.kind = RecordKind::tombstone};
         return retention_.process(seen, std::forward<Oldest>(oldest), [&](const Record& kept) {
-            file_.add(DeadlineStamp::read(kept.cell), LogRecord::bytes_for(kept));
+            file_.add(snapshots_.deadline_of(kept), LogRecord::bytes_for(kept));
             return emit(kept);
         });
     }

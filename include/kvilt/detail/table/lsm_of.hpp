@@ -92,8 +92,8 @@ struct LsmParts {
                        typename Chosen<reads::Mapped, IsReads, Parts...>::type>;
 };
 
-template <ThreadsTag Threads>
-using DefaultDirectory = TableDirectory<filter::Locator, compression::None, reads::Mapped, Threads>;
+template <ThreadsTag Threads, class Kept = Retention>
+using DefaultDirectory = TableDirectory<filter::Locator, compression::None, reads::Mapped, Threads, Kept>;
 template <ThreadsTag Threads>
 using DefaultReader = sstable::TableReader<filter::Locator, compression::None, reads::Mapped, Threads>;
 
@@ -111,6 +111,15 @@ KVILT_PRECOMPILED(Version<DefaultReader<threads::One>>);
 KVILT_PRECOMPILED(Version<DefaultReader<threads::Many>>);
 KVILT_PRECOMPILED(RunCursor<DefaultReader<threads::One>>);
 KVILT_PRECOMPILED(RunCursor<DefaultReader<threads::Many>>);
+
+// The same with TTLs, as in the nodes of a ring.
+using WithTtls = ExpiringRetention<kvilt::detail::ExpiringReadPoints>;
+KVILT_PRECOMPILED(Tables<compaction::Lazy, filter::Locator, compression::None, reads::Mapped, threads::One, WithTtls>);
+KVILT_PRECOMPILED(Tables<compaction::Lazy, filter::Locator, compression::None, reads::Mapped, threads::Many, WithTtls>);
+KVILT_PRECOMPILED(CompactionJob<DefaultDirectory<threads::One, WithTtls>>);
+KVILT_PRECOMPILED(CompactionJob<DefaultDirectory<threads::Many, WithTtls>>);
+KVILT_PRECOMPILED(RunWriter<DefaultDirectory<threads::One, WithTtls>>);
+KVILT_PRECOMPILED(RunWriter<DefaultDirectory<threads::Many, WithTtls>>);
 
 } // namespace kvilt::inline KVILT_ABI::table::detail
 

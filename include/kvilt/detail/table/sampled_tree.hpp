@@ -21,7 +21,10 @@ public:
         files = version.files();
         runs = version.all_bounds();
         snapshots = {readers.data(), readers.size()};
-        if constexpr (Retention::expires) expired_until = readers.expired_until;
+        if constexpr (Retention::expires) {
+            expired_until = readers.expired_until;
+            format_ = readers.format;
+        }
         erased = range_tombstones.get();
     }
 
@@ -61,14 +64,15 @@ private:
     static std::size_t size_of(const Record& record) noexcept {
         return sizeof(Sequence) + record.key.size() + record.cell.stamp.size() + record.cell.value.size();
     }
-    static Entry entry_of(const Record& record) noexcept {
+    Entry entry_of(const Record& record) const noexcept {
         return {.sequence = record.sequence,
                 .bytes = size_of(record),
-                .deadline = Retention::expires ? DeadlineStamp::read(record.cell) : no_deadline,
+                .deadline = kvilt::detail::read_deadline(format_, record),
                 .is_tombstone = record.cell.kind == RecordKind::tombstone};
     }
 
     const OpenFile<Reader>* open_files_;
+    kvilt::detail::DeadlineFormat format_ = kvilt::detail::DeadlineFormat::none;
 };
 
 } // namespace kvilt::inline KVILT_ABI::table::detail

@@ -564,7 +564,7 @@ private:
             if (record.cell.kind == RecordKind::tombstone || (has_previous && record.key == previous)) return true;
             if (erased != nullptr && erased->hides(record.key, record.sequence, sequence_max)) return true;
             if constexpr (Retention::expires)
-                if (DeadlineStamp::read(record.cell) <= snapshots.expired_until) return true;
+                if (snapshots.deadline_of(record) <= snapshots.expired_until) return true;
             const Sequence reader = first_reader_of(record.sequence, {snapshots.data(), snapshots.size()});
             KVILT_TRY_ASSIGN(shadowed, current_->contains_above(run, record.key, reader));
             if (shadowed || (durable != nullptr && durable->hides(record.key, record.sequence))) return true;

@@ -104,22 +104,18 @@ public:
                 operator_.deliver_hints(from, to, certain);
                 run_until_idle();
             });
-        const auto repair_all = [&] {
-            for (const bool certain : {false, true})
-                each_pair([&](Node& from, Node& to) {
-                    if (from.self() < to.self() || !certain) operator_.repair(from, to, certain);
-                    run_until_idle();
-                });
-        };
-        repair_all();
+
+        for (const bool certain : {false, true})
+            each_pair([&](Node& from, Node& to) {
+                if (from.self() < to.self() || !certain) operator_.repair(from, to, certain);
+                run_until_idle();
+            });
         for (std::uint64_t key = 0; key < state_.options.clients.keys && state_.violation.empty(); ++key)
             for (Node& node : state_.nodes) {
                 if (state_.is_retired(node)) continue;
                 clients_.read(Clients::key_of(key), node);
                 run_until_idle();
             }
-        // A read that finds an expired value is a write, which finishes before the last follower has caught up.
-        if (Ring::has_leader && state_.ttl_state.in_use()) repair_all();
         return state_.violation;
     }
 
@@ -193,10 +189,10 @@ private:
             }
             break;
         case Fault::Kind::clock_skew:
-            node.clock().jump(Duration(step.starts ? step.fault.amount : -step.fault.amount));
+            jump(node, Duration(step.starts ? step.fault.amount : -step.fault.amount));
             break;
         case Fault::Kind::clock_jump:
-            node.clock().jump(Duration(step.fault.amount));
+            jump(node, Duration(step.fault.amount));
             break;
         case Fault::Kind::wrong_detector:
             node.detector().set_mistaken(step.starts);
@@ -292,6 +288,11 @@ private:
     }
 
     // ---- clocks
+
+    void jump(Node& node, Duration amount) {
+        node.clock().jump(amount);
+        state_.system_clock.jump(amount);
+    }
 
     void set_first_clock(Node& node) {
         if (detail::to_us(state_.options.skew_max) != 0)

@@ -1,5 +1,5 @@
 // One seeded history of interleaved transactions on a table with indexes, on a real ring whose nodes crash, lose power,
-// are cut off, get disk errors, lose their disks and are replaced.
+// are cut off, get disk errors, lose their disks and are replaced. Rows expire, and the system clock is set back.
 #pragma once
 
 #include <kvilt/ring.hpp>
@@ -19,7 +19,8 @@ using namespace kvilt;
 using namespace kvilt::testing;
 
 struct Counts {
-    std::uint64_t commits = 0, conflicts = 0, unknown = 0, power_losses = 0, moves = 0, rebuilds = 0, rollbacks = 0;
+    std::uint64_t commits = 0, conflicts = 0, unknown = 0, power_losses = 0, moves = 0, rebuilds = 0, rollbacks = 0,
+                  expiries = 0;
 };
 
 template <class S>
@@ -27,7 +28,7 @@ class History {
 public:
     History(std::uint64_t seed, Bug bug, Counts& counts)
         : random_(seed), world_(std::make_unique<MemoryWorld>(MemoryWorld::Options{.seed = seed})), bug_(bug),
-          counts_(counts) {
+          counts_(counts), uses_ttls_(seed % 2 == 0) {
         options_.partition.nodes = is_partitioned ? 4 : 3;
         options_.log.segment_bytes_min = 16_KiB;
         options_.memtable.bytes_max = 64_KiB << random_.below(3);
@@ -64,6 +65,7 @@ private:
                        UniqueIndex<&Row::branch, &Row::version>, S>;
     static constexpr bool is_partitioned = S::template has<Capability::sharded>;
     static constexpr bool always_syncs = S::Composition::must_sync;
+    static constexpr std::chrono::hours ttl{24}; // only expire() lets that much time pass
     static constexpr int branch = 7, ids = 5, tags = 3;
 
     struct Violation {
@@ -108,7 +110,8 @@ private:
         return false;
     }
 
-    Row next_row(int id) { return {branch, id, below(tags), ++versions_}; }
+    Row next_row(int id) { return {branch, id, below(tags), ++versions_, uses_ttls_ && below(3) == 0}; }
+    static Duration ttl_of(const Row& row) { return row.has_ttl ? Duration(ttl) : Duration(forever); }
 
     template <class View>
     bool read(const View& rows, Read& read) {
@@ -148,7 +151,7 @@ private:
         if (kind < 3) return true;
         const auto row = kind == 4 && exists ? std::nullopt : std::optional(next_row(id));
         client.trace.write(id, row);
-        return succeeded(row ? rows.put(*row) : rows.erase(branch, id));
+        return succeeded(row ? rows.put(*row, {.expires_in = ttl_of(*row)}) : rows.erase(branch, id));
     }
 
     void commit(Client& client) {
@@ -177,7 +180,9 @@ private:
             if (std::exchange(interferes, false)) put(id);
             trace = {};
             trace.add({.id = id, .seen = row ? State{{id, *row}} : State()});
+            const bool keeps_ttl = row && row->has_ttl;
             row = next_row(id);
+            row->has_ttl = keeps_ttl;
             trace.write(id, row);
         });
         note_outcome(trace, updated.ok() ? Result<void>() : std::unexpected(updated.error()), false);
@@ -187,7 +192,7 @@ private:
         Trace trace;
         const Row row = next_row(id);
         trace.write(id, row);
-        const auto written = rows_->put(row);
+        const auto written = rows_->put(row, {.expires_in = ttl_of(row)});
         note_outcome(trace, written ? Result<void>() : std::unexpected(written.error()), false);
     }
 
@@ -238,7 +243,27 @@ private:
             if (other != node) ring().network().cut(node, other);
     }
 
+    // Transactions stay open, except those with a put, which would commit a row that has already expired.
+    void expire() {
+        for (Client& client : clients_)
+            if (client.trace.writes()) client = {};
+        // The model needs to know that the latest deadline has passed for good, so a key with that deadline is read.
+        if (!succeeded(store_->put("last", "", {.expires_in = ttl}))) return;
+        ++counts_.expiries;
+        world_->clock().advance(ttl + std::chrono::minutes(1));
+        model_.expire();
+        const auto last = store_->get("last");
+        if (!succeeded(last)) return lose_power(/*sets_clock_back=*/true);
+        require(!*last, "a key has outlived its TTL");
+        model_.reveal_expiry();
+        const auto replica = ring().node_slot(any_node()).enter(); // drops the rows on one replica only
+        if (replica && !has_bad_disk_ && below(2) == 0) (void)replica->storage().compact();
+    }
+
+    void set_clock_back() { world_->clock().set_wall_time(world_->clock().wall_time() - 2 * ttl); }
+
     void disturb() {
+        if (uses_ttls_ && below(6) == 0) return below(4) == 0 ? set_clock_back() : expire();
         const int choice = below(100);
         if (choice < 12) return (void)admin().faults().crash(any_node());
         if (choice < 22) return isolate(any_node());
@@ -246,7 +271,7 @@ private:
         if (choice < 48) return void(links_.loss_percent = 10 * static_cast<unsigned>(below(3)));
         if (choice < 53) return links_.deliver_late();
         if (choice < 60) return fail_disk();
-        if (choice < 64) return lose_power();
+        if (choice < 64) return lose_power(uses_ttls_ && below(2) == 0);
         if (choice < 67) return change_members();
         if (choice < 69) return lose_disk();
         if (choice < 73) return (void)admin().repair();
@@ -281,7 +306,7 @@ private:
         admin().repair().value();
     }
 
-    void lose_power() {
+    void lose_power(bool sets_clock_back) {
         ++counts_.power_losses;
         std::unique_ptr<MemoryWorld> next = world_->crash(CrashChoice::seeded(random_.next(), 50));
         cut_after_ = 0;
@@ -292,6 +317,7 @@ private:
         store_.reset();
         world_ = std::move(next);
         model_.lose_unsynced();
+        if (sets_clock_back) set_clock_back();
         open();
     }
 
@@ -363,6 +389,7 @@ private:
     int cut_after_ = 0;       // the number of messages after which a node is cut off
     bool is_at_risk_ = false; // whether a leader may be cut off while it catches up a follower
     bool has_bad_disk_ = false;
+    bool uses_ttls_;
 };
 
 } // namespace commits

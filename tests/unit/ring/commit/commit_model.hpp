@@ -14,6 +14,7 @@ struct Row {
     int id = 0;
     int tag = 0;
     int version = 0; // unique among all writes
+    bool has_ttl = false;
 
     friend auto operator<=>(const Row&, const Row&) = default;
 };
@@ -100,7 +101,23 @@ public:
     }
     void lose_unsynced() { current_ = since_sync_; }
 
+    // All TTLs have run out. Until a read has revealed that, a power loss and a step of the clock may undo it.
+    void expire() {
+        current_ = without_ttls(current_);
+        since_sync_.merge(without_ttls(since_sync_));
+    }
+    void reveal_expiry() { since_sync_ = without_ttls(since_sync_); }
+
 private:
+    static States without_ttls(const States& states) {
+        States left;
+        for (State state : states) {
+            std::erase_if(state, [](const auto& row) { return row.second.has_ttl; });
+            left.insert(std::move(state));
+        }
+        return left;
+    }
+
     States current_{State()};
     States since_sync_{State()};
 };

@@ -25,8 +25,8 @@ void run_histories(std::uint64_t usual) {
         }
     MESSAGE(histories << " histories: " << counts.commits << " commits, " << counts.conflicts << " conflicts, "
                       << counts.unknown << " unknown outcomes, " << counts.power_losses << " power losses, "
-                      << counts.moves << " moves, " << counts.rebuilds << " replaced disks, " << counts.rollbacks
-                      << " catch-ups rolled back");
+                      << counts.moves << " moves, " << counts.rebuilds << " replaced disks, " << counts.expiries
+                      << " expiries, " << counts.rollbacks << " catch-ups rolled back");
     if (histories >= 50) CHECK(counts.commits * counts.conflicts * counts.unknown * counts.moves != 0);
 }
 
@@ -46,7 +46,7 @@ TEST_CASE("the histories find planted bugs in the commit protocol") {
     using enum Bug;
     for (const Bug bug : {reads_not_validated, ranges_not_validated, values_not_compared, follower_stores_a_part,
                           sync_not_forwarded, diverged_writes_kept, log_entry_skipped, received_keys_not_logged,
-                          copy_keeps_log, undo_log_lost, lease_before_majority}) {
+                          copy_keeps_log, clock_not_saved, undo_log_lost, lease_before_majority}) {
         Counts counts;
         std::string violation;
         std::uint64_t seed = 0;

@@ -104,7 +104,7 @@ TEST_CASE("a row that has expired does not return without its index entries when
     auto users = Users::open(f.db, "users").value();
     const int ann = users.insert({0, "ann", 1}, {.expires_in = 1min}).value();
     f.world.clock().advance(2min);
-    CHECK(!users.get(ann).value()); // erases the row, but not its entries
+    CHECK(!users.get(ann).value());
     f.world.clock().set_wall_time(f.world.clock().wall_time() - 2min);
     CHECK(users.verify().value() == 0);
     const int bob = users.insert({0, "bob", 1}, {.expires_in = 10s}).value(); // new rows follow the clock

@@ -19,6 +19,7 @@ enum class Bug : std::uint8_t {
     log_entry_skipped,
     received_keys_not_logged,
     copy_keeps_log,
+    clock_not_saved,
     undo_log_lost,         // planted by History
     lease_before_majority, // likewise
 };
@@ -62,6 +63,7 @@ inline void plant(Bug bug, kvilt::detail::ring::OwnedMessage& request) {
     if (bug == Bug::follower_stores_a_part && message.kind == MessageKind::append_write && message.is_commit)
         message.payload.remove_prefix(reinterpret_cast<const kvilt::ext::LogRecord*>(message.payload.data())->bytes());
     if (bug == Bug::sync_not_forwarded && message.kind != MessageKind::update) message.sync = false;
+    if (bug == Bug::clock_not_saved && message.kind == MessageKind::save_clock) message.payload = {};
     plant_in_catch_up(bug, request);
 }
 

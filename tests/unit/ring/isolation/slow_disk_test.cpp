@@ -331,7 +331,7 @@ TEST_CASE("a node that was stopped with writes in its queue is repaired after th
     CHECK(store.cluster().differences().value() == 0);
 }
 
-TEST_CASE("a read of an expired value fails over if the leader cannot write its tombstone") {
+TEST_CASE("a read of an expired value does not wait for the leader's hung disk") {
     SlowWorld world;
     auto options = synced<SlottedLeaders>();
     options.log.segment_bytes_min = 1_MiB; // a new segment would be left to the queue anyway

@@ -82,7 +82,7 @@ public:
         Cell cell;
         LeaderWrite made;
         const Message request{.key = key, .payload = value};
-        REQUIRE(group_->update(request, 0, scratch, cell, made.before).value().done);
+        REQUIRE(group_->update(request, scratch, cell, made.before).value().done);
         made.at = Order::position(cell);
         made.stamp = cell.stamp;
         made.value = cell.value;

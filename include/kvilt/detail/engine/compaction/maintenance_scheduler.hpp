@@ -124,6 +124,13 @@ public:
         worker_->wake();
     }
 
+    // Lets an idle engine without a worker do one slice of its work. Returns whether more is due.
+    bool run_slice() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
+        const Result<bool> more = slice(worker_slice_bytes);
+        record_result(more);
+        return more.value_or(false);
+    }
+
     auto& maintainer() noexcept { return maintainer_; }
 
     // Stalls a writer that found the memtables full, until this thread or another one has flushed the oldest of them.

@@ -5,6 +5,7 @@
 #include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/engine/expiry/expiry_clock.hpp>
 #include <kvilt/detail/engine/read/snapshots.hpp>
+#include <kvilt/table/concept.hpp>
 
 #include <algorithm>
 #include <memory>
@@ -13,23 +14,8 @@
 
 namespace kvilt::inline KVILT_ABI::detail::engine {
 
-// The input to a flush or compaction: the snapshot sequences, and the time up to which records have expired for every
-// reader.
-struct ExpiringReadPoints : std::vector<Sequence> {
-    Deadline expired_until = 0; // may not be durable, so it is only for planning
-    void* clock = nullptr;
-    void (*persist)(void* clock, Deadline time) = nullptr;
-
-    // Returns true if records with this deadline may be dropped. That can take a sync; see ExpiryClock::persist().
-    bool confirm_expired(Deadline deadline) const {
-        if (deadline > expired_until) return false;
-        if (clock != nullptr) persist(clock, deadline);
-        return true;
-    }
-};
-
 // Tracks snapshot times, while the base class tracks their sequences. Thread-safe under threads::Many.
-template <ThreadsTag Threads>
+template <ThreadsTag Threads, class TtlClock = ExpiryClock<Threads>>
 class ExpiringSnapshots : public Snapshots<Threads> {
     using Base = Snapshots<Threads>;
 
@@ -44,20 +30,24 @@ public:
     static Moment moment_of(const Mark& at) noexcept { return {at.sequence, at.now}; }
 
     // Must be called before any other method.
-    void use(std::shared_ptr<ExpiryClock<Threads>> clock) noexcept { clock_ = std::move(clock); }
-    ExpiryClock<Threads>& clock() const noexcept { return *clock_; }
+    void use(std::shared_ptr<TtlClock> clock) noexcept { clock_ = std::move(clock); }
+    TtlClock& clock() const noexcept { return *clock_; }
 
     Deadline now() const { return clock_->now(); }
-
-    // Returns true if a reader would see a value when `cell` is the newest version of a key. The first overload reads
-    // at the current time, and the second at a snapshot.
-    [[KVILT_ALWAYS_INLINE]] bool shows(const Cell& cell) const {
-        if (cell.kind != RecordKind::put) return false;
-        return cell.stamp.empty() || !confirm_expired(DeadlineStamp::read(cell), now());
+    [[KVILT_ALWAYS_INLINE]] Deadline deadline_of(const Record& record) const noexcept {
+        return read_deadline(clock_->format(), record);
     }
-    [[KVILT_ALWAYS_INLINE]] bool shows(const Cell& cell, const Mark& at) const noexcept {
-        if (cell.kind != RecordKind::put) return false;
-        const Deadline deadline = DeadlineStamp::read(cell);
+
+    // Returns true if a reader would see a value when `record` is the newest version of a key. The first overload reads
+    // at the current time, and the second at a snapshot.
+    [[KVILT_ALWAYS_INLINE]] bool shows(const Record& record) const {
+        if (record.cell.kind != RecordKind::put) return false;
+        const Deadline deadline = deadline_of(record);
+        return deadline == no_deadline || !confirm_expired(deadline, now());
+    }
+    [[KVILT_ALWAYS_INLINE]] bool shows(const Record& record, const Mark& at) const noexcept {
+        if (record.cell.kind != RecordKind::put) return false;
+        const Deadline deadline = deadline_of(record);
         if (confirm_expired(deadline, at.now)) return false;
         if (at.first_deadline != nullptr) *at.first_deadline = std::min(*at.first_deadline, deadline);
         return true;
@@ -66,7 +56,8 @@ public:
     // Returns true if the record acts as a tombstone for every reader that sees it.
     bool hides(const LogRecord& record) const {
         if (record.kind() == RecordKind::tombstone) return true;
-        return !record.stamp().empty() && confirm_expired(DeadlineStamp::read(record.cell()), expired_until());
+        const Deadline deadline = deadline_of(record.record());
+        return deadline != no_deadline && confirm_expired(deadline, expired_until());
     }
 
     Mark take(const typename Threads::template Atomic<Sequence>& published) {
@@ -88,7 +79,7 @@ public:
         times_.erase(std::lower_bound(times_.begin(), times_.end(), mark.now));
     }
 
-    // Advances a snapshot to a later time, so that the snapshots of several shards can share one time.
+    // Moves a snapshot to a later time, or to that of another snapshot, so that several snapshots can share one time.
     void move(Mark& mark, Deadline now) noexcept {
         const detail::MutexLock lock(times_mutex_);
         times_.erase(std::lower_bound(times_.begin(), times_.end(), mark.now));
@@ -115,10 +106,8 @@ public:
     ExpiringReadPoints list() const {
         // Read this before listing the snapshots. A snapshot taken in between has a later time, so `until` stays valid.
         const Deadline until = expired_until();
-        const auto persist = [](void* clock, Deadline time) {
-            static_cast<ExpiryClock<Threads>*>(clock)->persist(time);
-        };
-        return {Base::list(), until, clock_.get(), persist};
+        const auto persist = [](void* clock, Deadline time) { static_cast<TtlClock*>(clock)->persist(time); };
+        return {Base::list(), until, clock_.get(), persist, clock_->format()};
     }
 
     // Keeps expired_until() from advancing during its lifetime.
@@ -150,7 +139,7 @@ private:
         return true;
     }
 
-    std::shared_ptr<ExpiryClock<Threads>> clock_{};
+    std::shared_ptr<TtlClock> clock_{};
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable detail::CheckedMutex<typename Threads::Mutex> times_mutex_{};
     std::vector<Deadline> times_ KVILT_GUARDED_BY(times_mutex_){}; // the times of all registered snapshots, sorted
 };

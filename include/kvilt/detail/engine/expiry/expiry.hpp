@@ -30,10 +30,11 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 // 6. The clock's final time is saved only after every engine has closed, because closing may still read the time.
 // 7. An engine with a worker thread checks for expired records once a second. In a log-only store without a worker,
 //    writers sweep in proportion to the bytes that they write.
+// 8. A replica has neither a CLOCK file nor a timer. Its ring persists the clock, and calls reclaim().
 template <class P>
 class Expiry {
-    using Clock = ExpiryClock<typename P::Threads>;
-    static constexpr bool has_timer = MaintenanceScheduler<P>::has_worker;
+    using Clock = ExpiryClockOf<P>;
+    static constexpr bool has_timer = MaintenanceScheduler<P>::has_worker && !P::is_replica;
 
 public:
     // Creates the clock that all engines opened with `options` will share. An in-memory store does not need enable().
@@ -96,7 +97,7 @@ public:
     void settle_clock() { clock().settle(); }
 
     // Freezes the time that maintenance uses to drop expired records, until the returned guard is destroyed.
-    auto hold_time() { return typename ExpiringSnapshots<typename P::Threads>::TimeHold(state_.snapshots); }
+    auto hold_time() { return typename SnapshotsOf<P>::TimeHold(state_.snapshots); }
 
     // ---- reclaiming space
 
@@ -121,7 +122,32 @@ public:
     }
     void after_write([[maybe_unused]] std::size_t bytes) {
         if constexpr (!P::tables && !has_timer)
-            if (owed_bytes_.fetch_add(bytes) + bytes >= quantum_bytes) sweep(8 * owed_bytes_.exchange(0));
+            if (enabled() && owed_bytes_.fetch_add(bytes) + bytes >= quantum_bytes) sweep(8 * owed_bytes_.exchange(0));
+    }
+
+    // Reclaims space although nothing is written. Returns true if the engine has no worker, and more is due.
+    bool reclaim() {
+        if (!state_.health.healthy()) return false;
+        if constexpr (!P::tables)
+            if (sweep(~std::size_t{0}) || P::is_replica) clean(); // the writers of a replica sweep too
+        maintenance_.wake();                                      // to compact SSTables or free segments
+        if constexpr (P::is_replica && P::on_disk && !MaintenanceScheduler<P>::has_worker)
+            return maintenance_.run_slice();
+        return false;
+    }
+
+    // Returns the latest time up to `limit` at which expiry makes a file worth rewriting, or 0.
+    Deadline latest_due(Deadline limit) {
+        Deadline latest = 0;
+        if constexpr (P::tables) {
+            const typename Epochs<typename P::Threads>::Pin pin(state_.epochs);
+            for (const TableFile& file : state_.current_view().tables->files())
+                if (file.deadlines.quarter <= limit) latest = std::max(latest, file.deadlines.quarter);
+        } else {
+            const detail::MutexLock lock(state_.writer);
+            latest = sweeper_.latest_due(limit);
+        }
+        return latest;
     }
 
 private:
@@ -142,9 +168,7 @@ private:
     void tick() {
         if (!enabled() || !state_.health.healthy()) return;
         clock().tick();
-        if constexpr (!P::tables)
-            if (sweep(~std::size_t{0})) clean();
-        maintenance_.wake(); // to compact SSTables or free segments
+        reclaim();
     }
 
     // Scans roughly `bytes` of the segments that are due. Returns true if any records were dropped.
@@ -155,7 +179,8 @@ private:
         std::size_t dropped = 0;
         for (bool more = true; more && bytes > 0;) {
             const std::size_t slice = std::min(bytes, slice_bytes);
-            detail::UniqueLock lock(state_.writer);
+            if (!detail::lock_unless_stuck(state_.writer)) break;
+            detail::UniqueLock lock(state_.writer, std::adopt_lock);
             more = sweeper_.sweep(slice);
             dropped += sweeper_.take_dropped_bytes();
             const Deadline awaited = sweeper_.awaited();
@@ -204,6 +229,6 @@ struct NoExpiry {
 };
 
 template <class P>
-using ExpiryOf = std::conditional_t<P::expires, Expiry<P>, NoExpiry>;
+using ExpiryOf = std::conditional_t<P::drops_expired, Expiry<P>, NoExpiry>;
 
 } // namespace kvilt::inline KVILT_ABI::detail::engine

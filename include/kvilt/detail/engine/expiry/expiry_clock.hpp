@@ -13,12 +13,27 @@
 #include <kvilt/env/environment.hpp>
 
 #include <algorithm>
+#include <array>
 #include <bit>
 #include <memory>
 #include <string>
 #include <utility>
 
 namespace kvilt::inline KVILT_ABI::detail::engine {
+
+// Takes the place of the CLOCK file in a ring.
+class ClockStorage {
+public:
+    enum class Outcome : std::uint8_t {
+        saved,
+        failed,      // see rule 7 of ExpiryClock
+        unavailable, // the time does not become durable
+    };
+    virtual Outcome save(Bytes state) = 0;
+
+protected:
+    ~ClockStorage() = default;
+};
 
 // All engines of a store share one ExpiryClock. Thread-safe under threads::Many.
 //
@@ -51,9 +66,15 @@ public:
 
     explicit ExpiryClock(const Clock& clock) noexcept : clock_(&clock), ticks_(to_us(clock.monotonic_time())) {}
 
+    static constexpr DeadlineFormat format() noexcept { return DeadlineFormat::stamp; }
+
     // Before the clock is started, no record has a deadline and now() returns 0.
     bool started() const noexcept { return last_.load(std::memory_order_acquire) != 0; }
-    void start() noexcept { last_.store(std::max<Deadline>(round(exact_), 1), std::memory_order_release); }
+    void start() noexcept {
+        if (started()) return;
+        const detail::MutexLock lock(mutex_);
+        last_.store(std::max<Deadline>(round(exact_), 1), std::memory_order_release);
+    }
 
     // Starts the clock from the persisted time, if there is one.
     Result<void> open(FileSystem& files, const std::string& directory, bool read_only) {
@@ -61,10 +82,7 @@ public:
         if (!file && file.error() != Errc::not_found) return std::unexpected(std::move(file).error());
         if (file) {
             KVILT_TRY_ASSIGN(stored, read(**file, directory));
-            exact_ = stored_.time = stored.time;
-            boot_id_ = clock_->boot_id();
-            if (stored.boot_id != 0 && stored.boot_id == boot_id_) resume_from(stored);
-            if (stored.shift.us != 0) resume_shift(stored.shift);
+            resume(stored);
             if (!read_only && (*file)->has_other_links()) { // a hard-linked copy of the store needs its own file
                 file->reset();                              // Windows may refuse to replace an open file
                 KVILT_TRY(create_file(files, directory));
@@ -77,6 +95,37 @@ public:
         }
         start();
         return {};
+    }
+
+    // For a clock without a file. Call it before any other method.
+    void store_in(ClockStorage& storage) noexcept {
+        storage_ = &storage;
+        durable_.store(0);
+        boot_id_ = clock_->boot_id();
+    }
+
+    // Starts the clock from a state that a ClockStorage has saved. A clock that already runs only moves forward.
+    void restore(Bytes state) {
+        std::string text(state);
+        text.resize(copy_bytes);
+        const detail::MutexLock writing(file_mutex_);
+        const detail::MutexLock lock(mutex_);
+        const Deadline reached = started() ? read_clocks() : 0;
+        stored_ = {};
+        resume(decode(text));
+        exact_ = std::max(exact_, reached);
+        if (reached != 0) retry_at_.store(0); // the state may not cover this run
+        read_clocks();
+        update_durable();
+        last_.store(std::max<Deadline>(round(exact_), 1), std::memory_order_release);
+    }
+
+    // Like settle(), but returns the state. It need not be synced, and durable_now() does not pass it.
+    std::string freeze() {
+        const detail::MutexLock lock(mutex_);
+        const Stored last{.time = read_clocks(), .shift = sample()};
+        stored_.time = std::min(stored_.time, last.time);
+        return std::string(encode(last).data(), state_bytes);
     }
 
     // Creates the CLOCK file and makes it durable. The clock must not have started.
@@ -123,6 +172,19 @@ public:
         return wall == last ? last : advance();
     }
 
+    // Returns the latest time that is durable and has been reached.
+    Deadline durable_now() {
+        const Deadline time = now();
+        return std::min(time, durable_.load(std::memory_order_acquire));
+    }
+
+    // Returns the deadline for a write with these options at `time`, which is a result of now().
+    Deadline deadline_of(const auto& options, Deadline time) const noexcept {
+        const Deadline ahead = std::min(shift(), time);
+        const Deadline deadline = options.deadline(time - ahead);
+        return ahead == 0 ? deadline : shift_deadline(deadline, static_cast<std::int64_t>(ahead));
+    }
+
     // For a secondary. Moves the time forward to the writer's (rule 8) and to `floor`, and returns now(). A floor that
     // would need a shift is ignored, or the writer's new records would expire early here.
     Deadline raise_to(Deadline floor) {
@@ -140,6 +202,7 @@ public:
     bool is_durable(Deadline time) const noexcept { return time <= durable_.load(std::memory_order_acquire); }
 
     // Makes is_durable(time) true, which may take a sync. `time` must not be later than a result of now().
+    // It has no effect while a ClockStorage is unavailable.
     void persist(Deadline time) noexcept {
         if (!is_durable(time) || is_retry_due()) [[unlikely]]
             renew(time);
@@ -161,7 +224,7 @@ public:
         if (is_durable(no_deadline)) return;
         const Deadline time = now();
         detail::UniqueLock lock(mutex_);
-        const bool misleads_secondaries = has_drifted();
+        const bool misleads_secondaries = storage_ == nullptr && has_drifted();
         lock.unlock();
         // Without a boot ID, only the persisted time tells a secondary that a step back is being slewed away.
         if (expects_deadlines(time) || is_outdated() || misleads_secondaries || time > shifted_wall_time() + jitter_us)
@@ -191,6 +254,7 @@ private:
     static constexpr Deadline slewed_us_max = ahead_us + ahead_us / 2;
     static constexpr std::size_t copy_bytes = 512; // one sector, which a device writes atomically
     static constexpr std::size_t file_bytes = 2 * copy_bytes;
+    static constexpr std::size_t state_bytes = 80; // the rest of a copy is zero
 
     // The shift, with a reading of the clocks from which the next process can tell a leap from the passage of time.
     struct Shift {
@@ -293,11 +357,14 @@ private:
 
     // Writes the file, unless it is up to date and covers `time` with `margin_us` to spare.
     [[KVILT_NOINLINE, KVILT_COLD]] void renew(Deadline time, Deadline margin_us = 0) noexcept {
+        using enum ClockStorage::Outcome;
+        const std::uint32_t outages = outages_.load();
         const detail::MutexLock writing(file_mutex_);
+        if (outages != outages_.load()) return; // waiting threads share one timeout
         detail::UniqueLock lock(mutex_);
         update_durable();
         const bool is_covered = is_durable(time) && time + margin_us <= stored_.time;
-        if (file_ == nullptr || (is_covered && !is_outdated() && !has_drifted())) return;
+        if ((file_ == nullptr && storage_ == nullptr) || (is_covered && !is_outdated() && !has_drifted())) return;
         retry_at_.store(no_deadline);
         const Deadline bound = stored_.at_boot + ticks_;
         Stored next{exact_ + ahead_us, boot_id_, exact_ + tick_us - ticks_, sample()};
@@ -306,14 +373,27 @@ private:
         else if (stored_.boot_id != 0 && exact_ <= bound)
             next.at_boot = stored_.at_boot; // otherwise each restart would add a tick
         lock.unlock();
-        bool is_written = false;
-        KVILT_TRY_BLOCK { is_written = write(*file_, next).has_value(); }
+        auto outcome = storage_ != nullptr ? unavailable : failed;
+        KVILT_TRY_BLOCK {
+            if (storage_ != nullptr)
+                outcome = storage_->save({encode(next).data(), state_bytes});
+            else if (write(*file_, next))
+                outcome = saved;
+        }
         KVILT_CATCH(...) {}
         lock.lock();
-        if (!is_written) retry_at_.store(round(read_clocks()) + retry_us);
+        if (outcome != saved) retry_at_.store(round(read_clocks()) + retry_us);
+        if (outcome == unavailable) return void(outages_.fetch_add(1));
         stored_ = next;
         durable_shift_.store(next.shift.us);
         update_durable();
+    }
+
+    void resume(const Stored& stored) noexcept {
+        exact_ = stored_.time = stored.time;
+        boot_id_ = clock_->boot_id();
+        if (stored.boot_id != 0 && stored.boot_id == boot_id_) resume_from(stored);
+        if (stored.shift.us != 0) resume_shift(stored.shift);
     }
 
     // Resumes from the state that a killed process left behind. The result is clamped, so it is off by at most
@@ -329,9 +409,14 @@ private:
         return file.sync();
     }
 
-    // Writes two identical copies. read() uses the latest times that it finds in any intact copy.
     static Result<void> write_unsynced(File& file, const Stored& stored) {
-        char text[file_bytes] = {};
+        return file.write_at(0, {encode(stored).data(), file_bytes});
+    }
+
+    // Returns two identical copies. decode() uses the latest times that it finds in any intact copy.
+    static std::array<char, file_bytes> encode(const Stored& stored) noexcept {
+        std::array<char, file_bytes> bytes{};
+        char* const text = bytes.data();
         for (std::size_t copy = 0; copy < file_bytes; copy += copy_bytes) {
             const auto put = [&](std::size_t at, std::initializer_list<std::uint64_t> fields) {
                 for (const std::uint64_t field : fields) coding::store(text + copy + std::exchange(at, at + 8), field);
@@ -342,18 +427,16 @@ private:
             if (const Shift& shift = stored.shift; shift.us != 0)
                 put(40, {shift.us, shift.time, shift.ticks, shift.boot_id});
         }
-        return file.write_at(0, {text, file_bytes});
+        return bytes;
     }
 
-    static Result<Stored> read(const File& file, const std::string& directory) {
-        std::string text(file_bytes, '\0');
-        KVILT_TRY_ASSIGN(count, file.read_at(0, text.data(), text.size()));
+    // The time is 0 if no copy is intact.
+    static Stored decode(Bytes text) noexcept {
         Stored latest;
         const auto valid = [&](std::size_t copy, std::size_t bytes) {
-            return coding::load<std::uint64_t>(&text[copy + bytes]) ==
-                   checksum64(Bytes(text).substr(copy, bytes), copy);
+            return coding::load<std::uint64_t>(&text[copy + bytes]) == checksum64(text.substr(copy, bytes), copy);
         };
-        for (std::size_t copy = 0; copy + copy_bytes <= count; copy += copy_bytes) {
+        for (std::size_t copy = 0; copy + copy_bytes <= text.size(); copy += copy_bytes) {
             if (!valid(copy, 8)) continue;
             latest.time = std::max(latest.time, coding::load<Deadline>(&text[copy]));
             const auto field = [&](std::size_t at) { return coding::load<std::uint64_t>(&text[copy + at]); };
@@ -363,7 +446,13 @@ private:
             latest.boot_id = coding::load<std::uint64_t>(&text[copy + 16]);
             latest.at_boot = std::max(latest.at_boot, coding::load<Deadline>(&text[copy + 24]));
         }
-        if (latest.time != 0) return latest;
+        return latest;
+    }
+
+    static Result<Stored> read(const File& file, const std::string& directory) {
+        std::string text(file_bytes, '\0');
+        KVILT_TRY_ASSIGN(count, file.read_at(0, text.data(), text.size()));
+        if (const Stored latest = decode({text.data(), count}); latest.time != 0) return latest;
         return failure(Errc::corruption, "open store",
                        detail::join_path(directory, file_name) +
                            " is damaged; if the system clock is correct, remove this file");
@@ -396,7 +485,9 @@ private:
     // Guards file_, and is acquired before mutex_.
     [[KVILT_NO_UNIQUE_ADDRESS]] detail::CheckedMutex<typename Threads::Mutex> file_mutex_{};
     std::unique_ptr<File> file_{};
-    // Guards the fields below once the clock has started. open() and start() run before that, without the lock.
+    ClockStorage* storage_ = nullptr;
+    typename Threads::template Atomic<std::uint32_t> outages_{0}; // how often it was unavailable
+    // Guards the fields below once the clock has started. open() runs before that, without the lock.
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable detail::CheckedMutex<typename Threads::Mutex> mutex_{};
     Deadline exact_ = 0;
     std::uint64_t ticks_; // the monotonic time that corresponds to exact_

@@ -25,7 +25,7 @@ public:
             if (cursor_.number == 0 && !choose_segment()) return false;
             const LogCursor before = cursor_;
             if (LogRecord* const record = state_.log->next(cursor_)) {
-                const Deadline deadline = DeadlineStamp::read(record->cell());
+                const Deadline deadline = state_.snapshots.deadline_of(record->record());
                 if (deadline <= now_ && !state_.snapshots.clock().is_durable(deadline)) {
                     cursor_ = before;
                     awaited_ = now_;
@@ -42,6 +42,14 @@ public:
 
     // Returns the time that must be durable before sweep() can continue. Persist it without the writer lock.
     Deadline awaited() const noexcept KVILT_REQUIRES(writer_lock) { return awaited_; }
+
+    // Returns the latest time up to `limit` at which a segment is due, or 0.
+    Deadline latest_due(Deadline limit) const noexcept KVILT_REQUIRES(writer_lock) {
+        Deadline latest = 0;
+        for (const Segment& segment : known_)
+            if (segment.due <= limit) latest = std::max(latest, segment.due);
+        return latest;
+    }
 
     // Returns the total size of the records dropped since the last call.
     std::size_t take_dropped_bytes() noexcept KVILT_REQUIRES(writer_lock) { return std::exchange(dropped_bytes_, 0); }
@@ -81,7 +89,7 @@ private:
     }
 
     void visit(LogRecord& record) KVILT_REQUIRES(writer_lock) {
-        const Deadline deadline = DeadlineStamp::read(record.cell());
+        const Deadline deadline = state_.snapshots.deadline_of(record.record());
         const bool expired = deadline <= now_;
         summary_.add(expired ? no_deadline : deadline, record.bytes());
         if (!expired || deadline <= swept_until_) return;

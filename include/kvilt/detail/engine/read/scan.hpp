@@ -66,7 +66,7 @@ public:
             return false;
         state.writer.unlock();
         Scan ahead(state, std::move(range), std::nullopt);
-        if constexpr (P::expires) ahead.at_.now = time.value_or(ahead.at_.now);
+        if constexpr (P::drops_expired) ahead.at_.now = time.value_or(ahead.at_.now);
         ahead.bound_ = reverse ? *ahead.range_.to : ahead.range_.from;
         ahead.keys_to_explore_ = keys_max;
         (void)(reverse ? ahead.prev() : ahead.next()); // any error resurfaces in the scan that reads this range
@@ -295,7 +295,7 @@ private:
         const auto entered = state_->exclusive_use.enter();
         reads_.step();
         if (direction == Direction::backward) return next_backwards();
-        return skip_key() && find_visible() && (shows(record_->cell) || skip_erased_keys());
+        return skip_key() && find_visible() && (shows(*record_) || skip_erased_keys());
     }
 
     // A store that is used as a queue is repeatedly scanned for its first entry. To keep that fast, a scan starts after
@@ -307,7 +307,7 @@ private:
         merge_.seek(bound ? Bytes(*bound) : from);
         if (is_at_newer()) skip_newer(true, bound ? Bytes(*bound) : from);
         if (!load()) return false;
-        if (shows(record_->cell)) return true;
+        if (shows(*record_)) return true;
         if (!skip_erased_keys()) return false;
         remember_empty_start(from);
         return true;
@@ -413,7 +413,7 @@ private:
                 count_erased(erased);
             }
             if (!load()) return false;
-        } while (!shows(record_->cell));
+        } while (!shows(*record_));
         return true;
     }
 
@@ -429,7 +429,9 @@ private:
         return bound.has_value();
     }
 
-    [[KVILT_ALWAYS_INLINE]] bool shows(const Cell& cell) const noexcept { return state_->snapshots.shows(cell, at_); }
+    [[KVILT_ALWAYS_INLINE]] bool shows(const Record& record) const noexcept {
+        return state_->snapshots.shows(record, at_);
+    }
 
     // Moves past all versions of the current key, and returns the result of fetch().
     [[KVILT_ALWAYS_INLINE]] bool skip_key() {
@@ -460,7 +462,7 @@ private:
     // Whether a reverse scan returns the record unless its key has a newer version. May be false although it does.
     [[KVILT_ALWAYS_INLINE]] bool is_plain(const Record& record) const noexcept {
         return record.sequence <= at_ && erased_ == nullptr && (range_.from.empty() || record.key >= range_.from) &&
-               !hides_row(record.key) && shows(record.cell); // last, because revealing an expiry may take a sync
+               !hides_row(record.key) && shows(record); // last, because revealing an expiry may take a sync
     }
 
     bool is_at_saved_key() const { return merge_.valid() && keys_equal(merge_.record().key, key_); }
@@ -485,7 +487,7 @@ private:
             for (bool has_version = !live || is_at_saved_key(); has_version; has_version = is_at_saved_key()) {
                 const Record& record = merge_.record();
                 if (record.sequence <= at_) {
-                    live = shows(record.cell) && !is_erased(record);
+                    live = shows(record) && !is_erased(record);
                     if (live) save(record);
                 }
                 key_ = record.key; // survives one step

@@ -45,9 +45,11 @@ public:
 
     static Moment moment_of(Mark at) noexcept { return {at}; }
 
-    // Returns true if a reader would see a value when `cell` is the newest version of a key.
-    [[KVILT_ALWAYS_INLINE]] static bool shows(const Cell& cell) noexcept { return cell.kind == RecordKind::put; }
-    [[KVILT_ALWAYS_INLINE]] static bool shows(const Cell& cell, Mark) noexcept { return shows(cell); }
+    // Returns true if a reader would see a value when `record` is the newest version of a key.
+    [[KVILT_ALWAYS_INLINE]] static bool shows(const Record& record) noexcept {
+        return record.cell.kind == RecordKind::put;
+    }
+    [[KVILT_ALWAYS_INLINE]] static bool shows(const Record& record, Mark) noexcept { return shows(record); }
 
     // Returns true if the record acts as a tombstone for every reader that sees it.
     [[KVILT_ALWAYS_INLINE]] static bool hides(const LogRecord& record) noexcept {

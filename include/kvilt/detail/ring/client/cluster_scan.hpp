@@ -211,7 +211,7 @@ private:
             typename Ring::Pages operation(*coordinator_, {cursor.shard, *cursor.from, reverse_, page_bytes_, level_});
             if (const Result<void>& done = nodes_->run(operation, ClientRequest::Kind::read); !done) {
                 pass.end();
-                if (done.error() != Errc::unavailable || !attempts.again()) return std::unexpected(done.error());
+                if (Error error = done.error(); !attempts.again(error)) return std::unexpected(std::move(error));
                 continue;
             }
             const std::optional<ShardId> after = ordered ? shard_after(cursor.shard) : std::nullopt;

@@ -40,9 +40,7 @@ public:
         if (cell) at = C::position(*cell);
         if (!is_read || !front_.leases()->covers(group, leader->term, at.term == leader->term ? at.sequence : 0))
             return false;
-        if (cell && C::deadline(*cell) != no_deadline && // the leader must erase what may have expired
-            C::deadline(*cell) <= std::max(front_.wall_us(), front_.leases()->expired(group).deadline))
-            return false;
+        if (cell && C::deadline(*cell) != no_deadline && C::deadline(*cell) <= cluster_.now()) return false;
         if (auto& meter = cluster_.load_meter(); meter.is_on())
             meter.count(front_.next_operation(), shard, key, cell ? cell->value.size() : 0);
         return true;

@@ -102,7 +102,6 @@ public:
         for (const auto& schema_check : batch.schema_checks()) schema_checks.push_back(schema_check.get());
         request.schema_checks = {schema_checks.begin(), schema_checks.size()};
         const Result<WriteSummary> sent = cluster_.replicate(request, cluster_.front());
-        if (request.deadline != no_deadline) cluster_.ttl_state().note_deadline(request.deadline);
         if (!sent) return std::unexpected(sent.error());
         return {};
     }

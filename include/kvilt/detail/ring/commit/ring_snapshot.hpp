@@ -43,14 +43,16 @@ public:
                 KVILT_TRY(add_group_of(shard));
                 continue;
             }
+            Deadline hidden = 0;
             const auto read = [&](const auto& store, const auto& snapshot) -> Result<void> {
                 KVILT_TRY(store.read_at(snapshot, shard, key, [&](const Cell& cell) {
-                    if (is_visible(cell, *part)) found.assign(cell);
+                    if (is_visible(cell, *part, hidden)) found.assign(cell);
                 }));
                 return {};
             };
             KVILT_TRY(part->group->read(nodes_, read));
-            return part->has_expired.now();
+            KVILT_TRY(nodes_.persist_clock(hidden));
+            return part->time;
         }
     }
 
@@ -60,10 +62,8 @@ public:
         KVILT_TRY(status());
         auto taken = LeaderReads<Ring>(cluster_).take_snapshot(shard);
         if (!taken) return std::unexpected(error_.emplace(std::move(taken).error()));
-        // After the snapshot, so that a row has expired if the leader has already erased one of its index entries.
-        const ExpiryCheckOf<typename Ring::P> has_expired(cluster_.front_->leases(), (*taken)->group(),
-                                                          (*taken)->position().sequence, cluster_.now());
-        parts_.push_back({std::move(*taken), has_expired});
+        // After the pins, so that no replica has dropped a cell that is live at this time.
+        parts_.push_back({std::move(*taken), cluster_.now()});
         return {};
     }
 
@@ -73,11 +73,12 @@ public:
                               Deadline* first_deadline, std::string (*encode)(const Cell&)) const {
         const Part& part = *find(shard);
         KeyPage page;
+        Deadline hidden = 0;
         KVILT_TRY(part.group->read(nodes_, [&](const auto& store, const auto& snapshot) {
             page = {};
             std::size_t seen = 0;
             return store.walk_at(snapshot, shard, keys, reverse, [&](Bytes key, const Cell& cell) {
-                if (is_visible(cell, part)) {
+                if (is_visible(cell, part, hidden)) {
                     page.pairs.emplace_back(key, encode(cell));
                     if (first_deadline != nullptr) *first_deadline = std::min(*first_deadline, C::deadline(cell));
                 }
@@ -87,6 +88,7 @@ public:
                 return false;
             });
         }));
+        KVILT_TRY(nodes_.persist_clock(hidden));
         return page;
     }
 
@@ -96,7 +98,7 @@ private:
 
     struct Part {
         std::shared_ptr<const GroupSnapshot<Ring>> group;
-        ExpiryCheckOf<typename Ring::P> has_expired; // time stands still in a snapshot
+        Deadline time; // stands still in a snapshot
     };
 
     const Part* find(ShardId shard) const noexcept {
@@ -105,8 +107,11 @@ private:
         return nullptr;
     }
 
-    static bool is_visible(const Cell& cell, const Part& part) {
-        return C::values(cell) != 0 && !part.has_expired(cell);
+    // A pin hides only what had expired by the durable time. Raises `hidden` to the deadline of any other expired cell.
+    static bool is_visible(const Cell& cell, const Part& part, Deadline& hidden) {
+        if (C::deadline(cell) > part.time) return C::values(cell) != 0;
+        hidden = std::max(hidden, C::deadline(cell));
+        return false;
     }
 
     const Cluster<Ring>& cluster_;

@@ -4,7 +4,6 @@
 
 #include <kvilt/detail/core/containers/lean_vector.hpp>
 #include <kvilt/detail/ring/leader/commit.hpp>
-#include <kvilt/detail/ring/leader/expiry_check.hpp>
 #include <kvilt/detail/ring/leader/group_state.hpp>
 #include <kvilt/detail/ring/leader/key_log.hpp>
 #include <kvilt/detail/ring/node/replica_store.hpp>
@@ -13,17 +12,13 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
-template <class P>
-using ExpiryCheckOf = ExpiryCheck<typename P::Threads, typename P::Conflict>;
-
 // The group must not change until the commit has been written. A read set is checked against the key log
 // alone, so a transaction that has scanned a large range does not keep other writers waiting.
 template <class P>
 class CommitValidator {
 public:
-    CommitValidator(const ReplicaStore<P>& replica_store, const GroupState<P>& state, const KeyLog<P>& log,
-                    const ExpiryCheckOf<P>& has_expired)
-        : replica_store_(replica_store), state_(state), log_(log), has_expired_(has_expired) {}
+    CommitValidator(const ReplicaStore<P>& replica_store, const GroupState<P>& state, const KeyLog<P>& log)
+        : replica_store_(replica_store), state_(state), log_(log) {}
 
     Result<Verdict> check(ShardId shard, Bytes condition) const {
         if (condition.empty()) return Verdict::committed;
@@ -43,10 +38,13 @@ private:
         for (bool is_first = true; terms.ok() && !terms.rest().empty(); is_first = false) {
             const CommitCondition::Term term = CommitCondition::read_term(terms);
             bool is_equal = !term.second;
+            Deadline deadline = no_deadline;
             KVILT_TRY(replica_store_.read_cold(shard, term.key, [&](const Cell& cell) {
-                if (C::values(cell) == 0 || has_expired_(cell)) return;
-                is_equal = term.second == cell.value && (!is_first || C::deadline(cell) == first_deadline);
+                if (C::values(cell) == 0) return;
+                deadline = C::deadline(cell);
+                is_equal = term.second == cell.value && (!is_first || deadline == first_deadline);
             }));
+            KVILT_TRY(replica_store_.check_unexpired(deadline));
             if (!is_equal) return Verdict::mismatch;
         }
         return Verdict::committed;
@@ -54,7 +52,7 @@ private:
 
     Result<Verdict> check_reads(ShardId shard, Deadline read_until, coding::Reader& terms) const {
         const Position snapshot = Position::decode(terms);
-        if (read_until <= has_expired_.now()) return Verdict::conflict;
+        if (read_until != no_deadline && read_until <= replica_store_.ring_time()) return Verdict::conflict;
         if (snapshot == state_.position()) return Verdict::committed;
         std::string from = log_.after(snapshot.sequence), keys;
         if (!state_.history().contains(snapshot, state_.position()) || !log_.has_all_from(from))
@@ -78,7 +76,6 @@ private:
     const ReplicaStore<P>& replica_store_;
     const GroupState<P>& state_;
     const KeyLog<P>& log_;
-    const ExpiryCheckOf<P>& has_expired_;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

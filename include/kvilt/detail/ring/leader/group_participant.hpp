@@ -199,13 +199,11 @@ public:
     }
 
     // Assigns the next position to a write and stores it. `made` points into the request and into `scratch`; `before`
-    // is set to the position of the preceding write. The status is not `done` if this node is not the leader. A value
-    // that has expired at `now` counts as absent when the request's context is checked.
+    // is set to the position of the preceding write. The status is not `done` if this node is not the leader.
     //
     // An error guarantees that nothing was written. If the write may have reached the WAL, the status is `done`, but
     // its position is still `before`: this node has stepped down, and the followers can store the write without it.
-    Result<GroupStatus> update(const Message& request, [[maybe_unused]] Deadline now, std::string& scratch, Cell& made,
-                               Position& before) {
+    Result<GroupStatus> update(const Message& request, std::string& scratch, Cell& made, Position& before) {
         KVILT_TRY_ASSIGN(lock, lock_for_client());
         KVILT_TRY_ASSIGN(leads, may_order(request));
         if (!leads) return make_status(false);
@@ -213,7 +211,8 @@ public:
         Result<bool> present = false;
         if constexpr (C::compares) // otherwise, the write can even replace a value that has become unreadable
             present = replica_store_.read(request.shard, request.key, [&](const Cell& cell) {
-                legal = C::check(C::deadline(cell) <= now ? nullptr : &cell, request.context);
+                legal = replica_store_.check_unexpired(C::deadline(cell));
+                if (legal) legal = C::check(&cell, request.context);
             });
         KVILT_TRY(present);
         if (!*present) legal = C::check(nullptr, request.context);
@@ -226,12 +225,11 @@ public:
     }
 
     // Like update(), for a commit. If its condition holds, it has the position after `before`.
-    Result<GroupStatus> commit(const Message& request, const ExpiryCheckOf<P>& has_expired, Verdict& verdict,
-                               Position& before) {
+    Result<GroupStatus> commit(const Message& request, Verdict& verdict, Position& before) {
         KVILT_TRY_ASSIGN(lock, lock_for_client());
         KVILT_TRY_ASSIGN(leads, may_order(request));
         if (!leads) return make_status(false);
-        const CommitValidator<P> validator(replica_store_, state_, log_, has_expired);
+        const CommitValidator<P> validator(replica_store_, state_, log_);
         KVILT_TRY_ASSIGN(judged, validator.check(request.shard, request.context));
         verdict = judged;
         before = state_.position();
@@ -240,21 +238,6 @@ public:
         if (auto written = as_leader(write); !written && leading_term() != 0)
             return std::unexpected(std::move(written).error());
         return make_status(true);
-    }
-
-    // If the value of `key` has expired, erases it with the group's next write. Sets `current` to the key's
-    // cell, which a concurrent write may have replaced. Does nothing if this node does not lead.
-    Result<void> expire(ShardId shard, Bytes key, const ExpiryCheckOf<P>& has_expired, CellBuffer& current) {
-        if (detail::NoWait::is_active()) return detail::would_wait(); // a read must not block on a write
-        const std::lock_guard lock(mutex_);
-        KVILT_TRY(state_.reload_after_failure());
-        if (leading_term() == 0) return {};
-        KVILT_TRY_ASSIGN(present,
-                         replica_store_.read_cold(shard, key, [&](const Cell& cell) { current.assign(cell); }));
-        if (!present || !has_expired(*current.cell())) return {};
-        std::string scratch;
-        current.assign(C::make(next_position(), RecordKind::tombstone, {}, scratch));
-        return write_as_leader(shard, key, *current.cell());
     }
 
     // Appends the leader's term history if the write after `before` is the first of its term: see replicate().
@@ -297,7 +280,9 @@ public:
         if (!lock || !state_.reload_after_failure() || state_.incomplete()) return;
         if (state_.position() == at) return pin->set(replica_store_.engine());
         std::erase_if(waiting_pins_, [](const WaitingPin& one) { return one.pin.expired(); });
-        if (state_.position() < at && waiting_pins_.size() < waiting_pins_max) waiting_pins_.push_back({at, pin});
+        if (at < state_.position() || waiting_pins_.size() >= waiting_pins_max) return;
+        if (uses_ttls()) pin->hold_time(replica_store_.engine());
+        waiting_pins_.push_back({at, pin});
     }
 
     // Returns whether the replica may hold part of a commit. Requires exclusive access.
@@ -399,6 +384,7 @@ private:
                 .incomplete = state_.incomplete(),
                 .is_torn = is_torn()};
     }
+    bool uses_ttls() const noexcept { return replica_store_.engine().ttl_clock().started(); }
     void step_down() noexcept { leading_term_.store(0, std::memory_order_release); }
 
     Result<void> grant_vote(const Leader& leader) {
@@ -493,7 +479,9 @@ private:
         if (from >= to) return {};
         write.erases = true;
         log_key(write, from, to);
-        if (!write.has_puts) return replica_store_.add_erase(write.records, kvilt::range(from, to));
+        // A waiting pin may see expired cells, which add_erase() leaves.
+        if (!write.has_puts && (waiting_pins_.empty() || !uses_ttls()))
+            return replica_store_.add_erase(write.records, kvilt::range(from, to));
         write.records.remove_range(from, to);
         return {};
     }
@@ -600,6 +588,7 @@ private:
         if (chunk.token == 0) session = make_session(state_.position(), false);
         if (chunk.token == 0) KVILT_TRY(log_.truncate_if_due());
         last_erase_.store(unknown);
+        if (uses_ttls()) waiting_pins_.clear(); // the chunk lacks cells that have expired since their time
         const Result<bool> is_finished = session->apply(chunk);
         if (is_finished.value_or(false)) return set_waiting_pins(), Result<void>();
         if (!is_finished.ok()) {

@@ -13,8 +13,8 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Replaces the store's conflict policy C in the engines of such a ring. A single node orders the writes to a key, so
 // there are no concurrent writes to merge. C determines only whether a write must name the version that it replaces,
-// and that check is exact. Only the leader replaces an expired value, so there is no expired(): see
-// GroupParticipant::expire().
+// and that check is exact. The engines drop expired values themselves, so there is no expired(): see
+// DeadlineFormat.
 // - Stamp: u64 term | u64 sequence | u64 deadline, if the value has a TTL | u8 flags, 1 for a tombstone.
 // - Context: the first 16 bytes of the stamp of a value.
 //

@@ -19,9 +19,6 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // replicas as the plan requires must confirm the term and must have all writes up to the one returned; the operation
 // first catches up any that lag. As a result, every later leader has the value that was read, and the read reflects
 // every write acknowledged before it started.
-//
-// A leader that finds an expired value erases it and returns the tombstone. The followers must then have that write
-// like any other, so the value stays absent whatever the clock of a later leader shows.
 template <class Coordinator>
 class LeaderRead : public FollowerCatchUp<Coordinator> {
 public:
@@ -77,12 +74,6 @@ private:
         send_read(chosen, no_node);
     }
 
-    // Only the leader may decide that a value has expired.
-    void repeat_at_leader() {
-        level_ = ConsistencyLevel::standard;
-        begin();
-    }
-
     void send_read(NodeId node, NodeId leader) {
         Message request{.leader = leader, .shard = shard_};
         describe(request);
@@ -111,27 +102,20 @@ private:
     }
 
     void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) override {
-        if ((this->done() && !found_expired_) || sent.round != round_) return;
+        if (this->done() || sent.round != round_) return;
         if (sent.purpose == Purpose::confirm) {
-            if (this->done()) return this->catch_up(sent.node, status, false);
             if (answered_) return this->catch_up_if_needed(sent.node, status, true);
             early_confirmations_.emplace_back(sent.node, status);
             return;
         }
         if (!status.done) return level_ == ConsistencyLevel::one ? ask_any() : find_leader_again();
-        if (reply.found_expired && level_ == ConsistencyLevel::one) return repeat_at_leader();
         answered_ = true;
-        found_expired_ = reply.found_expired;
         const Position wanted = keep(reply, status);
         summary_.replies = 1;
-        if (needed_ == 1 && !found_expired_) return this->finish();
+        if (needed_ == 1) return this->finish();
         const Leader leader{status.current_term, sent.node};
         this->coordinator().leader_cache().confirm_leader(this->group(), leader);
         this->set_target(leader, {leader.term, wanted.term == leader.term ? wanted.sequence : 0});
-        if (needed_ == 1) { // the followers get the tombstones, but the read does not wait for them
-            ask_followers(leader);
-            return this->finish();
-        }
         const std::uint64_t round = round_;
         for (const auto& [node, confirmation] : std::exchange(early_confirmations_, {})) {
             if (this->done() || round != round_) return;
@@ -141,7 +125,7 @@ private:
 
     void on_refusal(const SentRequest& sent, Errc code, Bytes why) override {
         if (this->done() || sent.round != round_ || sent.purpose != Purpose::request) return;
-        if (level_ == ConsistencyLevel::one) return ask_any();
+        if (level_ == ConsistencyLevel::one && code != Errc::clock_ahead) return ask_any();
         if (code != Errc::unavailable && !this->gives_up_leader(sent.node, code, why))
             return this->fail(code, name_, std::string(why));
         ++round_; // there was a fence, or the leader must be replaced
@@ -181,7 +165,6 @@ private:
     std::uint64_t round_ = 0;
     Leader asked_leader_{};
     bool answered_ = false;
-    bool found_expired_ = false; // if so, followers are brought up to date even after the read has finished
     std::vector<std::pair<NodeId, GroupStatus>> early_confirmations_{}; // those that preceded the leader's reply
     std::vector<NodeId> asked_{};
     ReadSummary summary_{};

@@ -53,6 +53,8 @@ public:
         case MessageKind::adopt_members:
             base_.handle(request, sink);
             return follow_members();
+        case MessageKind::save_clock:
+            return save_clock(request, sink);
         case MessageKind::digests:
         case MessageKind::keys:
         case MessageKind::fence:
@@ -100,7 +102,8 @@ private:
     static bool targets_shard(const Message& request) noexcept {
         const MessageKind kind = request.kind;
         return kind != MessageKind::digests && kind != MessageKind::keys && kind != MessageKind::fence &&
-               kind != MessageKind::read_members && kind != MessageKind::adopt_members;
+               kind != MessageKind::read_members && kind != MessageKind::adopt_members &&
+               kind != MessageKind::save_clock;
     }
 
     // Joins the groups that this node replicates or votes in, and leaves the others. Groups that it was already in keep
@@ -178,6 +181,14 @@ private:
                        std::string(name_of(request.kind)) + ": writes to a shard must go through its leader");
     }
 
+    // The time is valid whatever the placement and the fence epoch.
+    void save_clock(const Message& request, ReplySink& sink) {
+        Message reply = reply_to(request);
+        Result<void> saved = metadata_.save_clock(request.payload);
+        if (saved) saved = metadata_.make_durable();
+        saved ? sink.reply(reply) : base_.refuse(reply, saved.error(), sink);
+    }
+
     static Leader leader_of(const Message& request) noexcept { return {request.term, request.leader}; }
 
     static Result<Position> decode_position(const Message& request) {
@@ -208,11 +219,6 @@ private:
         sink.reply(reply);
     }
 
-    ExpiryCheckOf<P> expiry_check(const Group& group, const Message& request) {
-        return {coordinator_.leases(), coordinator_.placement().group_of(request.shard), group.last_sequence(),
-                coordinator_.wall_us()};
-    }
-
     bool syncs_every_write() const { return P::durable && replica_store_.engine().syncs({}); }
 
     // A request that carries a term comes from a read, which asks whether the term is still current and up to which
@@ -241,11 +247,7 @@ private:
         const auto read_cell = [&]() -> Result<void> {
             KVILT_TRY(replica_store_.read(request.shard, request.key, [&](const Cell& found) { cell.assign(found); }));
             if (!cell.cell()) KVILT_TRY(group.read_absent(request.shard, request.key, cell));
-            if (!cell.cell() || C::deadline(*cell.cell()) == no_deadline) return {};
-            const auto has_expired = expiry_check(group, request);
-            reply.found_expired = has_expired(*cell.cell());
-            if (!reply.found_expired || request.leader != coordinator_.self()) return {};
-            return group.expire(request.shard, request.key, has_expired, cell);
+            return replica_store_.check_unexpired(cell.cell() ? C::deadline(*cell.cell()) : no_deadline);
         };
         KVILT_TRY_ASSIGN(status, read_in_one_term(group, request, read_cell));
         if (status.done) reply.cell = cell.cell();
@@ -259,34 +261,20 @@ private:
         std::string cells;
         bool more = false;
         const auto read_page = [&]() -> Result<void> {
+            const Deadline now = replica_store_.ring_time(); // first, so that cells may expire during the read
             KVILT_TRY_ASSIGN(follows, replica_store_.read_page(request.shard, request.key, request.reverse,
                                                                request.page_bytes, cells));
             more = follows;
-            return coordinator_.uses_ttls() ? expire_in_page(group, request, reply, cells) : Result<void>{};
+            Deadline first = no_deadline;
+            if (now != 0)
+                payload::for_each_cell(
+                    cells, [&](const payload::Entry& entry) { first = std::min(first, C::deadline(entry.cell)); });
+            return first <= now ? replica_store_.check_unexpired(first) : Result<void>();
         };
         KVILT_TRY_ASSIGN(status, read_in_one_term(group, request, read_page));
         reply.payload = cells;
         reply.has_more = more;
         return answer(group, status, request, reply, sink);
-    }
-
-    // Reports whether the page has expired values. The leader also replaces them with tombstones.
-    Result<void> expire_in_page(Group& group, const Message& request, Message& reply, std::string& cells) {
-        const auto has_expired = expiry_check(group, request);
-        payload::for_each_cell(cells, [&](const payload::Entry& entry) {
-            reply.found_expired = has_expired(entry.cell) || reply.found_expired;
-        });
-        if (!reply.found_expired || request.leader != coordinator_.self()) return {};
-        std::string replaced;
-        Result<void> expired;
-        payload::for_each_cell(cells, [&](const payload::Entry& entry) {
-            CellBuffer current;
-            if (expired && has_expired(entry.cell))
-                expired = group.expire(entry.shard, entry.key, has_expired, current);
-            payload::append_cell(replaced, entry.shard, entry.key, current.cell().value_or(entry.cell));
-        });
-        cells = std::move(replaced);
-        return expired;
     }
 
     template <class Read>
@@ -310,8 +298,7 @@ private:
         std::string scratch;
         Cell made;
         Position before;
-        const Deadline now = C::compares && coordinator_.uses_ttls() ? coordinator_.wall_us() : 0;
-        KVILT_TRY_ASSIGN(status, group.update(request, now, scratch, made, before));
+        KVILT_TRY_ASSIGN(status, group.update(request, scratch, made, before));
         std::string encoded = before.encode();
         if (coordinator_.lag_observer() != nullptr) group.append_history(before, encoded);
         reply.payload = encoded;
@@ -324,7 +311,7 @@ private:
     Result<void> commit(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         Verdict verdict = Verdict::committed;
         Position before;
-        KVILT_TRY_ASSIGN(status, group.commit(request, expiry_check(group, request), verdict, before));
+        KVILT_TRY_ASSIGN(status, group.commit(request, verdict, before));
         std::string encoded = before.encode();
         encoded.push_back(static_cast<char>(verdict));
         if (coordinator_.lag_observer() != nullptr) group.append_history(before, encoded);

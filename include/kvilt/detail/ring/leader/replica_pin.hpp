@@ -32,7 +32,8 @@ private:
     ReplicaPin<Engine>* first_ = nullptr;
 };
 
-// set() and snapshot() must be called inside the node, which keeps it from stopping. Any thread may destroy the pin.
+// hold_time(), set() and snapshot() must be called inside the node, which keeps it from stopping. Any thread may
+// destroy the pin.
 template <class Engine>
 class ReplicaPin {
 public:
@@ -44,19 +45,24 @@ public:
     ~ReplicaPin() {
         if (pins_ == nullptr || !creator_.is_current()) return;
         const std::lock_guard lock(pins_->mutex_);
-        if (is_set()) unset();
+        if (engine_ != nullptr) unset();
     }
 
     // Call once, before the pin is handed to the node.
     void belong_to(ReplicaPins<Engine>& pins) noexcept { pins_ = &pins; }
 
-    void set(Engine& engine) {
+    // Makes the pin read at the current time, however late it is set.
+    void hold_time(Engine& engine) {
         KVILT_ASSERT(pins_ != nullptr && engine_ == nullptr);
         snapshot_ = engine.take_snapshot();
-        engine_ = &engine;
         const std::lock_guard lock(pins_->mutex_);
+        engine_ = &engine;
         next_ = std::exchange(pins_->first_, this);
         if (next_ != nullptr) next_->previous_ = this;
+    }
+
+    void set(Engine& engine) {
+        engine_ == nullptr ? hold_time(engine) : engine.advance_snapshot(snapshot_);
         is_set_.store(true, std::memory_order_release);
     }
 
@@ -70,7 +76,7 @@ private:
         is_set_.store(false, std::memory_order_release);
         (previous_ != nullptr ? previous_->next_ : pins_->first_) = next_;
         if (next_ != nullptr) next_->previous_ = previous_;
-        engine_->release_snapshot(snapshot_);
+        std::exchange(engine_, nullptr)->release_snapshot(snapshot_);
     }
 
     ReplicaPins<Engine>* pins_ = nullptr;

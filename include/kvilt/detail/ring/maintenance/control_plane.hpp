@@ -32,6 +32,7 @@ public:
     KVILT_DECL const RingDirectory& root() const noexcept;
     // Call this before the first write with a deadline: see TtlState.
     KVILT_DECL void enable_ttls();
+    KVILT_DECL void before_write(Deadline deadline); // see ClockKeeper
     // For writes that produce a long vector clock. Only one call in 1,024 runs a purge, because the clock may be
     // impossible to shorten.
     KVILT_DECL bool prune();

@@ -87,6 +87,7 @@ struct ControlPlane::Parts {
         auto timeouts = lifecycle.before_stopping_all();
         ring.drain();
         scheduler.stop();
+        if (lifecycle.is_serving()) lifecycle.clock_keeper().settle();
         return timeouts;
     }
 
@@ -197,10 +198,15 @@ KVILT_DECL void ControlPlane::enable_ttls() {
     std::unique_lock lock(ring_->ttl_state().manifest_mutex());
     if (ring_->ttl_state().in_use()) return;
     if (opener_->root() != nullptr) (void)opener_->root()->add_ttl_marker(); // no single disk may fail the write
+    if (ring_->traits().has_leader) ring_->ttl_state().clock->source().start();
     ring_->ttl_state().set_in_use();
     lock.unlock();
     // With isolated disks, maintenance does this, because it may have to wait for them.
     if (ring_->supervisor() == nullptr) parts_->lifecycle.share_ttl_marker();
+}
+
+KVILT_DECL void ControlPlane::before_write(Deadline deadline) {
+    parts_->lifecycle.clock_keeper().before_write(deadline);
 }
 
 KVILT_DECL bool ControlPlane::prune() {
@@ -361,10 +367,16 @@ KVILT_DECL Result<std::uint64_t> ControlPlane::differences() {
     const std::lock_guard lock(ring_->operator_mutex());
     KVILT_TRY(ring_->check_none_congested());
     ring_->drain();
-    RepairWork work;
     const auto can_communicate = [&](NodeId a, NodeId b) { return ring_->can_communicate(a, b); };
-    KVILT_TRY(parts_->repairer.reconcile_all(can_communicate, work, Exchange::compare_only));
-    return work.differing_keys;
+    engine::ReplicaClock* const clock = ring_->ttl_state().clock.get();
+    const auto now = [clock] { return clock != nullptr ? clock->ring_time() : 0; };
+    for (Deadline begin = now(), margin = 0;; margin = 2 * (now() - begin)) { // until expiry cannot be the cause
+        const Deadline end = now() + margin;
+        if (clock != nullptr) clock->compared_after.store(end);
+        RepairWork work;
+        KVILT_TRY(parts_->repairer.reconcile_all(can_communicate, work, Exchange::compare_only));
+        if (work.differing_keys == 0 || now() <= end) return work.differing_keys;
+    }
 }
 
 KVILT_DECL MaintainReport ControlPlane::maintain(const MaintainOptions& options) {

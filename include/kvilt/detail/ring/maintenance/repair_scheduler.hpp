@@ -32,6 +32,7 @@ public:
         const auto short_timeout = ring_.scoped_timeout();
         ring_.drain();
         const std::lock_guard lock(mutex_);
+        lifecycle_.clock_keeper().make_maintenance_due();
         return run_tasks(options, [this] { return run_next_task(); });
     }
 
@@ -94,7 +95,8 @@ private:
             const std::lock_guard members(ring_.members_mutex());
             task_began_us_ = now_us();
             const std::uint64_t healed = report_.started + report_.rebuilt;
-            if (ring_.upkeep().closing.load() || !do_task()) return report_;
+            if (ring_.upkeep().closing.load()) return report_;
+            if (const bool reclaims = lifecycle_.clock_keeper().maintain(); !do_task() && !reclaims) return report_;
             if (healed != report_.started + report_.rebuilt) {
                 // Other nodes may hold hints for the node, and it may have been the obstacle to a round or a move.
                 senders_done_ = 0;
@@ -263,7 +265,9 @@ private:
         purge_from_ = 0;
     }
 
-    bool reclaim_expired() { return expiry_reclaimer_.step(report_) && (wants_purge_ = true); }
+    bool reclaim_expired() {
+        return !ring_.traits().has_leader && expiry_reclaimer_.step(report_) && (wants_purge_ = true);
+    }
 
     // After a full round, each task scans a sixteenth of the shards. Other purges read the nodes' indexes. If a node is
     // down, the purge is retried after the next round.

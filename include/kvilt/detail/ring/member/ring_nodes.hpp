@@ -38,9 +38,15 @@ public:
     // under repair. It may also have relied on a node that then stopped, or have given up on one that is back.
     class Attempts {
     public:
-        explicit Attempts(const RingNodes& nodes) : upkeep_(nodes.upkeep()), moves_(nodes.gate()) {}
-        // May wait, so the caller must not hold a gate pass.
-        bool again() {
+        explicit Attempts(const RingNodes& nodes) : nodes_(nodes), upkeep_(nodes.upkeep()), moves_(nodes.gate()) {}
+        // May wait, so the caller must not hold a gate pass. If it returns false, `error` is the one to report.
+        bool again(Error& error) {
+            if (Ring::has_leader && error == Errc::clock_ahead) { // see rule 5 of ClockKeeper
+                const Result<void> persisted = nodes_.persist_clock(nodes_.ttl_state().clock->ring_time());
+                if (persisted) return true;
+                error = persisted.error();
+            }
+            if (error != Errc::unavailable) return false;
             if (moves_.again()) return true;
             if (!Ring::Threads::many || ++repeats_ > 3) return false;
             upkeep_.repair_outage.wait();
@@ -49,6 +55,7 @@ public:
         }
 
     private:
+        const RingNodes& nodes_;
         const RingUpkeep& upkeep_;
         typename Gate::Attempts moves_;
         std::uint32_t restarts_ = Ring::Threads::many ? upkeep_.restarts.load() : 0;

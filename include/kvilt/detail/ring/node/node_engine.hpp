@@ -1,6 +1,7 @@
 // A node's storage engine, for code that is compiled once for all storage policies.
 #pragma once
 
+#include <kvilt/detail/engine/expiry/replica_clock.hpp>
 #include <kvilt/detail/engine/read/scrubber.hpp>
 #include <kvilt/detail/ring/node/engine_batch.hpp>
 #include <kvilt/detail/ring/node/stored_key.hpp>
@@ -27,6 +28,8 @@ public:
     // Makes everything as durable as the log and table policies allow.
     virtual Result<void> make_durable() = 0;
     virtual Result<void> compact() = 0;
+    virtual Deadline latest_expiry(Deadline limit) = 0;
+    virtual bool reclaim_expired() = 0;
     virtual Result<void> resume() = 0;
     virtual Result<void> close() = 0;
     virtual Result<std::uint64_t> verify() const = 0;
@@ -83,6 +86,8 @@ public:
     }
     Result<void> make_durable() override { return P::durable ? sync() : flush(); }
     Result<void> compact() override { return engine_->compact(); }
+    Deadline latest_expiry(Deadline limit) override { return engine_->latest_expiry(limit); }
+    bool reclaim_expired() override { return engine_->reclaim_expired(); }
     Result<void> resume() override {
         if constexpr (P::on_disk) return engine_->resume();
         return {};

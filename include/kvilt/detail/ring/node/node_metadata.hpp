@@ -12,6 +12,19 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
+// The metadata record `clock`: u64 version | the state of an engine::ExpiryClock.
+struct ClockRecord {
+    static std::string encode(std::uint64_t version, Bytes state) {
+        std::string record;
+        coding::append(record, version);
+        return record.append(state);
+    }
+    static std::uint64_t version(Bytes record) noexcept {
+        return record.size() > 8 ? coding::load<std::uint64_t>(record.data()) : 0;
+    }
+    static Bytes state(Bytes record) noexcept { return record.substr(8); } // the version must not be 0
+};
+
 // The records, by name:
 //   incarnation   identifies the current run, because a power loss may have destroyed the stamps of an earlier one
 //   closed        1 after a clean close, which loses nothing, so the next run keeps the incarnation
@@ -26,6 +39,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 //   checked       the time of this node's last complete scrub
 //   expiry        1 if the ring has ever stored a value with a TTL, and 2 once the node's manifest is up to date
 //                 as well: see TtlState
+//   clock         with leaders, the TTL clock: see ClockKeeper
 //   unsettled     the u32 numbers of the nodes that may have lacked writes when this node last shut down
 //   witness       the node's generation when it wrote `unsettled`. Earlier releases may omit nodes from that list
 //   listed        see NodeDirectories::listed_record()
@@ -53,6 +67,8 @@ public:
         time_.store(time);
         KVILT_TRY_ASSIGN(expiry, read("expiry"));
         has_ttl_marker_.store(expiry != 0);
+        KVILT_TRY_ASSIGN(clock, read_text("clock"));
+        clock_version_.store(ClockRecord::version(clock));
         KVILT_TRY_ASSIGN(closed, read("closed"));
         closed_cleanly_ = closed == 1;
         KVILT_TRY_ASSIGN(ended, read("ended"));
@@ -113,6 +129,16 @@ public:
     [[KVILT_NOINLINE]] Result<void> set_ttl_marker(std::uint64_t value = 1) {
         KVILT_TRY(write("expiry", value));
         has_ttl_marker_.store(true, std::memory_order_release);
+        return {};
+    }
+
+    std::uint64_t clock_version() const noexcept { return clock_version_.load(); }
+    // Stores a ClockRecord, unless the node has a later one. Does not sync.
+    Result<void> save_clock(Bytes record) {
+        const std::lock_guard lock(mutex_);
+        if (ClockRecord::version(record) <= clock_version()) return {};
+        KVILT_TRY(write_own("clock", record));
+        clock_version_.store(ClockRecord::version(record));
         return {};
     }
 
@@ -246,6 +272,7 @@ private:
     std::atomic<std::uint64_t> fallback_incarnation_max_{0};
     std::atomic<std::uint64_t> fence_epoch_{0};
     std::atomic<std::uint64_t> time_{0};
+    std::atomic<std::uint64_t> clock_version_{0};
     std::atomic<bool> has_ttl_marker_{false};
     std::mutex mutex_{};
 };

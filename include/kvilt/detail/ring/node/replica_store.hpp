@@ -326,7 +326,20 @@ public:
     }
 
     // Whether a comparison of replicas must tell the cell from an absent one.
-    bool is_compared(const Cell& cell) const { return !has_leader || C::values(cell) != 0; }
+    bool is_compared(const Cell& cell) const {
+        if constexpr (has_leader)
+            return C::values(cell) != 0 && C::deadline(cell) > engine_.ttl_clock().compared_after.load();
+        return true;
+    }
+
+    // ---- TTLs with leaders. The engine hides the cells that have expired by the durable time.
+
+    Deadline ring_time() const { return engine_.ttl_clock().ring_time(); }
+    // Call before a request relies on a cell with this deadline: see rule 5 of ClockKeeper.
+    Result<void> check_unexpired(Deadline deadline) const {
+        if (deadline == no_deadline || deadline > ring_time()) return {};
+        return failure(Errc::clock_ahead, "read", "a value has expired, but the time is not durable yet");
+    }
 
     Result<void> refresh(ShardId shard) {
         if (has_leader) tree_.mark_shard_dirty(shard); // only differences() needs digests, so writes skip them

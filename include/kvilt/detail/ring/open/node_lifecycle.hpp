@@ -1,6 +1,7 @@
 // Starts and stops the nodes of a ring: all of them when it opens and closes, and single ones in between.
 #pragma once
 
+#include <kvilt/detail/ring/control/clock_keeper.hpp>
 #include <kvilt/detail/ring/control/ring_core.hpp>
 #include <kvilt/detail/ring/open/node_opener.hpp>
 
@@ -16,6 +17,8 @@ public:
 
     NodeLifecycle(RingCore& ring, RingProtocol& protocol, NodeOpener& opener)
         : ring_(ring), protocol_(protocol), opener_(opener) {}
+
+    ClockKeeper& clock_keeper() noexcept { return clock_keeper_; }
 
     // ---- The whole ring
 
@@ -46,6 +49,7 @@ public:
                 ring_.slot(node).attach(std::move(*replicas[node.number]), ReplicaState::Start::with_ring);
             }
         }
+        clock_keeper_.resume();
         hear_running_nodes();
         generation_nodes_ = working_nodes();
         return ring_.down_nodes() == ring_.members() ? first : Result<void>();
@@ -90,6 +94,7 @@ public:
             if (replicas[at] == nullptr) return {};
             ReplicaSlot& slot = ring_.slot(nodes[at]);
             NodeMetadata& metadata = replicas[at]->metadata();
+            clock_keeper_.share_with(metadata);
             const bool is_orderly = slot.dropped_writes() == dropped[at] &&
                                     metadata.write_own("unsettled", unsettled) &&
                                     metadata.write("witness", opener_.ring_identity().generation(nodes[at]));
@@ -219,6 +224,7 @@ public:
             KVILT_TRY(opener_.ring_identity().replace_node(node, replica->storage()));
         }
         KVILT_TRY(postpone_verification(*replica));
+        clock_keeper_.share_with(replica->metadata()); // the copy may have taken hours
         KVILT_TRY(replica->metadata().set_complete());
         ring_.slot(node).report()->on_release();
         ring_.slot(node).attach(std::move(replica), how);
@@ -326,6 +332,7 @@ private:
             if (engine == nullptr) continue;
             KVILT_TRY_ASSIGN(last_time, NodeMetadata(*engine).read("time"));
             KVILT_TRY_ASSIGN(fenced, NodeMetadata(*engine).read("era"));
+            KVILT_TRY(clock_keeper_.learn(NodeMetadata(*engine)));
             time = std::max(time, last_time);
             fence_epoch = std::max(fence_epoch, fenced);
         }
@@ -362,7 +369,10 @@ private:
         }
     }
     Result<std::unique_ptr<Replica>> open_replica(NodeId node, std::unique_ptr<NodeEngine> engine) {
+        KVILT_TRY(clock_keeper_.learn(NodeMetadata(*engine)));
+        clock_keeper_.resume();
         KVILT_TRY_ASSIGN(replica, prepare(node, std::move(engine)));
+        clock_keeper_.resume(); // only this node may have known that the ring uses TTLs
         KVILT_TRY(replica->metadata().make_durable());
         return replica;
     }
@@ -370,6 +380,7 @@ private:
     Result<std::unique_ptr<Replica>> prepare(NodeId node, std::unique_ptr<NodeEngine> engine) {
         KVILT_TRY_ASSIGN(replica, protocol_.make_replica(node, std::move(engine)));
         if (ring_.traits().marks_first_ttl) KVILT_TRY(share_ttl_marker(*replica));
+        clock_keeper_.share_with(replica->metadata());
         if (replica->metadata().fence_epoch() < protocol_.fence_epoch())
             KVILT_TRY(replica->enter_fence_epoch(protocol_.fence_epoch()));
         return replica;
@@ -423,6 +434,7 @@ private:
     RingCore& ring_;
     RingProtocol& protocol_;
     NodeOpener& opener_;
+    ClockKeeper clock_keeper_{ring_};
     std::set<NodeId> witnesses_{};
     std::vector<NodeId> generation_nodes_{};
     std::uint64_t generation_us_ = ring_.now_us(), marked_writes_ = 0;

@@ -1,8 +1,7 @@
-// The term, commit index and expiry bound of each replica group, shared by all nodes and coordinators of a process.
+// The term and commit index of each replica group, shared by all nodes and coordinators of a process.
 // docs/design/ring_commits.md
 #pragma once
 
-#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/core/threads.hpp>
 
 #include <algorithm>
@@ -49,22 +48,6 @@ public:
         return committed != 0 && sequence <= committed && lease.term.load() == term;
     }
 
-    // See ExpiryCheck. A reader may combine the fields of two updates, which only makes it find less.
-    struct Expired {
-        Deadline deadline = 0;
-        std::uint64_t sequence = 0;
-    };
-    Expired expired(std::size_t group) const noexcept {
-        return {leases_[group].expired_deadline.load(), leases_[group].expired_sequence.load()};
-    }
-    void note_expired(std::size_t group, const Expired& seen) {
-        Lease& lease = leases_[group];
-        if (seen.deadline <= lease.expired_deadline.load()) return;
-        const std::lock_guard lock(lease.mutex);
-        lease.expired_sequence.store(std::max(lease.expired_sequence.load(), seen.sequence));
-        lease.expired_deadline.store(std::max(lease.expired_deadline.load(), seen.deadline));
-    }
-
 private:
     struct Lease {
         void begin(std::uint64_t later) noexcept {
@@ -74,8 +57,6 @@ private:
 
         typename Threads::template Atomic<std::uint64_t> term{0};
         typename Threads::template Atomic<std::uint64_t> committed{0};
-        typename Threads::template Atomic<Deadline> expired_deadline{0};
-        typename Threads::template Atomic<std::uint64_t> expired_sequence{0};
         [[KVILT_NO_UNIQUE_ADDRESS]] typename Threads::Mutex mutex{};
     };
 

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/conflict/concept.hpp>
+#include <kvilt/detail/engine/expiry/replica_clock.hpp>
 
 #include <atomic>
 #include <mutex>
@@ -25,6 +26,9 @@ inline constexpr bool marks_first_ttl = HasDeadlines<C> && requires { requires C
 // Thread-safe.
 class TtlState {
 public:
+    // Null without leaders. It starts no later than in_use() allows a request to store a deadline: see ClockKeeper.
+    std::shared_ptr<engine::ReplicaClock> clock{};
+
     bool in_use() const noexcept { return in_use_.load(std::memory_order_acquire); }
     void set_in_use() noexcept { in_use_.store(true, std::memory_order_release); }
 

@@ -151,7 +151,9 @@ private:
             call->value.resize(std::max(call->value.size(), options_.value_bytes), '.');
             if constexpr (HasDeadlines<C>)
                 if (via != nullptr && to_us(options_.ttl_max) != 0 && random.below(2) == 0) {
-                    call->deadline = to_us(via->clock().wall_time()) + random.below(to_us(options_.ttl_max));
+                    const Deadline now =
+                        Ring::has_leader ? via->member().replica_store().ring_time() : to_us(via->clock().wall_time());
+                    call->deadline = now + random.below(to_us(options_.ttl_max));
                     operation.expires = true;
                 }
         } else if (what < options_.write_percent + options_.erase_percent) {

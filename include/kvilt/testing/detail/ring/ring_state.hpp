@@ -35,6 +35,10 @@ struct RingState {
           network(queue, model) {
         using Clock = ring::ClockOf<typename Ring::Conflict>;
         if (to_us(given.clients.ttl_max) != 0) ttl_state.set_in_use();
+        if (Ring::has_leader && ttl_state.in_use()) {
+            options.setting.engine.expiry.clock = std::make_shared<engine::ReplicaClock>(system_clock);
+            options.setting.engine.expiry.clock->source().start();
+        }
         if (Clock::type::shared) stamp_clock.emplace(Clock::options(given.setting.conflict), 0);
         network.tamper(given.tamper);
         while (nodes.size() < placement.nodes()) add_node();
@@ -136,6 +140,7 @@ struct RingState {
     std::function<void(Node&)> power_lost;
     DeterministicRandom random;
     EventQueue queue{};
+    NodeClock system_clock{queue}; // drives the TTL clock of a ring with leaders, which outlives the crashes of nodes
     typename Ring::Placement placement; // the initial placement
     NetworkModel model;
     RingNetwork network;

@@ -1,0 +1,192 @@
+// Keeps the TTL clock of a ring with leaders on the disks of its nodes.
+// docs/decisions/0122-expire-by-one-ring-wide-clock.md
+#pragma once
+
+#include <kvilt/detail/ring/control/ring_core.hpp>
+#include <kvilt/detail/ring/isolation/client_request.hpp>
+
+namespace kvilt::inline KVILT_ABI::detail::ring {
+
+// Sends a clock record to all running nodes. Like the clock itself, it ignores cut links. Requires a gate pass.
+class ClockWrite final : public Operation {
+public:
+    using Outcome = engine::ClockStorage::Outcome;
+
+    ClockWrite(RingCore& ring, Bytes record) : Operation(0), ring_(ring), record_(record) {}
+
+    // Whether the chosen nodes suffice to serve any shard.
+    static bool have_quorum(const RingCore& ring, detail::FunctionRef<bool(NodeId)> is_chosen) {
+        const std::size_t quorum = std::min<std::size_t>(ring.traits().write.needed, ring.traits().copies / 2 + 1);
+        for (ShardId shard = 0; shard < ring.placement().shards(); ++shard)
+            if (std::cmp_greater_equal(std::ranges::count_if(ring.placement().replicas(shard), is_chosen), quorum))
+                return true;
+        return false;
+    }
+
+    void start() override {
+        for (const NodeId node : members_)
+            (void)ring_.network().send({.kind = MessageKind::save_clock, .from = node, .to = node, .payload = record_},
+                                       *this);
+    }
+    void reply(const Message& message) override {
+        if (!message.is_busy) (message.error ? failed_ : saved_).push_back(message.from);
+        hedge();
+    }
+    // Waits for a majority of every shard, but not for suspects if other shards can do without them.
+    void hedge() override {
+        const auto is_awaited = [this](NodeId node) {
+            return ring_.liveness(node) == Liveness::alive && !among(saved_, node) && !among(failed_, node);
+        };
+        if (2 * (members_.size() - saved_.size()) < ring_.traits().copies ||
+            (std::ranges::none_of(members_, is_awaited) && outcome() != Outcome::unavailable))
+            finish();
+    }
+    void expire() override { finish(); }
+
+    Outcome outcome() const {
+        if (have_quorum(ring_, [this](NodeId node) { return among(saved_, node); })) return Outcome::saved;
+        return have_quorum(ring_, [this](NodeId node) { return among(failed_, node); }) ? Outcome::failed
+                                                                                        : Outcome::unavailable;
+    }
+
+private:
+    RingCore& ring_;
+    Bytes record_;
+    std::vector<NodeId> members_ = ring_.members(), saved_{}, failed_{};
+};
+
+// The ring has one engine::ExpiryClock, and the metadata record `clock` of its nodes takes the place of the CLOCK file.
+//
+// 1. A time is durable once a majority of every shard's replicas has synced a record that covers it. A shard that has
+//    lost its majority does not hold up the others: it suffices that all working nodes have, if they can serve a shard.
+// 2. If a whole quorum fails to write, as when all disks are full, the ring continues as a single disk does.
+// 3. The record with the highest version supersedes the others. A version is the time of writing, made unique.
+// 4. A node gets the latest record before it starts, so a new disk replaces the copy on a lost one. If the node has a
+//    later record, the clock moves forward first, because the node may have dropped cells by it.
+// 5. Engines hide and drop cells only by the durable time. A request that meets a cell which has expired since then
+//    fails with Errc::clock_ahead and has no effect. Its client persists the clock and repeats it.
+//
+// Thread-safe. Does nothing in a ring without leaders.
+class ClockKeeper final : engine::ClockStorage {
+public:
+    explicit ClockKeeper(RingCore& ring) : ring_(ring) {
+        if (is_stored_) clock().store_in(*this);
+    }
+
+    // ---- Starting and stopping nodes
+
+    // While the ring opens, call learn() for all nodes, then share_with() for each, and resume() after they have
+    // synced.
+    Result<void> learn(const NodeMetadata& metadata) {
+        if (!is_stored_) return {};
+        KVILT_TRY_ASSIGN(record, metadata.read_text("clock"));
+        const std::lock_guard lock(mutex_);
+        if (ClockRecord::version(record) > ClockRecord::version(record_)) learned_ = record_ = record;
+        return {};
+    }
+    // Does not sync. If the write fails, maintain() repeats it.
+    void share_with(NodeMetadata& metadata) { (void)metadata.save_clock(latest()); }
+    void resume() {
+        std::unique_lock lock(mutex_);
+        const std::string learned = std::exchange(learned_, {});
+        lock.unlock();
+        if (!learned.empty()) clock().restore(ClockRecord::state(learned));
+        if (is_in_use()) clock().start();
+    }
+
+    // Call when the ring shuts down, before share_with(). The next run then need not jump ahead.
+    void settle() {
+        if (is_stored_ && is_in_use() && clock().started() && has_quorum()) next_record(clock().freeze());
+    }
+
+    // ---- The running ring
+
+    // Call before a write with this deadline, which may be no_deadline, once the ring uses TTLs.
+    void before_write(Deadline deadline) {
+        if (!is_stored_) return;
+        if (ring_.supervisor() == nullptr && is_due(next_tick_us_)) tick(); // the ring may have no thread for it
+        if (deadline == no_deadline) return;
+        const RequestGate::Pass pass(ring_.gate());
+        clock().note_deadline(clock().now(), deadline);
+    }
+
+    // Does for all engines what the timer does for an unreplicated one, at most once a second. Returns true if an
+    // engine without a worker thread has more to do. These two need external synchronization.
+    bool maintain() {
+        if (!is_in_use() || (!is_due(next_maintenance_us_) && !has_more_)) return false;
+        if (!ring_.traits().has_tables) reclaim(); // finds out when new segments are due
+        if (is_stored_) tick();
+        return has_more_ = reclaim();
+    }
+    void make_maintenance_due() noexcept { next_maintenance_us_.store(0); }
+
+private:
+    engine::ReplicaClock::Source& clock() const noexcept { return ring_.ttl_state().clock->source(); }
+    bool is_in_use() const noexcept { return ring_.traits().has_leader && ring_.ttl_state().in_use(); }
+    bool has_quorum() const {
+        return ClockWrite::have_quorum(ring_, [this](NodeId node) { return ring_.is_running(node); });
+    }
+
+    bool is_due(std::atomic<std::uint64_t>& next_us) const {
+        const std::uint64_t now_us = ring_.now_us();
+        return now_us >= next_us.load() && now_us >= next_us.exchange(now_us + to_us(1s));
+    }
+
+    std::string latest() {
+        const std::lock_guard lock(mutex_);
+        return record_;
+    }
+    std::string next_record(Bytes state) {
+        const Deadline now = clock().now();
+        const std::lock_guard lock(mutex_);
+        return record_ = ClockRecord::encode(std::max(now, ClockRecord::version(record_) + 1), state);
+    }
+
+    // The caller has taken its gate pass before the clock's lock, for which other holders of a pass may wait.
+    Outcome save(Bytes state) override {
+        if (!has_quorum()) return Outcome::unavailable;
+        const std::string record = next_record(state);
+        ClockWrite write(ring_, record);
+        std::optional<ClientRequest> request;
+        if (ring_.supervisor() != nullptr) request.emplace(write, ClientRequest::Kind::write, timers_);
+        write.start();
+        if (request && !write.done()) request->wait();
+        return write.outcome();
+    }
+
+    void each_working(detail::FunctionRef<void(Replica&)> act) const {
+        for (const ReplicaSlot* const slot : ring_.all_slots())
+            if (const auto replica = slot->enter(); replica && !slot->is_congested()) act(*replica);
+    }
+
+    void tick() {
+        const std::string record = latest();
+        Deadline due = 0;
+        each_working([&](Replica& replica) {
+            NodeMetadata& metadata = replica.metadata();
+            if (metadata.clock_version() < ClockRecord::version(record) && metadata.save_clock(record))
+                (void)metadata.make_durable();
+            due = std::max(due, replica.storage().latest_expiry(clock().now()));
+        });
+        const RequestGate::Pass pass(ring_.gate());
+        clock().tick();
+        clock().persist(due);
+    }
+
+    bool reclaim() const {
+        bool has_more = false;
+        each_working([&](Replica& replica) { has_more |= replica.storage().reclaim_expired(); });
+        return has_more;
+    }
+
+    RingCore& ring_;
+    const bool is_stored_ = ring_.traits().has_leader && ring_.traits().is_on_disk;
+    RequestTimers timers_{to_us(ring_.traits().slow_disks.request_timeout)};
+    std::atomic<std::uint64_t> next_tick_us_{0}, next_maintenance_us_{0};
+    bool has_more_ = false;
+    std::mutex mutex_{}; // guards the two fields below
+    std::string record_{};
+    std::string learned_{}; // from a node, and not yet known to the clock
+};
+
+} // namespace kvilt::inline KVILT_ABI::detail::ring
