@@ -116,17 +116,19 @@ private:
     using Guard = typename std::remove_reference_t<decltype(std::declval<Cluster&>().node_slot({}))>::CallGuard;
 
     // A replica is a source if it is complete, has every write that was acknowledged before this call, and has only
-    // committed writes. docs/decisions/0123-reduce-the-overhead-of-a-mirror.md
+    // committed writes and the latest TTL clock. docs/decisions/0123-reduce-the-overhead-of-a-mirror.md
     Result<engine::PinnedStore> pin_mirror(const engine::ManifestState& root) const {
         const LeaderReads<typename Cluster::Ring> leader(cluster_);
         KVILT_TRY_ASSIGN(snapshot, leader.take_snapshot(0));
         const Position acknowledged = snapshot->position();
         cluster_.nodes().drain();
         std::vector<Position> positions;
+        std::vector<std::uint64_t> clocks;
         const auto read_positions = [&] {
             for (const NodeId node : nodes_) {
                 const auto* const group = cluster_.node_slot(node).member()->serving_group(0);
                 positions.push_back(group != nullptr ? group->stored_position() : Position());
+                clocks.push_back(cluster_.node_slot(node).member()->metadata().clock_version());
             }
         };
         engine::PinnedStore pinned{root, engine::pin_live_files(engines_, read_positions)};
@@ -135,7 +137,7 @@ private:
         for (const NodeId node : cluster_.placement().replicas(0)) {
             const auto at = static_cast<std::size_t>(std::find(nodes_.begin(), nodes_.end(), node) - nodes_.begin());
             pinned.replicas.push_back({node.number, at == nodes_.size() ? 0 : pinned.engines[at]->identity()});
-            if (at == nodes_.size() || positions[at] < acknowledged) continue;
+            if (at == nodes_.size() || positions[at] < acknowledged || clocks[at] < std::ranges::max(clocks)) continue;
             const auto files = cluster_.node_slot(node).read_state().files();
             KVILT_TRY_ASSIGN(is_committed, leader.confirm({}, positions[at]));
             if (is_committed) (files == decltype(files)::intact ? pinned.sources : suspects).push_back(at);

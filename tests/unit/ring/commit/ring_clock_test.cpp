@@ -79,6 +79,24 @@ TEST_CASE_FIXTURE(Fixture, "new disks and backups get the clock") {
     }
 }
 
+TEST_CASE_FIXTURE(Fixture, "a backup avoids a replica that has missed the clock, until maintenance has sent it again") {
+    links.install(backend());
+    links.before = [](detail::ring::OwnedMessage& request) {
+        if (request.message().kind == MessageKind::save_clock && request.message().to == NodeId{0})
+            request.message().payload = {};
+    };
+    world->clock().advance(2h);
+    CHECK_FALSE(store->get("key").value());
+    Backups("backups", world->environment()).add(*store).value();
+    maintain();
+    CHECK(member(0).metadata().clock_version() == member(1).metadata().clock_version());
+    lose_power();
+    set_clock_back();
+    Backups("backups", world->environment()).restore("restored").value();
+    open("restored");
+    CHECK_FALSE(store->get("key").value());
+}
+
 TEST_CASE_FIXTURE(Fixture, "a disk that returns with a later clock moves the ring's time forward") {
     store->cluster().stop(NodeId{2}).value();
     world->clock().advance(2h);

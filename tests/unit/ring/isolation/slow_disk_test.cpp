@@ -337,9 +337,11 @@ TEST_CASE("a read of an expired value does not wait for the leader's hung disk")
     options.log.segment_bytes_min = 1_MiB; // a new segment would be left to the queue anyway
     options.replication.slow_disks.request_timeout = 20s;
     auto store = world.open<SlottedLeaders>(options);
-    store.put("key", "value", {.expires_in = 1ms}).value();
-    store.sync().value();
-    std::this_thread::sleep_for(std::chrono::milliseconds(300)); // lets the ring finish its own writes
+    store.put("key", "value", {.expires_in = 500ms}).value();
+    store.close().value(); // the stored clock then no longer covers the deadline
+    store = world.open<SlottedLeaders>(options);
+    (void)store.get("key").value();
+    std::this_thread::sleep_for(510ms);
     world.hang_even_writes(store.cluster().owners("key").front().number);
     const auto read = store.get("key");
     CHECK((read.ok() && read.value() == std::nullopt));
