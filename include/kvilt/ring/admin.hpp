@@ -130,10 +130,12 @@ public:
 
     /// Rebuilds a lost or damaged node in its current directory, using the data on the other replicas.
     ///
-    /// All nodes are verified first, and damaged ones are repaired. If that repairs `node`, the call is done.
+    /// If the node still has files, all nodes are verified first, and damaged ones are repaired. If that repairs
+    /// `node`, the call is done. For an empty disk, the sources are verified as they are copied.
     ///
     /// Otherwise, any data that is readable on the node is sent to the other replicas. The node's files are then
     /// deleted, and it copies its shards from those replicas. It serves no requests until the copy is complete.
+    /// Meanwhile, health() reports how much has been copied.
     ///
     /// Other nodes may be lost at the same time. Unless `loss` is DataLoss::accept, the remaining ones must be known to
     /// have every write that was acknowledged at the standard level, so the call is always safe to try. If the node is

@@ -282,11 +282,9 @@ public:
         Deadline deadline = no_deadline;
         if constexpr (HasDeadlines<C>)
             if (options.has_deadline()) deadline = choose_deadline(options);
-        auto written = write({key, RecordKind::put, value, options.context, options.level, options.sync, deadline,
-                              nullptr, nullptr, schema_checks},
-                             via, see);
-        if (deadline != no_deadline) ttl_state().note_deadline(deadline); // a failed write may have taken effect, too
-        return written;
+        return write({key, RecordKind::put, value, options.context, options.level, options.sync, deadline, nullptr,
+                      nullptr, schema_checks},
+                     via, see);
     }
     // Every write of a client enters here. Errc::invalid_argument: its context was not read from its key.
     template <class See = IgnoredCell> // called with the written cell
@@ -548,11 +546,9 @@ private:
     std::unique_ptr<ReplicaCopy> make_copy(NodeEngine& storage, NodeMetadata& metadata) override {
         return std::unique_ptr<ReplicaCopy>(new ReplicaCopyOf<P>(storage, metadata, placement_));
     }
-    CellFacts describe(const Cell& cell) const override {
-        CellFacts facts{.has_value = C::values(cell) != 0};
-        if constexpr (HasDeadlines<C>) facts.deadline = C::deadline(cell);
-        if constexpr (Ring::has_leader) facts.position = C::position(cell);
-        return facts;
+    Position position_of([[maybe_unused]] const Cell& cell) const override {
+        if constexpr (Ring::has_leader) return C::position(cell);
+        return {};
     }
     std::uint64_t fence_epoch(std::uint64_t seen) noexcept override {
         front_->learn_fence_epoch(seen);

@@ -144,7 +144,7 @@ public:
         const bool needs_both = MetadataLevels::needs_both_replicas<Ring> && is_in_catalogue(key);
         auto written = needs_both ? write(ConsistencyLevel::all) : write_safely(write);
         if (!written && needs_both) written.error().subject += MetadataLevels::both_replicas_advice;
-        if (deadline != no_deadline) cluster_.ttl_state().note_deadline(deadline);
+
         if (!written) return std::unexpected(written.error());
         return {};
     }

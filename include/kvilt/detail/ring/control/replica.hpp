@@ -45,8 +45,8 @@ public:
     // Anti-entropy for one shard, or for all that the two nodes share.
     virtual AnyOperation compare_with(NodeId peer, Exchange exchange, std::optional<ShardId> only = {}) = 0;
     virtual AnyOperation exchange_with(NodeId peer, std::vector<RepairKey> sent, std::vector<RepairKey> requested) = 0;
-    // Copies shards of which the node has no cell, before other nodes can reach it.
-    virtual AnyOperation fill_from(NodeId peer, std::vector<ShardId> shards) = 0;
+    // Copies a shard of which the node has no cell, before other nodes can reach it.
+    virtual AnyOperation fill_from(NodeId peer, ShardId shard) = 0;
     virtual ChangeLog& change_log() noexcept = 0;
     virtual AnyOperation deliver_hints_to(NodeId peer) = 0;
     // With leaders, fetches everything that the node lacks, before other nodes can reach it. The nodes in `lost` have

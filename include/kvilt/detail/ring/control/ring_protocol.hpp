@@ -22,13 +22,6 @@ struct RingTraits {
     MaintenanceSchedule maintenance{};
 };
 
-// The conflict policy's view of a stored cell.
-struct CellFacts {
-    bool has_value = false;
-    Deadline deadline = no_deadline;
-    Position position{}; // with leaders
-};
-
 // Fills an engine that is not a node yet.
 class ReplicaCopy {
 public:
@@ -55,7 +48,7 @@ public:
     // The caller must make the node's metadata durable before other nodes can reach it.
     virtual Result<std::unique_ptr<Replica>> make_replica(NodeId node, std::unique_ptr<NodeEngine> storage) = 0;
     virtual std::unique_ptr<ReplicaCopy> make_copy(NodeEngine& storage, NodeMetadata& metadata) = 0;
-    virtual CellFacts describe(const Cell& cell) const = 0;
+    virtual Position position_of(const Cell& cell) const = 0; // with leaders
 
     // Raises the front's fence epoch to at least `seen`, and returns it.
     virtual std::uint64_t fence_epoch(std::uint64_t seen = 0) noexcept = 0;

@@ -259,15 +259,18 @@ private:
         (void)tables_.receive_shards(report); // a dead source must not block its own removal
         const Result<void> changed = change_table(change, settled);
         const Result<void> received = tables_.complete_moves(report); // a failed change may have reached some nodes
+        // Deletes the shards that have moved away. They share SSTables with those that move later, which would be
+        // rewritten after each batch, so this waits for the last one unless space may be short. A node with no room for
+        // the tombstones keeps the data, unread, until a later change.
+        const bool can_wait =
+            ring_.traits().has_tables && changed && received && !settled && members_are_changing(ring_);
+        const Result<void> erased = ring_.each([&](NodeId, Replica& replica) {
+            const auto done = can_wait && !replica.storage().device_full() ? Result<void>() : replica.erase_given_up();
+            return done || done.error() != Errc::full ? done : Result<void>();
+        });
         KVILT_TRY(changed);
         KVILT_TRY(received);
-        // Deletes the shards that have moved away. A node with no room for the tombstones keeps the data, unread, until
-        // a later change.
-        const auto erase_given_up = [](NodeId, Replica& replica) {
-            auto erased = replica.erase_given_up();
-            return erased || erased.error() != Errc::full ? erased : Result<void>();
-        };
-        KVILT_TRY(ring_.each(erase_given_up));
+        KVILT_TRY(erased);
         return deliver_hints_of_leaving();
     }
 

@@ -184,8 +184,8 @@ public:
         return AnyOperation(new typename Ring::Repair(coordinator_, replica_store_, comparer_, peer, std::move(sent),
                                                       std::move(requested)));
     }
-    AnyOperation fill_from(NodeId peer, std::vector<ShardId> shards) override {
-        const RepairLeg leg{.peer = peer, .shards = std::move(shards), .only_receives = true, .is_empty = true};
+    AnyOperation fill_from(NodeId peer, ShardId shard) override {
+        const RepairLeg leg{.peer = peer, .shards = {shard}, .only_receives = true, .is_empty = true};
         return AnyOperation(new typename Ring::Repair(coordinator_, replica_store_, comparer_, std::vector{leg}, 0));
     }
     ChangeLog& change_log() noexcept override { return replica_store_.change_log(); }

@@ -1,4 +1,4 @@
-// Ring-wide TTL state: whether the ring has ever stored a deadline, and when the next value expires.
+// Ring-wide TTL state: whether the ring has ever stored a deadline.
 // docs/decisions/0076-support-ttls-with-leaders-and-vector-clocks.md
 #pragma once
 
@@ -20,8 +20,6 @@ inline constexpr bool marks_first_ttl = HasDeadlines<C> && requires { requires C
 // 2. in_use() becomes true before the first cell with a deadline is sent, and never becomes false again.
 // 3. Once in_use(), a node logs the marker in its metadata before it stores a client's write. The marker is therefore
 //    as durable as the first deadline, and the ring restores its manifest from it.
-// 4. A deadline is noted after its write has finished. A sweep that resets the earliest deadline therefore either finds
-//    the value or sees the note.
 //
 // Thread-safe.
 class TtlState {
@@ -35,18 +33,8 @@ public:
     // Held while the first TTL rewrites the ring's manifest. Lock it after the operator's mutex.
     auto& manifest_mutex() noexcept { return manifest_mutex_; }
 
-    // A lower bound on the deadlines that were noted since the last reset.
-    Deadline earliest_deadline() const noexcept { return earliest_.load(); }
-    void reset_earliest_deadline(Deadline deadline) noexcept { earliest_.store(deadline); }
-    void note_deadline(Deadline deadline) noexcept {
-        Deadline earliest = earliest_.load();
-        while (deadline < earliest && !earliest_.compare_exchange_weak(earliest, deadline)) {
-        }
-    }
-
 private:
     std::atomic<bool> in_use_{false};
-    std::atomic<Deadline> earliest_{0}; // the deadlines of a ring that was just opened are unknown
     std::mutex manifest_mutex_{};
 };
 

@@ -24,7 +24,7 @@ public:
         for (const ShardId shard : placement.common(self, self)) {
             const auto replicas = placement.replicas(shard);
             const auto source = std::ranges::find_first_of(replicas, plan_.sources);
-            if (source != replicas.end()) (*shares_)[*source].push_back(shard);
+            if (source != replicas.end()) shares_->emplace_back(*source, shard);
         }
     }
 
@@ -33,8 +33,10 @@ public:
         const std::size_t step = steps_++;
         if (step == 0) return node_.fence(plan_.lost);
         if (step == 1) KVILT_TRY(node_.enter_fence_epoch(fence_epoch_));
+        if (shares_)
+            return step > shares_->size() ? nullptr
+                                          : node_.fill_from((*shares_)[step - 1].first, (*shares_)[step - 1].second);
         if (step > (has_leader_ ? 1 : plan_.sources.size())) return AnyOperation();
-        if (shares_) return node_.fill_from(plan_.sources[step - 1], (*shares_)[plan_.sources[step - 1]]);
         return has_leader_ ? node_.fetch_from_leaders(plan_.lost)
                            : node_.compare_with(plan_.sources[step - 1], Exchange::receive_only);
     }
@@ -43,7 +45,7 @@ private:
     Replica& node_;
     RestorePlan plan_;
     bool has_leader_;
-    std::optional<std::map<NodeId, std::vector<ShardId>>> shares_{};
+    std::optional<std::vector<std::pair<NodeId, ShardId>>> shares_{}; // in key order, which spares compactions
     std::uint64_t fence_epoch_ = node_.fence_epoch() + 1;
     std::size_t steps_ = 0;
 };

@@ -122,7 +122,7 @@ private:
             if (ring_.traits().has_leader) {
                 GroupProgress& group =
                     plan.groups[placement_.group_of(placement_.shard_of(StoredKey::key_of_data(record.key)))];
-                if (protocol_.describe(record.cell).position > group.position) is_ahead = group.incomplete = true;
+                if (protocol_.position_of(record.cell) > group.position) is_ahead = group.incomplete = true;
             }
             return throttle_.pace();
         }));
