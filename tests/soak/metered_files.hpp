@@ -110,7 +110,10 @@ public:
     Result<bool> exists(Path path) const override { return forward(&FileSystem::exists, path); }
     Result<std::vector<std::string>> list(Path path) const override { return forward(&FileSystem::list, path); }
     Result<void> create_directory(Path path) override { return forward(&FileSystem::create_directory, path); }
-    Result<kvilt::FileId> identify(Path path) const override { return forward(&FileSystem::identify, path); }
+    Result<kvilt::FileId> identify(Path path) const override {
+        KVILT_TRY_ASSIGN(id, forward(&FileSystem::identify, path));
+        return kvilt::FileId{reinterpret_cast<std::uintptr_t>(&machine_.disk_of(path)), id.inode};
+    }
     Result<std::unique_ptr<kvilt::DirectoryLock>> lock(Path path, kvilt::LockMode mode) override {
         return forward(&FileSystem::lock, path, mode);
     }

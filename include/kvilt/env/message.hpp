@@ -101,6 +101,9 @@ enum class MessageKind : std::uint8_t {
     adopt_members,
     /// Makes the state of the TTL clock in `payload` durable, unless the receiver has a later one. Only with leaders.
     save_clock,
+    /// Asks the receiver to make room for a write of `page_bytes` bytes and of the kind `write_kind`. It stores
+    /// nothing.
+    make_room,
 };
 
 /// Returns the name of the enumerator, such as `"read_page"`.
@@ -128,7 +131,7 @@ struct Message {
     std::uint64_t latest_time = 0;           ///< The greatest timestamp among the tombstones in a reply.
     Deadline deadline = no_deadline;         ///< The time at which the value of an `update` expires.
     ShardId shard = 0;                       ///< The shard that the request applies to.
-    std::uint32_t page_bytes = 0;            ///< The size at which `read_page` ends its page.
+    std::uint32_t page_bytes = 0;            ///< The size at which `read_page` ends its page; see also `make_room`.
     std::uint8_t tree_level = 0;             ///< The level of the Merkle tree that `digests` asks for.
     RecordKind write_kind = RecordKind::put; ///< Whether an `update` is a put or a deletion.
     bool reverse = false;                    ///< Whether `read_page` scans in descending key order.
@@ -141,6 +144,8 @@ struct Message {
     bool only_if_ready = false;
     /// Asks the receiver of an update to change nothing, and to reply once the update would not wait for its disk.
     bool dry_run = false;
+    /// Lets the receiver store the write in the space that it reserves for a full disk.
+    bool uses_reserve = false;
     /// Set in an error reply if the receiver did not execute the request because it is overloaded.
     bool is_busy = false;
     bool has_more = false;  ///< Whether more cells follow the page in a reply.

@@ -144,27 +144,41 @@ public:
     }
 
     // Writes a metadata record for the ring node that owns this engine. These records are few and small, and each one
-    // replaces its predecessor, so like erases they are exempt from the memory budget.
-    Result<void> put_metadata(Bytes key, Bytes value) {
+    // replaces its predecessor, so like erases they are exempt from the memory budget and the headroom. A record that
+    // `is_routine` can recur without end, and therefore leaves the last part of the reserve to the others.
+    Result<void> put_metadata(Bytes key, Bytes value, bool is_routine = false) {
         const Record record{.key = key, .cell = {.kind = RecordKind::put, .value = value}};
-        const std::size_t bytes = LogRecord::bytes_for(record);
         const auto write = [&]() KVILT_REQUIRES(writer_lock) { return append(record); };
-        return or_in_reserve(commit_frame(bytes, false, Always(), write, {}), bytes, write);
+        return commit_for_node<SyncBy::commit>(LogRecord::bytes_for(record), false, !is_routine, write);
     }
 
     // Commits `count` LogRecords without syncing them. Their keys may exceed the user limit. See Writer::prepare() for
     // `grows`, and put_metadata() for `is_metadata`.
     Result<void> commit_unsynced(Bytes records, std::size_t count, bool grows, bool is_metadata) {
-        bool had_room = false;
         const auto write = [&]() KVILT_REQUIRES(writer_lock) {
-            had_room = true;
             return writer_.append(FrameKind::records, records.size(), count,
                                   [&](char* at, Sequence first) { Writer<P>::copy_numbered(at, records, first); });
         };
-        auto written = commit_frame<SyncBy::caller>(records.size(), grows, Always(), write, {});
-        if (!had_room && is_metadata) [[unlikely]]
-            written = or_in_reserve(std::move(written), records.size(), write);
-        return written;
+        return commit_for_node<SyncBy::caller>(records.size(), grows, is_metadata, write);
+    }
+
+    // Does everything that a ring node's write of `body_bytes` would do to find room, but writes nothing.
+    Result<void> make_room(std::size_t body_bytes, bool grows) {
+        grows = needs_headroom(grows);
+        const auto prepare = [&]() KVILT_REQUIRES(writer_lock) { return writer_.prepare(body_bytes, grows); };
+        const auto commits = [&]() KVILT_REQUIRES(writer_lock) -> Result<bool> {
+            if constexpr (!P::tables && !P::evicting)
+                if (grows) KVILT_TRY(writer_.cleaner().expect_put(body_bytes));
+            return false;
+        };
+        return commit_or_expire<SyncBy::caller>(body_bytes, prepare, commits, [] { return Result<LogPosition>(); }, {});
+    }
+
+    // Returns the argument for Writer::prepare() on a ring node, which a ReserveScope overrides.
+    bool needs_headroom(bool grows) noexcept {
+        if (!ReserveScope::is_active()) return grows;
+        if constexpr (P::tables && P::durable) state_->space.announce_drop();
+        return false;
     }
 
     Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
@@ -591,7 +605,12 @@ public:
     Result<void> check_writable() const { return state_->health.check_writable(); }
     // Makes the engine read-only if its directory is gone.
     Result<void> check_present() { return state_->check_present(); }
-    bool device_full() const noexcept { return writer_.device_full(); }
+    // Whether a put would have to look for space first, and may find none.
+    bool device_full() const noexcept {
+        return writer_.device_full() || rejects_puts() || (!healthy() && state_->health.failed_for_space());
+    }
+    bool rejects_puts() const noexcept { return writer_.rejects_puts(); }
+    bool is_reclaiming() const noexcept { return maintenance_.is_reclaiming(); }
 
     // Returns true if the WAL has more than two segments and their average size is at most `segment_bytes`.
     bool has_short_segments(std::size_t segment_bytes) const
@@ -700,13 +719,20 @@ public:
 
     // Commits a frame whose body is known to be at most `body_bytes`. See Writer::prepare() for `grows`, and
     // commit_loop() for the callbacks. If the store is full, it drops expired records and retries.
-    template <SyncBy sync_by = SyncBy::commit, class Check, class Append>
+    template <class Check, class Append>
     Result<void> commit_frame(std::size_t body_bytes, bool grows, Check check, Append append,
                               const WriteOptions& options) {
         const auto entered = state_->exclusive_use.enter();
         const auto prepare = [&]() KVILT_INLINE_LAMBDA KVILT_REQUIRES(writer_lock) {
             return writer_.prepare(body_bytes, grows);
         };
+        return commit_or_expire<SyncBy::commit>(body_bytes, prepare, check, append, options);
+    }
+
+    template <SyncBy sync_by, class Prepare, class Check, class Append>
+    [[KVILT_ALWAYS_INLINE]] Result<void> commit_or_expire(const std::size_t& body_bytes, const Prepare& prepare,
+                                                          const Check& check, const Append& append,
+                                                          const WriteOptions& options) {
         if constexpr (P::drops_expired)
             return expiry_.write(body_bytes,
                                  [&] { return commit_loop(body_bytes, prepare, check, append, options, sync_by); });
@@ -715,7 +741,7 @@ public:
     }
 
     // The write path. Every write goes through this function, except for cross-shard batches
-    // (detail/shards/batch_writer.hpp) and metadata written to the reserve of a full device.
+    // (detail/shards/batch_writer.hpp).
     //
     //   prepare() -> Result<bool>         returns true if there is room for the frame; may set `body_bytes`
     //   check() -> Result<bool>           returns true if the commit should proceed
@@ -819,20 +845,13 @@ private:
         return engine;
     }
 
-    // Retries a metadata write in the reserved disk space if it failed because the store is full or read-only. `ended`
-    // is the result of the first attempt.
-    template <class Append>
-    Result<void> or_in_reserve(Result<void> ended, [[maybe_unused]] std::size_t body_bytes,
-                               [[maybe_unused]] Append append) {
-        if constexpr (P::tables && P::durable) {
-            if (ended || (ended.error() != Errc::full && ended.error() != Errc::read_only)) return ended;
-            detail::UniqueLock lock(state_->writer);
-            if (!writer_.prepare_in_reserve(body_bytes)) return ended;
-            KVILT_TRY_ASSIGN(end, append());
-            lock.unlock();
-            return syncs({}) ? sync_to(end) : Result<void>();
-        }
-        return ended;
+    template <SyncBy sync_by, class Append>
+    Result<void> commit_for_node(std::size_t body_bytes, bool grows, bool is_metadata, Append append) {
+        grows = needs_headroom(grows);
+        const auto prepare = [&]() KVILT_REQUIRES(writer_lock) {
+            return is_metadata ? writer_.prepare_metadata(body_bytes) : writer_.prepare(body_bytes, grows);
+        };
+        return commit_or_expire<sync_by>(body_bytes, prepare, Always(), append, {});
     }
 
     // Shards share one TTL clock, so the router rather than the engine saves it on checkpoint and on close.
@@ -969,7 +988,7 @@ private:
     // A closed store keeps enough of its reserve to open and erase keys after other programs have filled the disk. The
     // larger reserve that log cleaning needs is kept only if the disk is already getting full.
     std::size_t closed_reserve_bytes() const KVILT_REQUIRES(writer_lock) {
-        const auto free = state_->options.reserve_users == nullptr ? state_->disk.free_bytes() : std::nullopt;
+        const auto free = state_->disk.free_bytes();
         if (!free || state_->options.log.spare_bytes_max == 0) return 0;
         if (P::tables || *free / 16 < state_->live_bytes) return SpaceManager::unlimited;
         return ReservedSpace::bytes_for_erases(state_->live_bytes);

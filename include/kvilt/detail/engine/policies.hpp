@@ -89,8 +89,11 @@ struct ExpiryOptions {
     std::shared_ptr<ExpiryClockOf<P>> clock{}; // shared by all engines of a store
 };
 
-// The number of live ReserveAccess objects in a ring, shared by all of its engines.
-using ReserveUsers = std::atomic<unsigned>;
+// State that the engines of a ring's nodes share if they are on the same device.
+struct NodeDevice {
+    std::atomic<std::size_t> engines{0};
+    std::atomic<std::size_t> released_bytes{0}; // as in ShardGroup
+};
 
 template <class P>
 struct EngineOptions : OpenOptions {
@@ -103,12 +106,10 @@ struct EngineOptions : OpenOptions {
     std::vector<std::pair<std::string, std::string>> formats{};
     [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<P::drops_expired, ExpiryOptions<P>, NoOptions> expiry{};
     [[KVILT_NO_UNIQUE_ADDRESS]] typename MonitorOf<P>::Options monitor{};
-    // Set for ring nodes with SSTables and a WAL; see Writer::prepare_in_reserve(). If null, the engine keeps no
-    // reserve.
-    std::shared_ptr<const ReserveUsers> reserve_users{};
-    std::size_t shards = 1;         // the number of engines that share the disk
-    std::size_t engines = 1;        // the number of engines that share the memory
-    std::size_t work_bytes_max = 0; // the WorkMemory of the whole store; set by fit_defaults_to_memory()
+    std::shared_ptr<NodeDevice> node_device{}; // null unless the engine is a writable ring node on disk
+    std::size_t shards = 1;                    // the number of engines that share the disk
+    std::size_t engines = 1;                   // the number of engines that share the memory
+    std::size_t work_bytes_max = 0;            // the WorkMemory of the whole store; set by fit_defaults_to_memory()
 };
 
 template <class P>

@@ -245,10 +245,7 @@ private:
     }
 
     // Whether invariant 7 applies.
-    bool may_defer() {
-        return P::durable && !state_->options.read_only && state_->options.reserve_users == nullptr &&
-               disk().free_bytes().has_value();
-    }
+    bool may_defer() { return P::durable && !state_->options.read_only && disk().free_bytes().has_value(); }
 
     Result<void> defer(ManifestState next) {
         disk().manifest->defer(std::move(next));
@@ -283,7 +280,7 @@ private:
             while (!written && written.error() == Errc::full && state_->log->drop_history())
                 written = disk().manifest->rewrite(next);
         if constexpr (P::durable) {
-            if (!written && written.error() == Errc::full && state_->options.reserve_users == nullptr)
+            if (!written && written.error() == Errc::full)
                 written = state_->reserved_space.rewrite_manifest(next, disk());
             if (!written && written.error() == Errc::full && may_defer()) return defer(std::move(next));
         }

@@ -275,13 +275,18 @@ struct State {
     }
 
     // Whether a full disk or a lack of descriptors has made the store read-only, so that each write first tries to
-    // resume it. The former requires a file system that reports its free space. A ring resumes its nodes itself.
+    // resume it. The former requires a file system that reports its free space.
     bool resumes_by_itself() const {
         if constexpr (P::on_disk)
-            return !health.healthy() && options.reserve_users == nullptr &&
-                   (health.failed_for_descriptors() ||
-                    (P::durable && health.failed_for_space() && disk.free_bytes().has_value()));
+            return !health.healthy() && (health.failed_for_descriptors() ||
+                                         (P::durable && health.failed_for_space() && disk.free_bytes().has_value()));
         return false;
+    }
+
+    // See ShardGroup::released_bytes. Null if this engine has its disk to itself.
+    std::atomic<std::size_t>* released_on_disk() const noexcept {
+        if (options.node_device != nullptr) return &options.node_device->released_bytes;
+        return shard_group != nullptr ? &shard_group->released_bytes : nullptr;
     }
 
     // Whether the calling thread must fail with would_wait() rather than wait for the device; see no_wait.hpp.
@@ -457,13 +462,11 @@ struct State {
 private:
     Space make_space() noexcept KVILT_UNCHECKED {
         if constexpr (P::tables && P::durable) {
-            using Reserve = SpaceManager::Reserve;
-            const Reserve local = options.log.spare_bytes_max == 0 ? Reserve::none : Reserve::for_erases;
-            return SpaceManager({.reserve = options.reserve_users != nullptr ? Reserve::for_metadata : local,
+            return SpaceManager({.has_reserve = options.log.spare_bytes_max != 0,
                                  .memtable_bytes_max = options.memtable.bytes_max,
                                  .memtable_bytes_min = options.memtable_bytes_min,
-                                 .segment_bytes_min = options.log.segment_bytes_min,
-                                 .shards = options.shards},
+                                 .shards = options.shards,
+                                 .node_device = options.node_device.get()},
                                 disk, reserved_space);
         } else {
             return {};

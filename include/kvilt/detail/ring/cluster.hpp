@@ -11,6 +11,7 @@
 #include <kvilt/detail/ring/member/cluster_options.hpp>
 #include <kvilt/detail/ring/member/replica_copy.hpp>
 #include <kvilt/detail/ring/node/long_stamps.hpp>
+#include <kvilt/detail/ring/operations/room_check.hpp>
 #include <kvilt/detail/ring/protocol/key_context.hpp>
 #include <kvilt/detail/ring/protocol/metadata_levels.hpp>
 #include <kvilt/detail/ring/repair/engine_calls.hpp>
@@ -298,7 +299,7 @@ public:
     }
     // Like write(), but takes the conflict policy's raw context, which is not bound to a key.
     template <class See = IgnoredCell>
-    Result<WriteSummary> replicate(const WriteRequest& request, NodeId via, See see = {}) {
+    Result<WriteSummary> replicate(WriteRequest request, NodeId via, See see = {}) {
         KVILT_TRY(check_sizes(request.key.size(), request.value.size()));
         KVILT_TRY(Engine::check_sync({.sync = request.sync}));
         if constexpr (marks_first_ttl<C>)
@@ -310,10 +311,14 @@ public:
         if constexpr (Ring::has_commits)
             if (request.commit != nullptr) call = request.commit->call, bytes = request.commit->records.size();
         [[maybe_unused]] const auto admitted = pass_writer_gate();
+        const RoomNeed need(request);
+        request.uses_reserve = need.uses_reserve();
         bool must_prune = false;
         const auto write_once = [&](Coordinator& coordinator) -> Result<WriteSummary> {
             const typename Gate::Pass pass(nodes_.gate());
             const ShardId shard = placement().shard_of(request.key);
+            if (RoomCheck<Coordinator>::is_needed(coordinator, shard, need)) [[unlikely]]
+                KVILT_TRY(check_room(coordinator, shard, request.level, need));
             nodes_.template prefetch<Ring::Replication::replication_factor>(shard, request.key,
                                                                             engine::LookupPurpose::write);
             typename Ring::Write operation(coordinator, request, shard);
@@ -623,6 +628,12 @@ private:
         }));
         KVILT_TRY(write({key, kind, value, context, ConsistencyLevel::all, P::durable}, front()));
         return {};
+    }
+
+    [[KVILT_NOINLINE]] Result<void> check_room(Coordinator& coordinator, ShardId shard, ConsistencyLevel level,
+                                               const RoomNeed& need) const {
+        RoomCheck<Coordinator> check(coordinator, shard, level, need);
+        return nodes_.run(check, ClientRequest::Kind::write);
     }
 
     [[KVILT_NOINLINE]] bool must_prune_at(Bytes key) const {

@@ -1,5 +1,6 @@
 // One seeded history of interleaved transactions on a table with indexes, on a real ring whose nodes crash, lose power,
-// are cut off, get disk errors, lose their disks and are replaced. Rows expire, and the system clock is set back.
+// are cut off, get disk errors, run out of space, lose their disks and are replaced.
+// Rows expire, and the system clock is set back.
 #pragma once
 
 #include <kvilt/ring.hpp>
@@ -20,7 +21,7 @@ using namespace kvilt::testing;
 
 struct Counts {
     std::uint64_t commits = 0, conflicts = 0, unknown = 0, power_losses = 0, moves = 0, rebuilds = 0, rollbacks = 0,
-                  expiries = 0;
+                  expiries = 0, full = 0;
 };
 
 template <class S>
@@ -168,6 +169,7 @@ private:
             model_.may_have_committed(trace);
         } else {
             counts_.conflicts += outcome.error() == Errc::conflict;
+            counts_.full += outcome.error() == Errc::full;
         }
     }
 
@@ -270,7 +272,7 @@ private:
         if (choice < 40) return void(cut_after_ = 1 + below(8));
         if (choice < 48) return void(links_.loss_percent = 10 * static_cast<unsigned>(below(3)));
         if (choice < 53) return links_.deliver_late();
-        if (choice < 60) return fail_disk();
+        if (choice < 60) return below(3) == 0 ? fill_disks() : fail_disk();
         if (choice < 64) return lose_power(uses_ttls_ && below(2) == 0);
         if (choice < 67) return change_members();
         if (choice < 69) return lose_disk();
@@ -289,6 +291,24 @@ private:
                         .for_ever = below(2) == 0,
                         .bytes_done = random_.below(100),
                         .path = "node-" + std::to_string(any_node().number) + "/"});
+    }
+
+    // Some nodes can allocate nothing more, and notice it now or in the middle of the next write.
+    void fill_disks() {
+        for (int count = 1 + below(4); count > 0; --count) {
+            const NodeId node = any_node();
+            world_->inject({.kind = CallKind::reserve,
+                            .os_code = ENOSPC,
+                            .for_ever = true,
+                            .path = "node-" + std::to_string(node.number) + "/"});
+            if (below(2) == 0)
+                fills_next_.push_back(node);
+            else
+                notice_full_disk(node);
+        }
+    }
+    void notice_full_disk(NodeId node) {
+        if (auto* const member = ring().node_slot(node).member()) (void)member->engine().make_room(1_MiB, true);
     }
 
     void reconnect() {
@@ -348,6 +368,8 @@ private:
     void intercept(detail::ring::OwnedMessage& request) {
         const Message& message = request.message();
         if (message.kind == MessageKind::begin_term) note_rollback(message);
+        if (message.kind == MessageKind::append_write && std::erase(fills_next_, message.to) != 0)
+            notice_full_disk(message.to);
         plant(bug_, request);
     }
 
@@ -381,6 +403,7 @@ private:
     std::optional<S> store_{};
     std::optional<Rows> rows_{};
     std::array<Client, 3> clients_{};
+    std::vector<NodeId> fills_next_{};
     Model model_{};
     Bug bug_;
     Counts& counts_;

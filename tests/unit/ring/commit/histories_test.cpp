@@ -24,9 +24,10 @@ void run_histories(std::uint64_t usual) {
             FAIL_CHECK("KVILT_SEED=" << seed << ": " << violation);
         }
     MESSAGE(histories << " histories: " << counts.commits << " commits, " << counts.conflicts << " conflicts, "
-                      << counts.unknown << " unknown outcomes, " << counts.power_losses << " power losses, "
-                      << counts.moves << " moves, " << counts.rebuilds << " replaced disks, " << counts.expiries
-                      << " expiries, " << counts.rollbacks << " catch-ups rolled back");
+                      << counts.unknown << " unknown outcomes, " << counts.full << " refusals for space, "
+                      << counts.power_losses << " power losses, " << counts.moves << " moves, " << counts.rebuilds
+                      << " replaced disks, " << counts.expiries << " expiries, " << counts.rollbacks
+                      << " catch-ups rolled back");
     if (histories >= 50) CHECK(counts.commits * counts.conflicts * counts.unknown * counts.moves != 0);
 }
 

@@ -1,9 +1,9 @@
 // Tests disks that fail and are replaced while the ring is running.
 
+#include "../disks.hpp"
 #include "../ring.hpp"
 #include <array>
 #include <optional>
-#include <span>
 #include <thread>
 
 using namespace kvilt;
@@ -50,34 +50,6 @@ void mend_blocks_when_files_go(MemoryWorld& world) {
     });
 }
 
-// Several disks, each with its own capacity. The first character of a path is the number of its disk.
-class Disks final : public FileSystem {
-public:
-    explicit Disks(std::span<MemoryWorld> disks) : disks_(disks) {}
-
-    Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override {
-        return of(path).open(path, mode);
-    }
-    Result<void> remove(const std::string& path) override { return of(path).remove(path); }
-    Result<void> rename(const std::string& from, const std::string& to) override { return of(from).rename(from, to); }
-    Result<void> link(const std::string& from, const std::string& to) override { return of(from).link(from, to); }
-    Result<bool> exists(const std::string& path) const override { return of(path).exists(path); }
-    Result<std::vector<std::string>> list(const std::string& path) const override { return of(path).list(path); }
-    Result<void> create_directory(const std::string& path) override { return of(path).create_directory(path); }
-    Result<void> sync_directory(const std::string& path) override { return of(path).sync_directory(path); }
-    Result<std::unique_ptr<DirectoryLock>> lock(const std::string& path, LockMode mode) override {
-        return of(path).lock(path, mode);
-    }
-    Result<std::unique_ptr<FileSystem>> open_directory(const std::string&) const override {
-        return std::make_unique<Disks>(disks_);
-    }
-
-private:
-    FileSystem& of(const std::string& path) const { return disks_[static_cast<std::size_t>(path[0] - '0')].files(); }
-
-    std::span<MemoryWorld> disks_;
-};
-
 // A ring on the disks 0, 1 and 2, which have no free byte. The disks from 3 on are unlimited.
 struct FullRing {
     std::array<MemoryWorld, 7> worlds;
@@ -95,7 +67,7 @@ struct FullRing {
         while (store->put(key(written), large(written))) ++written;
         for (std::size_t disk = 0; disk < 3; ++disk) worlds[disk].set_capacity(worlds[disk].used_bytes());
         for (int retry = 0; retry < 1'000; ++retry) { // must not use up the reserve
-            worlds[6].clock().advance(1min);
+            worlds[6].clock().advance(200ms);         // so that each put has a timestamp beyond the recorded bound
             (void)store->put("small " + std::to_string(retry), "");
         }
     }

@@ -89,6 +89,7 @@ struct ThreadState {
     bool turned_away = false;    // see WriteGate
     bool scans_briefly = false;  // see BriefScan
     bool blocks_signals = false; // see within_file_size_limit()
+    bool uses_reserve = false;   // see ReserveScope
 
 private:
     [[KVILT_COLD]] KVILT_DECL static ThreadState& find(ThreadState*& found) noexcept;

@@ -26,7 +26,7 @@ Result<void> begin_range_tombstones(State<P>& state) {
     next.formats.emplace_back(range_tombstone_format, "1");
     auto written = state.manifest().rewrite(next);
     if constexpr (P::durable)
-        if (!written && written.error() == Errc::full && state.options.reserve_users == nullptr) {
+        if (!written && written.error() == Errc::full) {
             const detail::MutexLock writing(state.writer);
             ReservedSpace::remove_spares(*state.log);
             written = state.reserved_space.rewrite_manifest(next, state.disk);

@@ -451,7 +451,9 @@ private:
             bytes += record.bytes();
             if (state_.tables->find(tables, record.key(), sequence_max, old).value_or(false))
                 bytes += LogRecord::bytes_for(old.record);
-            return record.kind() != RecordKind::tombstone || bytes >= enough;
+            // On a ring node, each erase comes with small puts, or is one.
+            const bool is_put = record.kind() == RecordKind::put && state_.options.node_device == nullptr;
+            return is_put || record.kind() == RecordKind::range_tombstone || bytes >= enough;
         };
         if (bytes >= enough || commits_since(state_, shortfall_.commits, ~std::size_t{0}, matters) != Changes::none)
             return false;

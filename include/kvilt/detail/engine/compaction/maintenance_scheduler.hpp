@@ -164,6 +164,12 @@ public:
         return std::unexpected(std::move(flushed).error());
     }
 
+    // Whether writes are waiting for disk space to be reclaimed. Any thread may call this.
+    bool is_reclaiming() const noexcept {
+        if constexpr (P::tables && P::durable) return state_.space.has_waiting_writes();
+        return is_cleaning_for_room_.load();
+    }
+
     // Reclaims space for a write to another shard. That write reports the lack of space, so errors are ignored.
     void reclaim_for_other_shard(std::size_t wanted_bytes) KVILT_EXCLUDES(maintainer_lock, writer_lock) {
         const detail::MutexLock lock(state_.maintainer);
@@ -182,6 +188,7 @@ public:
             note_stall();
             [[maybe_unused]] const Stall<P> stall(state_, StallCause::device_full);
             const detail::MutexLock lock(state_.maintainer);
+            const Raised cleaning(is_cleaning_for_room_);
             bool scanned = false;
             {
                 const detail::MutexLock writing(state_.writer);
@@ -279,6 +286,14 @@ private:
     static constexpr std::size_t check_slice_bytes = 256 << 10; // takes about 0.1 ms
 
     using Count = typename P::Threads::template Atomic<std::size_t>;
+    using Flag = typename P::Threads::template Atomic<bool>;
+
+    // Sets a flag for as long as it exists.
+    struct Raised {
+        explicit Raised(Flag& raised) noexcept : flag(raised) { flag.store(true); }
+        ~Raised() { flag.store(false); }
+        Flag& flag;
+    };
 
     // Maintenance is due once per `quantum_bytes` written, and whenever something is waiting to be flushed or freed.
     // Concurrent updates to the byte count may be lost, which is harmless and cheaper than counting exactly.
@@ -575,11 +590,7 @@ private:
     }
 
     Result<bool> worker_slice() {
-        struct Working {
-            ~Working() { flag.store(false); }
-            decltype(is_working_)& flag;
-        } const working{is_working_};
-        is_working_.store(true);
+        const Raised working(is_working_);
         while (state_.maintainer.has_waiters()) detail::os::yield();
         if constexpr (P::durable) {
             state_.log->remove_freed();
@@ -591,7 +602,7 @@ private:
     // Whether the WAL may allocate another file. A store that uses log cleaning must stay within twice the size of its
     // live data, so it does not grow while cleaned segments are waiting to be freed.
     bool may_grow() const {
-        if (state_.shard_group != nullptr && state_.shard_group->released_bytes.load() != 0) return false;
+        if (const auto* const released = state_.released_on_disk(); released && released->load() != 0) return false;
         return P::tables ? !writer_.device_full() : state_.retired_bytes.load(std::memory_order_relaxed) == 0;
     }
 
@@ -657,10 +668,11 @@ private:
     WriteActivity activity_{};      // guarded by the maintainer lock, unless there is only one thread
     Duration interval_ KVILT_GUARDED_BY(maintainer_lock){};
     Duration quiet_since_ KVILT_GUARDED_BY(maintainer_lock){};
-    typename P::Threads::template Atomic<bool> is_working_{false}; // the worker is in a slice, and calls no user code
-    mutable Count wake_calls_{0};                                  // the number of wake() calls
-    typename P::Threads::template Atomic<bool> stopping_{false};
-    typename P::Threads::template Atomic<bool> worker_deferred_{false};
+    Flag is_working_{false};      // the worker is in a slice, and calls no user code
+    mutable Count wake_calls_{0}; // the number of wake() calls
+    Flag is_cleaning_for_room_{false};
+    Flag stopping_{false};
+    Flag worker_deferred_{false};
     // Also serializes start_deferred_worker().
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable detail::CheckedMutex<typename P::Threads::Mutex> error_mutex_{};
     std::optional<Error> last_error_ KVILT_GUARDED_BY(error_mutex_){};

@@ -53,6 +53,9 @@ template <class P>
 class Cleaner<P> {
 public:
     Cleaner(State<P>& state, VersionChains<P>& chains) : state_(state), chains_(chains) {}
+    ~Cleaner() {
+        if (state_.options.node_device != nullptr) state_.options.node_device->released_bytes -= released_bytes_;
+    }
 
     // Does any cleaning that is due, then makes room for a frame with a body of `body_bytes`. If `grows` is set, the
     // frame must fit in the memory budget.
@@ -202,6 +205,7 @@ public:
     // freed: by release(), or by clean_all(), which a put runs only if there is much garbage. Otherwise returns the
     // error.
     [[KVILT_NOINLINE, KVILT_COLD]] Result<bool> handle_no_room(Error error, bool grows) KVILT_REQUIRES(writer_lock) {
+        if (error == Errc::full) rejects_puts_.store(true);
         if (!P::durable || error != Errc::full) return std::unexpected(std::move(error));
         if (grows) sweep_ranges(~std::size_t{0});
         const bool is_worthwhile = !grows || (sizes_.check_budget() && sizes_.has_much_garbage());
@@ -209,7 +213,23 @@ public:
         return std::unexpected(std::move(error));
     }
 
+    // Whether a write has found no room, and no put has since. Any thread may call this.
+    bool rejects_puts() const noexcept { return rejects_puts_.load(); }
+
+    // Call after make_room() for a put that will be written later. A large one then uses the segment that it has got.
+    Result<void> expect_put(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
+        if (rejects_puts()) KVILT_TRY(check_budget()); // the segment may have been started for erases
+        frame_bytes_max_ = std::max(frame_bytes_max_, body_bytes);
+        rejects_puts_.store(false);
+        return {};
+    }
+
 private:
+    Result<void> check_budget() KVILT_REQUIRES(writer_lock) {
+        if (!sizes_.check_budget()) sweep_ranges(~std::size_t{0});
+        return sizes_.check_budget();
+    }
+
     bool can_reclaim() noexcept KVILT_REQUIRES(writer_lock) {
         return order_.can_reclaim(state_.published.load(), *state_.log);
     }
@@ -228,8 +248,7 @@ private:
         }
         if (fits(body_bytes, grows)) return {};
         if (State<P>::must_not_wait()) return detail::would_wait();
-        if (grows && !sizes_.check_budget()) sweep_ranges(~std::size_t{0});
-        if (grows) KVILT_TRY(sizes_.check_budget());
+        if (grows) KVILT_TRY(check_budget());
         if constexpr (P::durable)
             if (last_begun_ == 0 && continue_reopened(body_bytes, grows)) return {};
         return rotate(body_bytes, grows ? ReservedSpaceUse::puts : ReservedSpaceUse::erases);
@@ -280,6 +299,7 @@ public:
         } else {
             KVILT_TRY(begin_segment(body_bytes, sizes_.segment_bytes()));
         }
+        if (use == ReservedSpaceUse::puts) rejects_puts_.store(false);
         const bool alone = body_bytes > sizes_.small_bytes_max();
         frame_bytes_max_ = alone || device_full_ ? 0 : sizes_.small_bytes_max();
         const SegmentNumber left = std::exchange(last_begun_, state_.log->active());
@@ -310,6 +330,7 @@ private:
             device_full_ = false;
             return {};
         }
+        if (use == ReservedSpaceUse::erases && reserve_bytes_ == 0 && begin_small_segment(body_bytes)) return {};
         // If the log has no garbage, only an erase can create some, so it gets a little more of the reserve.
         const std::size_t left = use == ReservedSpaceUse::erases ? reserve_bytes_ / 16 * (can_reclaim() ? 12 : 9) : 0;
         KVILT_TRY(state_.reserved_space.template reserve<P::keeps_history>(left, state_.disk, *state_.log));
@@ -325,17 +346,28 @@ private:
         return begin_segment(body_bytes, 32_KiB); // only the smaller reserve of a closed store was left
     }
 
+    // A ring node writes on every start. If the disk is full by then, it must not spend its reserve all at once.
+    bool begin_small_segment(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
+        if (state_.options.node_device == nullptr || sizes_.reserve_bytes() == 0) return false;
+        ReservedSpace& reserve = state_.reserved_space;
+        reserve.refill(sizes_.reserve_bytes(), state_.disk);
+        const std::size_t step = round_up(body_bytes + 16_KiB, 4_KiB);
+        reserve.shrink(reserve.bytes() - std::min(reserve.bytes(), step), state_.disk, *state_.log);
+        device_full_ = true;
+        return begin_segment(body_bytes, step).has_value();
+    }
+
     // Tells the other shards that only `held_bytes` of the reserve are allocated.
     void announce_released(std::size_t held_bytes) noexcept KVILT_REQUIRES(writer_lock) {
-        if (state_.shard_group == nullptr) return;
+        if (state_.released_on_disk() == nullptr) return;
         const std::size_t released = device_full_ ? reserve_bytes_ - std::min(reserve_bytes_, held_bytes) : 0;
-        state_.shard_group->released_bytes += released - std::exchange(released_bytes_, released);
+        *state_.released_on_disk() += released - std::exchange(released_bytes_, released);
     }
 
     // Returns Errc::full if a new segment would take the space that another shard has released for its cleaner.
     Result<void> check_other_shards(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
-        if (state_.shard_group == nullptr) return {};
-        const std::size_t released = state_.shard_group->released_bytes.load();
+        if (state_.released_on_disk() == nullptr) return {};
+        const std::size_t released = state_.released_on_disk()->load();
         if (released == released_bytes_) return {};
         ReservedSpace::remove_spares(*state_.log);
         const std::size_t needed = released + std::max(body_bytes, sizes_.segment_bytes());
@@ -531,6 +563,7 @@ private:
     std::size_t frame_bytes_max_ KVILT_GUARDED_BY(writer_lock) = 0; // largest frame that the active segment accepts
     // Set when the device fills up, and cleared once a put can start a new segment again.
     bool device_full_ KVILT_GUARDED_BY(writer_lock) = false;
+    typename P::Threads::template Atomic<bool> rejects_puts_{false};
     // The size of the reserve, which puts may not use. It is 0 until the reserve is first allocated after open.
     std::size_t reserve_bytes_ KVILT_GUARDED_BY(writer_lock) = 0;
     std::size_t released_bytes_ KVILT_GUARDED_BY(writer_lock) = 0; // this shard's part of ShardGroup::released_bytes

@@ -32,7 +32,9 @@ public:
     // Updates the disk space that the store can have: its own size, and its share of the free space.
     void measure_disk() KVILT_REQUIRES(writer_lock) {
         const std::size_t free = state_.disk.free_bytes().value_or(SpaceManager::unlimited / 4);
-        budget_bytes_ = state_.log->disk_bytes() + state_.reserved_space.bytes() + free / state_.options.shards;
+        const NodeDevice* const device = state_.options.node_device.get();
+        const std::size_t engines = device != nullptr ? device->engines.load() : state_.options.shards;
+        budget_bytes_ = state_.log->disk_bytes() + state_.reserved_space.bytes() + free / engines;
     }
 
     // Whether cleaning the whole log would free enough space for another segment.

@@ -1,8 +1,9 @@
 // Disk space set aside for when the device fills up. It lets a store erase keys and reclaim their space, and lets a
-// ring change its membership.
+// ring node record its metadata.
 #pragma once
 
 #include <kvilt/detail/core/platform.hpp>
+#include <kvilt/detail/core/process/process.hpp>
 #include <kvilt/detail/engine/policies.hpp>
 #include <kvilt/detail/engine/store_directory.hpp>
 
@@ -19,16 +20,19 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 // a quarter for their tombstones. The cleaner may use all of it, because it must copy a segment before freeing it.
 enum class ReservedSpaceUse : std::uint8_t { puts, erases, copies };
 
-// While this object exists, a ring's engines accept metadata writes even if their devices are full or damaged.
-class ReserveAccess {
+// While this object exists, the cells that the current thread stores on a ring node may use the whole reserve.
+class ReserveScope {
 public:
-    explicit ReserveAccess(std::shared_ptr<ReserveUsers> users) noexcept : users_(std::move(users)) { ++*users_; }
-    ReserveAccess(const ReserveAccess&) = delete;
-    ReserveAccess& operator=(const ReserveAccess&) = delete;
-    ~ReserveAccess() { --*users_; }
+    ReserveScope() noexcept = default;
+    ReserveScope(const ReserveScope&) = delete;
+    ReserveScope& operator=(const ReserveScope&) = delete;
+    ~ReserveScope() { is_active_ = was_active_; }
+
+    static bool is_active() noexcept { return ThreadState::current().uses_reserve; }
 
 private:
-    std::shared_ptr<ReserveUsers> users_;
+    bool& is_active_ = ThreadState::current().uses_reserve;
+    bool was_active_ = std::exchange(is_active_, true);
 };
 
 // Manages `ballast`, a file whose only purpose is to occupy space. The file outlives the process, so that the store can

@@ -51,6 +51,7 @@ template <class P>
                                                        [[maybe_unused]] Writer<P>& writer)
     KVILT_EXCLUDES(maintainer_lock, writer_lock) {
     if constexpr (P::durable) {
+        if (State<P>::must_not_wait() && !state.health.healthy()) return detail::would_wait();
         if (!state.resumes_by_itself()) return {};
         if (state.shard_group != nullptr) return state.shard_group->resume_after_full_disk();
         const detail::MutexLock lock(state.maintainer);

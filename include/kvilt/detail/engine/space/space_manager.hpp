@@ -30,8 +30,7 @@ enum class SpaceState : std::uint8_t {
 // 5. Erases may also use a small reserve, which is allocated and so is safe from other programs.
 // 6. Erases of single keys leave the last part of the reserve alone, because they may never free a whole file. The
 //    store can therefore still open, erase a range and drop a collection.
-//
-// A ring node has no headroom, and keeps its reserve for metadata instead (see start_segment_for_metadata()).
+// 7. The nodes of a ring reclaim space independently, so each leaves headroom for all that share its device.
 //
 // The caller holds the writer lock, except where noted.
 class SpaceManager {
@@ -51,14 +50,12 @@ public:
         ~Wal() = default;
     };
 
-    enum class Reserve : std::uint8_t { none, for_erases, for_metadata };
-
     struct Options {
-        Reserve reserve = Reserve::for_erases;
+        bool has_reserve = true;
         std::size_t memtable_bytes_max = 0;
         std::size_t memtable_bytes_min = 0; // if set, a larger memtable is limited to a quarter of the SSTables
-        std::size_t segment_bytes_min = 0;
-        std::size_t shards = 1; // the number of engines that share the free space
+        std::size_t shards = 1;             // the number of engines that share the free space
+        const NodeDevice* node_device = nullptr;
     };
 
     // The disk space that the store takes.
@@ -76,6 +73,8 @@ public:
 
     SpaceState state() const noexcept { return state_.load(std::memory_order_relaxed); }
     bool is_short() const noexcept { return state() != SpaceState::available; }
+    // Whether a put has failed for lack of space, and none has succeeded since.
+    bool rejects_puts() const noexcept { return rejects_puts_.load(std::memory_order_relaxed); }
     bool is_underestimated() const noexcept { return estimate_ == Estimate::too_low; }
     bool has_waiting_writes() const noexcept {
         return state() == SpaceState::wanted || state() == SpaceState::reclaiming;
@@ -84,7 +83,7 @@ public:
     // Updates the budget of a store that takes `own_bytes`, and returns the free space, which may be `unlimited`.
     KVILT_DECL std::size_t measure(std::size_t own_bytes);
 
-    // Whether invariants 2 to 5 apply. On a disk of unknown size, a small store is exempt.
+    // Whether invariants 2 to 5 apply. On a disk of unknown size, a small unreplicated store is exempt.
     bool keeps_headroom() const noexcept { return keeps_headroom_.load(std::memory_order_relaxed); }
 
     // Lets the next segment use the last part of the reserve. Call it before a range erase or a catalogue update.
@@ -106,7 +105,7 @@ public:
     KVILT_DECL Result<bool> handle_full_memtables(Wal& wal, const Usage& usage, std::size_t body_bytes, bool grows);
 
     // Starts the first segment after resume(), which must work without the headroom.
-    KVILT_DECL Result<void> start_segment_to_resume(Wal& wal, const Usage& usage);
+    KVILT_DECL Result<void> start_segment_to_resume(Wal& wal);
 
     // Allocates as much of the reserve for erases as fits.
     void refill_reserve(const Usage& usage) { reserve_.refill(erase_reserve_bytes(usage), disk_); }
@@ -134,17 +133,14 @@ public:
 
     // ---- ring nodes
 
-    bool reserves_for_metadata() const noexcept { return options_.reserve == Reserve::for_metadata; }
+    // Allocates the reserve, and finds out whether the disk is full. The segment that recovery has reopened may come
+    // from the reserve, and must then be kept from puts.
+    KVILT_DECL void open_node(const Usage& usage);
 
-    // Keeps the rest of the active segment for metadata.
-    void note_full() noexcept { enter(SpaceState::full); }
-
-    // Allocates the reserve. Its size grows with the amount of data, because a membership change writes one member
-    // table for every 32 MiB that it moves.
-    KVILT_DECL Result<void> fill_metadata_reserve(Wal& wal, const Usage& usage);
-
-    // Starts a segment in the reserve. Returns false if the reserve is used up.
-    KVILT_DECL bool start_segment_for_metadata(Wal& wal, std::size_t body_bytes);
+    // Starts a small segment without reclaiming any space, in the reserve if necessary.
+    bool start_segment_despite_damage(Wal& wal, std::size_t body_bytes) {
+        return wal.start_segment(body_bytes, 16_KiB) || start_in_reserve(wal, body_bytes, 16_KiB, 0);
+    }
 
 private:
     static constexpr std::size_t small_store_bytes = 8_MiB;
@@ -168,26 +164,30 @@ private:
     };
 
     void enter(SpaceState next) noexcept { state_.store(next, std::memory_order_relaxed); }
+    void note_verdict(bool fits) noexcept {
+        enter(fits ? SpaceState::available : SpaceState::full);
+        rejects_puts_.store(!fits, std::memory_order_relaxed);
+    }
+    std::size_t nodes() const noexcept { return options_.node_device ? options_.node_device->engines.load() : 1; }
     KVILT_DECL void want(std::size_t free_bytes, std::size_t body_bytes, bool grows) noexcept;
 
     KVILT_DECL Plan plan(const Usage& usage, std::size_t free_bytes, std::size_t body_bytes) const noexcept;
     KVILT_DECL Result<void> start_as_planned(Wal& wal, const Usage& usage, const Plan& next, std::size_t free,
                                              std::size_t body_bytes);
-    KVILT_DECL Result<void> start_without_headroom(Wal& wal, const Usage& usage, std::size_t body_bytes);
     KVILT_DECL bool start_segment_for_erase(Wal& wal, const Usage& usage, std::size_t body_bytes);
     KVILT_DECL bool start_in_reserve(Wal& wal, std::size_t body_bytes, std::size_t step, std::size_t kept_bytes);
 
     static std::size_t erase_reserve_bytes(const Usage& usage) noexcept {
         return ReservedSpace::bytes_for_erases(usage.table_bytes + usage.unflushed_bytes);
     }
-    KVILT_DECL std::size_t metadata_reserve_bytes_min() const noexcept;
 
     const Options options_;
     const StoreDirectory& disk_;
     ReservedSpace& reserve_;
     std::atomic<SpaceState> state_{SpaceState::available};
     SpaceState before_reclaiming_ = SpaceState::available;
-    std::atomic<bool> keeps_headroom_{false};
+    std::atomic<bool> keeps_headroom_{options_.has_reserve && options_.node_device != nullptr};
+    std::atomic<bool> rejects_puts_{false};
     std::atomic<bool> drops_{false};                  // see announce_drop()
     std::atomic<Estimate> estimate_{Estimate::right}; // as of the last attempt to start a segment
     std::atomic<std::size_t> free_share_bytes_{unlimited};

@@ -6,17 +6,16 @@
 #include <kvilt/detail/env/os/error_codes.hpp>
 
 #include <algorithm>
-#include <bit>
 
 namespace kvilt::inline KVILT_ABI::detail::engine {
 
 KVILT_DECL std::size_t SpaceManager::measure(std::size_t own_bytes) {
-    if (reserves_for_metadata()) return unlimited;
     const std::size_t free = disk_.free_bytes().value_or(unlimited);
     const bool is_known = free != unlimited;
-    free_share_bytes_.store(is_known ? free / options_.shards : unlimited, std::memory_order_relaxed);
-    budget_bytes_.store(is_known ? own_bytes + free / options_.shards : unlimited, std::memory_order_relaxed);
-    if (is_known && options_.reserve == Reserve::for_erases) keeps_headroom_.store(true, std::memory_order_relaxed);
+    const std::size_t share = free / (options_.shards * nodes());
+    free_share_bytes_.store(is_known ? share : unlimited, std::memory_order_relaxed);
+    budget_bytes_.store(is_known ? own_bytes + share : unlimited, std::memory_order_relaxed);
+    if (is_known && options_.has_reserve) keeps_headroom_.store(true, std::memory_order_relaxed);
     return free;
 }
 
@@ -33,10 +32,10 @@ KVILT_DECL Result<bool> SpaceManager::start_segment(Wal& wal, const Usage& usage
         fitted_memtable_bytes_.store(std::max(options_.memtable_bytes_min, usage.table_bytes / 4));
     KVILT_ASSERT(state() != SpaceState::reclaiming);
     std::size_t free = measure(usage.table_bytes + usage.log_bytes);
-    if (options_.reserve == Reserve::for_erases && usage.table_bytes + usage.unflushed_bytes >= small_store_bytes)
+    if (options_.has_reserve && usage.table_bytes + usage.unflushed_bytes >= small_store_bytes)
         keeps_headroom_.store(true, std::memory_order_relaxed);
     if (!keeps_headroom()) {
-        KVILT_TRY(start_without_headroom(wal, usage, body_bytes));
+        KVILT_TRY(wal.start_segment(body_bytes, memtable_bytes_max() / 2));
         return true;
     }
     if (free < plan(usage, free, body_bytes).free_bytes_min) {
@@ -58,7 +57,7 @@ KVILT_DECL Result<bool> SpaceManager::start_segment(Wal& wal, const Usage& usage
         begun = start_as_planned(wal, usage, next, free, body_bytes);
         estimate_ = begun && !fits ? Estimate::too_low : Estimate::right;
         if (begun) {
-            enter(SpaceState::available);
+            note_verdict(true);
             return true;
         }
         if (begun.error() != Errc::full) return std::unexpected(std::move(begun).error());
@@ -71,7 +70,7 @@ KVILT_DECL Result<bool> SpaceManager::start_segment(Wal& wal, const Usage& usage
              grows);
         return false;
     }
-    enter(SpaceState::full);
+    note_verdict(false);
     return std::unexpected(std::move(begun).error());
 }
 
@@ -79,12 +78,12 @@ KVILT_DECL Result<bool> SpaceManager::handle_full_memtables(Wal& wal, const Usag
                                                             bool grows) {
     if (state() != SpaceState::exhausted) return false;
     if (!grows && start_segment_for_erase(wal, usage, body_bytes)) return true;
-    enter(SpaceState::full);
+    note_verdict(false);
     return failure(Errc::full, "flush", disk_.directory + ": free some disk space", detail::os::no_space);
 }
 
-KVILT_DECL Result<void> SpaceManager::start_segment_to_resume(Wal& wal, const Usage& usage) {
-    return keeps_headroom() ? wal.start_segment(1, 32_KiB) : start_without_headroom(wal, usage, 1);
+KVILT_DECL Result<void> SpaceManager::start_segment_to_resume(Wal& wal) {
+    return wal.start_segment(1, keeps_headroom() ? 32_KiB : memtable_bytes_max() / 2);
 }
 
 KVILT_DECL void SpaceManager::begin_reclaiming() noexcept {
@@ -108,15 +107,12 @@ KVILT_DECL void SpaceManager::release_waiting_writes(bool has_enough) noexcept {
     if (state() == SpaceState::wanted) enter(has_enough ? SpaceState::full : SpaceState::exhausted);
 }
 
-KVILT_DECL Result<void> SpaceManager::fill_metadata_reserve(Wal& wal, const Usage& usage) {
-    KVILT_ASSERT(reserves_for_metadata());
-    const auto share = std::min<std::size_t>(std::bit_floor((usage.table_bytes + usage.log_bytes) / 256), 64_MiB);
-    return reserve_.reserve<true>(metadata_reserve_bytes_min() + share / 64_KiB * 64_KiB, disk_, wal);
-}
-
-KVILT_DECL bool SpaceManager::start_segment_for_metadata(Wal& wal, std::size_t body_bytes) {
-    const std::size_t step = std::max(metadata_reserve_bytes_min() / 4, body_bytes + 4_KiB);
-    return wal.start_segment(body_bytes, step) || start_in_reserve(wal, body_bytes, step, 0);
+KVILT_DECL void SpaceManager::open_node(const Usage& usage) {
+    if (!keeps_headroom()) return;
+    reserve_.adopt(disk_);
+    refill_reserve(usage);
+    const std::size_t free = measure(usage.table_bytes + usage.log_bytes);
+    note_verdict(reserve_.bytes() >= erase_reserve_bytes(usage) && free >= plan(usage, free, 0).free_bytes_min);
 }
 
 KVILT_DECL void SpaceManager::want(std::size_t free_bytes, std::size_t body_bytes, bool grows) noexcept {
@@ -134,13 +130,13 @@ KVILT_DECL SpaceManager::Plan SpaceManager::plan(const Usage& usage, std::size_t
     const std::size_t largest = usage.largest_table_bytes;
     // An incremental merge writes up to three files before it deletes any. A purge needs room for one.
     const std::size_t for_merge = std::min(3 * std::min(largest, table_bytes_max()), usage.table_bytes);
-    std::size_t headroom = std::max(largest, for_merge + usage.unflushed_bytes);
+    std::size_t headroom = nodes() * std::max(largest, for_merge + usage.unflushed_bytes);
     // Smaller segments make use of the last of the free space.
     const std::size_t surplus = free_bytes - std::min(free_bytes, headroom + reserve);
-    const std::size_t segment =
-        std::min(std::max<std::size_t>({surplus / 4, headroom / 16, 32_KiB}), memtable_bytes_max() / 2);
+    const std::size_t segment = std::min(
+        std::max<std::size_t>({surplus / 4, headroom / 16, nodes() * 32_KiB}) / nodes(), memtable_bytes_max() / 2);
     const std::size_t written = std::max(segment, body_bytes);
-    headroom += written;
+    headroom += nodes() * written;
     headroom += headroom / 16 + 16_KiB; // for filters, indexes and the manifest
     const std::size_t missing = reserve - std::min(reserve, reserve_.bytes());
     return {segment, headroom, headroom + missing + written + segment}; // the worker prepares a spare segment
@@ -164,14 +160,6 @@ KVILT_DECL Result<void> SpaceManager::start_as_planned(Wal& wal, const Usage& us
     return begun;
 }
 
-KVILT_DECL Result<void> SpaceManager::start_without_headroom(Wal& wal, const Usage& usage, std::size_t body_bytes) {
-    auto begun = reserves_for_metadata() ? fill_metadata_reserve(wal, usage) : Result<void>();
-    if (begun) begun = wal.start_segment(body_bytes, memtable_bytes_max() / 2);
-    if (reserves_for_metadata())
-        enter(!begun && begun.error() == Errc::full ? SpaceState::full : SpaceState::available);
-    return begun;
-}
-
 // Starts a small segment, preferably in the free space that no flush or purge needs, and otherwise in the reserve. Half
 // of the reserve is left for reclaiming space. Once that has been tried, only erases can free more, so they may use all
 // but its last part (invariant 6).
@@ -185,8 +173,10 @@ KVILT_DECL bool SpaceManager::start_segment_for_erase(Wal& wal, const Usage& usa
     const std::size_t kept = is_last_try ? std::max<std::size_t>(reserve / 8, 48_KiB) : reserve / 2;
     bool begun = ((has_surplus || is_last_try) && wal.start_segment(body_bytes, step)) ||
                  start_in_reserve(wal, body_bytes, step, kept);
-    if ((begun || is_last_try) && drops_.exchange(false, std::memory_order_relaxed) && !begun)
+    if ((begun || is_last_try) && drops_.exchange(false, std::memory_order_relaxed) && !begun) {
         begun = start_in_reserve(wal, body_bytes, round_up(body_bytes + 4_KiB, 4_KiB), 0);
+        if (!begun) refill_reserve(usage); // the frame was too large
+    }
     if (begun && state() != SpaceState::wanted) enter(SpaceState::full);
     return begun;
 }
@@ -201,10 +191,6 @@ KVILT_DECL bool SpaceManager::start_in_reserve(Wal& wal, std::size_t body_bytes,
         if (wal.start_segment(body_bytes, step)) return true;
     }
     return false;
-}
-
-KVILT_DECL std::size_t SpaceManager::metadata_reserve_bytes_min() const noexcept {
-    return std::max<std::size_t>(4 * options_.segment_bytes_min, 64_KiB);
 }
 
 } // namespace kvilt::inline KVILT_ABI::detail::engine

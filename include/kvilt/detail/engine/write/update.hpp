@@ -15,7 +15,9 @@ using Decision = Result<bool>;
 template <class P>
 class Updater {
 public:
-    explicit Updater(Engine<P>& engine) : engine_(engine), state_(engine.state()), reader_(engine.state()) {}
+    // is_put() tells a cell with an empty value from the cell that an erase leaves behind.
+    explicit Updater(Engine<P>& engine, bool (*is_put)(const Cell&) = nullptr)
+        : is_put_(is_put), engine_(engine), state_(engine.state()), reader_(engine.state()) {}
 
     // Atomically replaces the record at `key` with the result of `decide`. Returns true if a record was written.
     //
@@ -62,17 +64,14 @@ public:
     }
 
     // Does the part of an update that can wait for the device, and writes nothing: reads the record at `key`, and makes
-    // room for one that is larger by `extra_bytes`.
-    Result<void> prepare(Bytes key, std::size_t extra_bytes) {
+    // room for one that is larger by `extra_bytes`. See Writer::prepare() for `grows`.
+    Result<void> prepare(Bytes key, std::size_t extra_bytes, bool grows) {
         std::size_t bytes = 0;
         KVILT_TRY(update_cold(key, {}, [&](const Record* current, Cell&) -> Decision {
             bytes = LogRecord::bytes_for(current != nullptr ? *current : Record{.key = key}) + extra_bytes;
             return false;
         }));
-        const auto make_room = [&]() KVILT_REQUIRES(writer_lock) { return engine_.writer().prepare(bytes, true); };
-        const auto commits = []() -> Result<bool> { return false; };
-        const auto end = []() -> Result<LogPosition> { return LogPosition{}; };
-        return engine_.commit_loop(bytes, make_room, commits, end, {}, SyncBy::caller);
+        return engine_.make_room(grows ? bytes : key.size() + extra_bytes, grows);
     }
 
 private:
@@ -109,7 +108,9 @@ private:
         const std::size_t own_bytes = LogRecord::bytes_for(record), others = others_count_;
         const std::size_t bytes = own_bytes + (others == 0 ? 0 : others_.size());
         // An erase has an empty value. It frees memory overall, even though it leaves a cell behind.
-        const bool grows = !record.cell.value.empty();
+        const bool grows =
+            engine_.needs_headroom(!record.cell.value.empty() ||
+                                   (record.cell.kind == RecordKind::put && is_put_ != nullptr && is_put_(record.cell)));
         KVILT_TRY_ASSIGN(ready, engine_.writer().prepare(bytes, grows));
         outcome.blocked = !ready;
         if (!ready) return {};
@@ -124,6 +125,7 @@ private:
         return {};
     }
 
+    bool (*is_put_)(const Cell&);
     Engine<P>& engine_;
     State<P>& state_;
     Reader<P> reader_;

@@ -107,7 +107,7 @@ public:
 
     explicit Writer(State<P>& state) : state_(state), chains_(state), cleaner_(state, chains_) {
         if constexpr (P::tables && P::durable)
-            if (state_.space.reserves_for_metadata() && !fill_metadata_reserve()) state_.space.note_full();
+            if (state_.options.node_device != nullptr) state_.space.open_node(usage());
     }
 
     Cleaner<P>& cleaner() noexcept { return cleaner_; }
@@ -321,32 +321,39 @@ public:
     Result<void> begin_segment() KVILT_REQUIRES(writer_lock) {
         if constexpr (P::tables) {
             Wal wal(*this);
-            return state_.space.start_segment_to_resume(wal, usage());
+            return state_.space.start_segment_to_resume(wal);
         } else {
             return cleaner_.rotate(1);
         }
     }
 
     // Returns true if an LSM store failed to start a segment because its device is full. The remainder of the active
-    // segment is then reserved for erases or, in a ring node, for metadata. Any thread may call this.
+    // segment is then reserved for erases. Any thread may call this.
     bool device_full() const noexcept {
         if constexpr (P::tables && P::durable) return state_.space.is_short();
         return false;
     }
 
-    // Makes room for a metadata frame after prepare() has failed because of a full device or damaged files. This allows
-    // a ring to open and record a membership change even in that state. Returns false if the reserve cannot be used:
-    // the engine has none, it is exhausted, no ReserveAccess object exists, or an earlier write has failed.
-    KVILT_REQUIRES(writer_lock)
-    bool prepare_in_reserve(std::size_t body_bytes)
-        requires(P::tables && P::durable)
-    {
-        SpaceManager& space = state_.space;
-        if (!space.reserves_for_metadata() || *state_.options.reserve_users == 0 || !state_.health.check_no_failure())
-            return false;
-        if (state_.health.healthy()) space.note_full();
-        Wal wal(*this);
-        return state_.log->room() >= body_bytes || space.start_segment_for_metadata(wal, body_bytes);
+    // Whether a put has failed for lack of space, and none has found room since. Any thread may call this.
+    bool rejects_puts() const noexcept {
+        if constexpr (P::tables && P::durable) return state_.space.rejects_puts();
+        if constexpr (!P::tables && !P::evicting) return cleaner_.rejects_puts();
+        return false;
+    }
+
+    // Like prepare(), for the metadata of a ring node. It also works while damaged files keep the engine from
+    // reclaiming space, because the node must run in order to be repaired.
+    Result<bool> prepare_metadata(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
+        if constexpr (P::tables && P::durable) {
+            state_.space.announce_drop();
+            if (!state_.health.healthy() && state_.options.node_device != nullptr && state_.health.check_no_failure()) {
+                if (state_.log->room() >= body_bytes) return true;
+                if (State<P>::must_not_wait()) return false;
+                Wal wal(*this);
+                if (state_.space.start_segment_despite_damage(wal, body_bytes)) return true;
+            }
+        }
+        return prepare(body_bytes, false);
     }
 
     SpaceManager::Usage usage() const KVILT_REQUIRES(writer_lock) {
@@ -409,9 +416,6 @@ private:
             if (!grows && space.is_short() && space.keeps_headroom() && state_.log->room() >= body_bytes) return true;
             if (full && !may_freeze()) return space.handle_full_memtables(wal, usage(), body_bytes, grows);
             state_.free_ready();
-            // Freezing ends the active segment. That segment may have been carved out of the reserve, so refill it
-            // first.
-            if (full && space.is_short() && space.reserves_for_metadata()) KVILT_TRY(fill_metadata_reserve());
             if (full) KVILT_TRY(freeze());
             return space.start_segment(wal, usage(), body_bytes, grows);
         } else {
@@ -421,11 +425,6 @@ private:
             KVILT_TRY(add_segment(body_bytes));
             return true;
         }
-    }
-
-    Result<void> fill_metadata_reserve() KVILT_REQUIRES(writer_lock) {
-        Wal wal(*this);
-        return state_.space.fill_metadata_reserve(wal, usage());
     }
 
     bool too_many_entries() const KVILT_REQUIRES(writer_lock) {

@@ -107,6 +107,10 @@ public:
         if (may_be_failing_.load() != failing) may_be_failing_.store(failing);
         return failing;
     }
+    bool is_reclaiming() const noexcept {
+        const Entered running = enter();
+        return running && running->storage().is_reclaiming();
+    }
     // Returns whether a call into the running node would probably block for a long time, or fail because its disk has
     // been quarantined.
     bool is_congested() const { return isolated_ != nullptr && (isolated_->is_congested() || is_quarantined()); }

@@ -212,6 +212,11 @@ public:
     Liveness liveness(NodeId node) const override {
         return node.number < slots_.size() ? slots_[node.number]->liveness() : Liveness::alive;
     }
+    bool may_be_full(NodeId node) const override {
+        if (node.number >= slots_.size()) return false;
+        const auto replica = slots_[node.number]->enter();
+        return replica && replica->storage().device_full();
+    }
     void note_storage_failure(NodeId node) const override {
         if (node.number < slots_.size()) (void)slots_[node.number]->is_failing();
     }
@@ -259,7 +264,9 @@ protected:
 private:
     void isolate_slot(NodeId node) {
         ReplicaSlot& of = slot(node);
-        supervisor_->add(of.isolate(traits_.slow_disks.queue_bytes_max), [&of] { return of.is_failing(); });
+        supervisor_->add(
+            of.isolate(traits_.slow_disks.queue_bytes_max), [&of] { return of.is_failing(); },
+            [&of] { return of.is_reclaiming(); });
     }
 
     void note_lagging(NodeId follower) override { slot(follower).isolated()->note_lagging(); }

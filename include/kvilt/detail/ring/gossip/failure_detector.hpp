@@ -14,6 +14,8 @@ public:
     virtual Liveness liveness(NodeId node) const = 0;
     // Called by a node whose storage has failed a request, so that the next request already avoids it.
     virtual void note_storage_failure(NodeId) const {}
+    // Whether the node is short of space, so that it may reject a write.
+    virtual bool may_be_full(NodeId) const { return false; }
 
 protected:
     ~FailureDetector() = default;

@@ -15,6 +15,10 @@ public:
 
     std::uint64_t timeout_us() const noexcept { return timeout_us_; }
 
+    // Gives the requests that are waiting their whole timeout again.
+    void restart_timeouts(std::uint64_t now_us) noexcept { earliest_deadline_us_.store(now_us + timeout_us_); }
+    std::uint64_t earliest_deadline_us() const noexcept { return earliest_deadline_us_.load(); }
+
     // A read is hedged once it has taken four times as long as the average read that waits for a device. That keeps the
     // extra reads to a few percent on any kind of disk (Dean and Barroso, "The Tail at Scale", 2013).
     std::uint64_t hedge_after_us() const noexcept {
@@ -29,6 +33,7 @@ public:
 private:
     const std::uint64_t timeout_us_;
     std::atomic<std::uint64_t> read_us_{250};
+    std::atomic<std::uint64_t> earliest_deadline_us_{0};
 };
 
 // While run() is active, the nodes find this object through current(), and queue the messages that would make its
@@ -82,7 +87,7 @@ public:
     // The timeout counts from the first time that the request has to wait.
     std::uint64_t deadline_us() noexcept {
         if (deadline_us_ == 0) deadline_us_ = steady_us() + timers_.timeout_us() + operation_.extra_time_us();
-        return deadline_us_;
+        return std::max(deadline_us_, timers_.earliest_deadline_us());
     }
 
 private:

@@ -24,7 +24,8 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Whether a request leaves the node's data unchanged.
 constexpr bool only_reads(MessageKind kind) noexcept {
-    return kind == MessageKind::read || kind == MessageKind::read_page || kind == MessageKind::group_status;
+    return kind == MessageKind::read || kind == MessageKind::read_page || kind == MessageKind::group_status ||
+           kind == MessageKind::make_room;
 }
 
 // Thread-safe. Threads are started on demand, and end when they are idle.

@@ -44,8 +44,11 @@ public:
     // Hold this lock while the network grows, and for add().
     std::unique_lock<std::mutex> pause() { return std::unique_lock(mutex_); }
     // Nodes must be added in the order of their numbers. `is_failing` says whether the node cannot write.
-    void add(IsolatedNode& node, std::function<bool()> is_failing) {
-        nodes_.push_back({.node = &node, .is_failing = std::move(is_failing), .health = new_health()});
+    void add(IsolatedNode& node, std::function<bool()> is_failing, std::function<bool()> is_reclaiming) {
+        nodes_.push_back({.node = &node,
+                          .is_failing = std::move(is_failing),
+                          .is_reclaiming = std::move(is_reclaiming),
+                          .health = new_health()});
     }
 
     // Returns what `observer` has heard about `node`, or nothing if the gossip has not reached a verdict yet.
@@ -56,6 +59,8 @@ public:
         if (status == PeerStatus::unknown) return std::nullopt;
         return liveness_of(status);
     }
+
+    RequestTimers& timers() noexcept { return timers_; }
 
     static constexpr std::uint64_t short_timeout_us = 2'000'000;
 
@@ -95,7 +100,7 @@ private:
 
     struct Watched {
         IsolatedNode* node;
-        std::function<bool()> is_failing;
+        std::function<bool()> is_failing, is_reclaiming;
         DiskHealth health;
         IsolatedNode::Run run{};
         std::uint64_t started_us = 0;
@@ -113,6 +118,7 @@ private:
         follow_restarts(now_us);
         judge_disks(now_us);
         time_queued_updates();
+        if (is_making_room()) timers_.restart_timeouts(now_us);
         for (Waiter& waiter : waiters_) ++waiter.ticks;
         for (const auto& disk : disks_.all())
             if (!disk->is_quarantined() && must_quarantine(*disk)) disk->quarantine();
@@ -169,6 +175,17 @@ private:
         }
         for (Watched& each : nodes_)
             if (each.swim && is_any_in_doubt) each.run.disk->probe(probe_interval_us);
+    }
+
+    // A write to a single store waits for as long as reclaiming space takes. So does a request, unless a disk hangs.
+    bool is_making_room() const {
+        bool is_reclaiming = false;
+        for (const Watched& each : nodes_) {
+            if (!each.swim) continue;
+            if (each.measured.stalled_us >= timers_.timeout_us() / 2) return false;
+            is_reclaiming = is_reclaiming || each.is_reclaiming();
+        }
+        return is_reclaiming;
     }
 
     void time_queued_updates() {
@@ -259,6 +276,7 @@ private:
     NodeDisks& disks_;
     const detail::InProcessNetwork& network_;
     const replication::SlowDiskOptions options_;
+    RequestTimers timers_{to_us(options_.request_timeout)};
     mutable std::mutex mutex_{};
     std::deque<Watched> nodes_{};
     std::list<Waiter> waiters_{};

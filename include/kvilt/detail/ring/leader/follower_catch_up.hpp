@@ -19,7 +19,8 @@ struct FollowerProgress {
     bool is_caught_up = false;
     bool is_catching_up = false;
     bool allows_pages = false;
-    bool is_postponed = false; // see catch_up_if_needed()
+    bool is_postponed = false;                  // see catch_up_if_needed()
+    bool is_full = false, uses_reserve = false; // see overcome_full_disks()
     std::size_t tries = 0;
     bool holds_writes = false;     // see relay_chunk()
     bool has_reached_end = false;  // of a session, while writes were running
@@ -62,6 +63,11 @@ protected:
     }
     const Leader& leader() const noexcept { return leader_; }
     Position target() const noexcept { return target_; }
+    bool has_no_room(NodeId node) const noexcept {
+        for (const FollowerProgress& follower : followers_)
+            if (follower.node == node) return follower.is_full;
+        return false;
+    }
 
     // Makes a follower sync before it counts as caught up, even if its WAL does not sync every write.
     void require_sync() noexcept { syncs_ = true; }
@@ -76,7 +82,7 @@ protected:
     void drop_target() noexcept {
         this->end_turn();
         ++generation_;
-        for (FollowerProgress& follower : followers_) follower.is_postponed = false;
+        for (FollowerProgress& follower : followers_) follower.is_postponed = follower.is_full = false;
     }
 
     // Handles a follower's status: it has either reached the target or starts to catch up. Sends pages only if
@@ -119,6 +125,32 @@ private:
                 catch_up(followers_[at].node, GroupStatus(followers_[at].status), true);
                 if (at < followers_.size() && followers_[at].is_catching_up) return;
             }
+        if (!this->done() && !this->waits_for_any() && !is_background_) overcome_full_disks();
+    }
+
+    // The leader's writes block the group until a majority has them. So the full followers try to store them in their
+    // reserves, one at a time, and only if that takes a single chunk. If a majority still cannot, it elects a leader
+    // without those writes.
+    [[KVILT_COLD]] void overcome_full_disks() {
+        FollowerProgress* nearest = nullptr;
+        std::size_t full = 0;
+        for (FollowerProgress& follower : followers_) {
+            if (!follower.is_full || follower.is_caught_up) continue;
+            ++full;
+            if (!follower.uses_reserve && (nearest == nullptr || nearest->status.position < follower.status.position))
+                nearest = &follower;
+        }
+        if (nearest != nullptr) {
+            nearest->uses_reserve = nearest->is_catching_up = nearest->allows_pages = true;
+            Message status = this->group_message(MessageKind::group_status);
+            status.sync = syncs_; // another request may have caught the follower up
+            this->ask(nearest->node, Purpose::apply_catch_up,
+                      round_of(static_cast<std::size_t>(nearest - followers_.data())), status);
+        } else if (full >= R::majority) {
+            this->note_refusal(leader_.node, Errc::full, "its followers have no room for its last writes");
+            drop_target();
+            this->poll_voters();
+        }
     }
 
     static constexpr std::size_t tries_max = 1'000; // operations of other nodes may interrupt this one
@@ -141,6 +173,12 @@ private:
             this->note_refusal(sent.node, code, why);
             return this->on_election_failure(sent);
         }
+        for (FollowerProgress& follower : followers_)
+            if (follower.node == sent.node && code == Errc::full) {
+                follower.is_full = true;
+                if (sent.purpose == Purpose::append_write)
+                    follower.status.position = {target_.term, target_.sequence - 1};
+            }
         if (!is_catch_up(sent)) return on_refusal(sent, code, why);
         if (!is_current(sent)) return;
         const std::size_t at = follower_index(sent);
@@ -213,6 +251,7 @@ private:
         cells_sent_ += chunk->cell_count;
         Message apply = this->group_message(MessageKind::apply_catch_up, leader_);
         apply.sync = syncs_;
+        apply.uses_reserve = follower.uses_reserve && chunk->token == 0;
         this->ask(follower.node, Purpose::apply_catch_up, round_of(at), apply, {{}, std::string(reply.payload)});
     }
 

@@ -177,6 +177,9 @@ private:
     }
 
     void on_catch_up_failed(NodeId node) override {
+        if (result_ && this->has_no_room(node))
+            result_ = failure(Errc::full, "catch up",
+                              name_of(node) + " has no room for its data: free some space, or use a larger disk");
         if (result_)
             result_ = failure(Errc::unavailable, "catch up", name_of(node) + " could not catch up with its leader");
         conclude();

@@ -294,6 +294,13 @@ public:
         return state_.incomplete() || state_.position() < offered_;
     }
 
+    // The size of the writes that this follower has rejected for lack of space. It needs them before any later write.
+    std::size_t owed_bytes() const noexcept { return owed_bytes_.load(std::memory_order_relaxed); }
+    void note_outcome(const Message& request, const Result<GroupStatus>& status) noexcept {
+        if (status ? status->done : status.error() == Errc::full)
+            owed_bytes_.store(status ? 0 : request.bytes(), std::memory_order_relaxed);
+    }
+
     // ---- catch-up: leader side
 
     // Answers a follower's request with a CatchUpChunk, or else its status. The result is not `done` if this node is
@@ -391,6 +398,7 @@ private:
         if (detail::NoWait::is_active()) return detail::would_wait();
         step_down();
         session_.reset();
+        owed_bytes_.store(0, std::memory_order_relaxed);
         return state_.set_voted_for(leader);
     }
 
@@ -639,6 +647,7 @@ private:
     std::uint64_t sessions_ = 0;
     std::uint64_t too_far_ = 0; // a follower before this sequence number needs more than one chunk
     typename P::Threads::template Atomic<std::uint64_t> last_erase_{unknown}; // an upper bound
+    typename P::Threads::template Atomic<std::size_t> owed_bytes_{0};
     typename P::Threads::template Atomic<std::uint64_t> leading_term_{0};
     typename P::Threads::template Atomic<std::uint64_t> last_sequence_{0}, term_start_{0};
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable typename P::Threads::Mutex mutex_{};

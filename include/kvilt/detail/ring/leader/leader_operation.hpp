@@ -112,6 +112,7 @@ protected:
     // replica other than `besides` may do better. If all disks are full, the leader stays and continues to serve reads.
     bool gives_up_leader(NodeId leader, Errc code, Bytes why, NodeId besides = no_node) {
         const auto can_take_over = [&](NodeId replica) {
+            if (code == Errc::full && this->coordinator().may_be_full(replica)) return false;
             return replica != leader && replica != besides && can_answer(replica) && !among(failed_, replica) &&
                    !among(non_voters_, replica) && (code == Errc::corruption || !this->coordinator().suspects(replica));
         };
@@ -121,6 +122,7 @@ protected:
     }
     // The error code to report from on_no_leader().
     Errc no_leader_code() const {
+        if (!failed_.empty() && failure_code_ == Errc::full) return Errc::full; // those with room lack writes
         const auto has_failed = [this](NodeId replica) { return among(failed_, replica); };
         return std::all_of(replicas_.begin(), replicas_.end(), has_failed) ? failure_code_ : Errc::unavailable;
     }

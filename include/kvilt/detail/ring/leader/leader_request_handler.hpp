@@ -158,6 +158,8 @@ private:
             return page(*group, request, reply, sink);
         case MessageKind::update:
             return request.is_commit ? commit(*group, request, reply, sink) : update(*group, request, reply, sink);
+        case MessageKind::make_room:
+            return make_room(*group, request, reply, sink);
         case MessageKind::group_status:
             return report_status(*group, request, reply, sink);
         case MessageKind::request_vote: {
@@ -339,6 +341,15 @@ private:
         return {};
     }
 
+    Result<void> make_room(Group& group, const Message& request, Message& reply, ReplySink& sink) {
+        KVILT_TRY_ASSIGN(status, group.status());
+        const bool grows = request.write_kind == RecordKind::put || status.incomplete;
+        KVILT_TRY(base_.make_room(request.page_bytes + group.owed_bytes(), grows));
+        if (status.incomplete && replica_store_.engine().rejects_puts())
+            return failure(Errc::full, "write", "it lacks earlier writes: free some disk space");
+        return sink.reply(reply), Result<void>();
+    }
+
     Result<void> append_write(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         coding::Reader reader(request.context);
         const Position before = Position::decode(reader);
@@ -349,6 +360,7 @@ private:
         if (at.term != request.term)
             return failure(Errc::corruption, "follow", "the write belongs to a different term");
         const auto status = group.replicate(leader_of(request), before, at, request, reader.rest());
+        group.note_outcome(request, status);
         // The follower reports the gap itself, because a write that has its quorum no longer reads replies.
         if (status && !status->done && coordinator_.lag_observer() != nullptr)
             coordinator_.lag_observer()->note_lagging(coordinator_.self());
@@ -379,7 +391,9 @@ private:
             return leases && leases->covers(coordinator_.placement().group_of(request.shard), request.term, sequence);
         };
         std::string wanted;
-        KVILT_TRY_ASSIGN(status, group.take(leader_of(request), *chunk, wanted, is_committed));
+        const auto taken = group.take(leader_of(request), *chunk, wanted, is_committed);
+        group.note_outcome(request, taken);
+        KVILT_TRY_ASSIGN(status, taken);
         reply.payload = wanted;
         if (status.incomplete) return send_status(status, reply, sink), Result<void>();
         KVILT_TRY(answer(group, status, request, reply, sink));

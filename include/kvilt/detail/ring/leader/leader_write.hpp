@@ -76,6 +76,7 @@ private:
         update.payload = request_.value;
         update.deadline = request_.deadline;
         update.sync = request_.sync;
+        update.uses_reserve = request_.uses_reserve;
         update.schema_checks = request_.schema_checks;
         if (const Commit* const commit = request_.commit) {
             update.is_commit = true;
@@ -90,6 +91,7 @@ private:
         this->ask(leader.node, Purpose::request, 0, update);
     }
     void on_no_leader(const std::string& why) override {
+        if (sent_) return expire();
         if (!this->done()) this->fail(this->no_leader_code(), "write", why + "; nothing was written");
     }
 
@@ -134,6 +136,7 @@ private:
             append.shard = shard_;
             append.key = request_.key;
             append.sync = request_.sync;
+            append.uses_reserve = request_.uses_reserve;
             append.cell = cell_.cell();
             append.context = append_context_;
             append.is_commit = request_.commit != nullptr;

@@ -134,6 +134,8 @@ protected:
         return false;
     }
 
+    bool waits_for_any() const noexcept { return !unanswered_.empty(); }
+
     Coordinator& coordinator() const noexcept { return coordinator_; }
 
     // Whether this operation runs in a process in which nodes queue the requests that would wait.
@@ -228,7 +230,7 @@ private:
 
     // Returns true if there is something to send.
     bool refill_outbox() {
-        if (!outbox_.empty() || done() || !has_queues()) return !outbox_.empty();
+        if (!outbox_.empty() || done() || !(has_queues() || unanswered_.empty())) return !outbox_.empty();
         sending_turn_ = {};
         const auto is_to_suspect = [this](const SentRequest& sent) { return coordinator_.suspects(sent.node); };
         if (std::all_of(unanswered_.begin(), unanswered_.end(), is_to_suspect)) on_stalled();

@@ -12,7 +12,6 @@ struct ControlPlane::Parts {
 
     Result<void> open() {
         const RingTraits& traits = ring.traits();
-        const auto reserve = opener.use_reserve();
         if (opener.isolated_disks() != nullptr) KVILT_TRY(ring.isolate(opener.isolated_disks()));
         KVILT_TRY(opener.begin(ring.placement(), protocol));
         ring.grow(ring.placement().nodes());
@@ -181,7 +180,6 @@ KVILT_DECL Result<void> ControlPlane::open(RingCore& ring, RingProtocol& protoco
 
 KVILT_DECL Result<void> ControlPlane::close() {
     const auto short_timeout = parts_->end_service();
-    const auto reserve = opener_->use_reserve();
     Result<void> covered = EngineCalls(*ring_).check_running_nodes_suffice("close");
     (void)parts_->lifecycle.begin_generation(); // on failure, closing the affected node reports the error
     std::vector<std::shared_ptr<NodeDisk>> disks;
@@ -298,7 +296,6 @@ KVILT_DECL Result<void> ControlPlane::stop(NodeId node) {
     KVILT_TRY(ring_->check_known(node));
     KVILT_TRY(parts_->lifecycle.check_stoppable(node));
     ring_->drain();
-    const auto reserve = opener_->use_reserve();
     (void)ReplicaAgreement(parts_->context).renew_if_due();
     // If this fails, closing reports the error.
     if (ring_->is_running(node)) (void)parts_->lifecycle.begin_generation(/*skips_bad_disks=*/true);

@@ -84,12 +84,7 @@ private:
                  "is running, but " + state.directory() +
                      " no longer leads to its files: put its disk back, or mount an empty one there and rebuild() the "
                      "node");
-        if (replica.storage().device_full())
-            note(Kind::node_full, node,
-                 std::string("is rejecting writes because its disk is full: free some space, or move the node to a "
-                             "larger disk ") +
-                     (ring_.traits().members_can_change ? "with replace() or " : "") +
-                     "by closing the store, copying its directory, and mounting the copy at the same path");
+        if (replica.storage().rejects_puts()) add_full(node);
         if (!replica.knows_members())
             note(Kind::node_outdated, node,
                  "missed a membership change and is not serving requests: call maintain() or continue_moves()");
@@ -110,6 +105,17 @@ private:
                      " compares it with the other replicas" + if_disk_lost + progress_of(state));
         else if (!state.has_all(Writes::reachable) || ring_.is_lagging(node))
             add_stale(node);
+    }
+
+    void add_full(NodeId node) {
+        const RingTraits& traits = ring_.traits();
+        if (!traits.is_on_disk) return note(Kind::node_full, node, "has used up its memory budget: erase some data");
+        note(Kind::node_full, node,
+             std::string("is rejecting writes because its disk is full") +
+                 (traits.has_tables ? "" : " or its memory budget is used up") +
+                 ": erase some data, free some space, or move the node to a larger disk " +
+                 (traits.members_can_change ? "with replace() or " : "") +
+                 "by closing the store, copying its directory, and mounting the copy at the same path");
     }
 
     void add_stale(NodeId node) {

@@ -139,7 +139,6 @@ private:
         // Clients wait for a change, so it must not wait long for a hung disk.
         Supervisor::ScopedTimeout short_timeout{of.ring_.supervisor()};
         std::lock_guard<RingMutex> maintenance{of.ring_.members_mutex()}, others{of.ring_.operator_mutex()};
-        engine::ReserveAccess reserve = of.opener_.use_reserve();
     };
 
     struct ActiveChange {

@@ -94,7 +94,7 @@ private:
         const auto replica = slot.enter();
         if (!replica) return (state.down_reason() || slot.down_us() >= drill_us) && ring_.check_none_congested();
         if (state.failed_writes() != 0) (void)replica->storage().check_present();
-        const bool is_healthy = replica->can_write() && !replica->storage().device_full() && replica->knows_members();
+        const bool is_healthy = replica->can_write() && !replica->storage().rejects_puts() && replica->knows_members();
         if (is_healthy && has_failed_before(node) && !needs_scrub(node)) slot.report()->on_attempt({}, 0, 0);
         return !is_healthy && ring_.check_none_congested();
     }
@@ -134,7 +134,8 @@ private:
     }
 
     Result<void> resume(NodeId node) {
-        Result<void> resumed = ring_.traits().is_on_disk ? resume_engine(node) : Result<void>();
+        Result<void> resumed = find_room(node);
+        if (resumed && ring_.traits().is_on_disk) resumed = resume_engine(node);
         if (resumed) resumed = lifecycle_.share_members_if_needed();
         report_.started += resumed.has_value();
         if (resumed) return {};
@@ -145,12 +146,23 @@ private:
         return lost_us < to_us(options_.rebuild_after) ? resumed : restore(node, /*is_lost=*/true);
     }
 
+    // Lets a full node reclaim space. If that is not enough, the erases that it has missed may be.
+    Result<void> find_room(NodeId node) {
+        NodeEngine& storage = ring_.slot(node).replica()->storage();
+        const Result<void> found = storage.device_full() ? storage.make_room(16_KiB, true) : Result<void>();
+        if (found || found.error() != Errc::full) return {};
+        (void)lifecycle_.share_members_if_needed();
+        if (RepairWork work; ring_.traits().has_leader)
+            (void)repairer_.repair_followers(node, work, /*only_node=*/true);
+        return found;
+    }
+
     // Restarts the node if its disk works but its open files do not, as after a remount.
     Result<void> resume_engine(NodeId node) {
         KVILT_TRY(opener_.probe_disk(node)); // each failed resume() would leave a file behind
         Replica& replica = *ring_.slot(node).replica();
         Result<void> resumed = replica.storage().resume();
-        // Only a successful write shows an engine that its disk is no longer full.
+        // Only a successful write shows a node that its disk works again.
         if (resumed) resumed = replica.metadata().write_text("probe", "1");
         if (resumed && !replica.can_write()) resumed = failure(Errc::full, "resume node", "it still rejects writes");
         if (resumed || resumed.error() == Errc::full || resumed.error() == Errc::corruption) return resumed;

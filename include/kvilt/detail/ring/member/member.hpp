@@ -106,7 +106,12 @@ public:
         return member;
     }
 
-    void receive(const Message& request, ReplySink& sink) { request_handler_.handle(request, sink); }
+    void receive(const Message& request, ReplySink& sink) {
+        std::optional<engine::ReserveScope> reserve;
+        if (request.uses_reserve) [[unlikely]]
+            reserve.emplace();
+        request_handler_.handle(request, sink);
+    }
 
     // A node that has lost its disk must reject requests that predate the fences it knows of, and must not issue stamps
     // older than purged tombstones: see FenceOperation.
@@ -120,7 +125,8 @@ public:
     // If there is no space to record the clean close, the next run gets a new incarnation and recomputes its digests,
     // but no data is lost.
     Result<void> close() override {
-        if (!P::on_disk || Ring::has_leader || metadata_.write_text("digests", replica_store_.tree().encode()))
+        if (!P::on_disk || Ring::has_leader ||
+            (!engine_->device_full() && metadata_.write_text("digests", replica_store_.tree().encode())))
             (void)metadata_.mark_closed();
         return engine_->close();
     }

@@ -22,8 +22,7 @@ public:
 
     RingNodes(const RingTraits& traits, const Environment& environment, Placement& placement)
         : RingCore(traits, environment, placement,
-                   [](const Clock& clock, auto& count) -> ReplicaSlot* { return new NodeSlot<Ring>(clock, count); }),
-          timers_(to_us(traits.slow_disks.request_timeout)) {}
+                   [](const Clock& clock, auto& count) -> ReplicaSlot* { return new NodeSlot<Ring>(clock, count); }) {}
 
     const Placement& placement() const noexcept { return static_cast<Placement&>(RingCore::placement()); }
     NodeSlot<Ring>& slot(NodeId node) const noexcept { return static_cast<NodeSlot<Ring>&>(RingCore::slot(node)); }
@@ -74,7 +73,7 @@ public:
     [[KVILT_ALWAYS_INLINE]] const Result<void>& run(Op& operation, [[maybe_unused]] ClientRequest::Kind kind) const {
         if constexpr (isolates_disks<Ring>)
             if (supervisor() != nullptr) {
-                ClientRequest request(operation, kind, timers_);
+                ClientRequest request(operation, kind, supervisor()->timers());
                 operation.start();
                 if (!operation.done()) request.wait();
                 return operation.result();
@@ -94,7 +93,6 @@ public:
 
 private:
     mutable OpenGate<typename Ring::Threads> open_gate_{};
-    mutable RequestTimers timers_;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -11,7 +11,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 class EngineBatch {
 public:
     void add(Bytes stored_key, const Cell& cell) {
-        grows_ |= !cell.value.empty();
+        grows_ |= !cell.value.empty() || !cell.stamp.empty();
         append(stored_key, cell);
     }
     void reserve(std::size_t bytes) { bytes_.reserve(bytes); }
@@ -29,7 +29,7 @@ public:
 
     Bytes bytes() const noexcept { return {bytes_.data(), bytes_.size()}; }
     std::size_t count() const noexcept { return count_; }
-    bool grows() const noexcept { return grows_; } // whether any cell has a value, and so grows the data
+    bool grows() const noexcept { return grows_; } // whether it stores a cell, and so grows the data
     bool is_metadata() const noexcept { return metadata_count_ == count_; }
     // Whether a bulk copy should start a new batch. A repair's scan may checksum the whole WAL frame for each record.
     bool is_large() const noexcept { return bytes_.size() >= 8_KiB; }

@@ -28,6 +28,9 @@ struct Hint {
     Cell cell() const noexcept { return {RecordKind::put, stamp, value}; }
 };
 
+// Takes the place of the creation time in a hint that has counted toward no quorum.
+inline constexpr std::uint64_t optional_hint = ~std::uint64_t{0} >> 1;
+
 struct TimedCell {
     Cell cell;
     std::uint64_t since_us;
@@ -41,8 +44,8 @@ inline TimedCell unpack_hint(const Cell& cell) noexcept {
 
 // Stores one joined cell per target node and key, with the original stamps. A hint may be the only copy of an
 // acknowledged write, so it is removed only after delivery and never expires. Once the hints exceed `bytes_max`, new
-// ones are rejected, are counted in dropped(), and do not count toward the write quorum. Thread-safe under
-// threads::Many.
+// ones are rejected, are counted in dropped(), and do not count toward the write quorum. Optional hints are also
+// dropped when the disk is full. Thread-safe under threads::Many.
 template <class P>
 class Hints {
 public:
@@ -61,8 +64,8 @@ public:
         });
     }
 
-    // Joins `cell` into the stored hint for this key. `now_us` is wall-clock time. Returns Errc::full if hint storage
-    // is full, and Errc::unavailable if the message predates the latest fence.
+    // Joins `cell` into the stored hint for this key. `now_us` is wall-clock time, or optional_hint. Returns Errc::full
+    // if hint storage is full, and Errc::unavailable if the message predates the latest fence.
     Result<void> store_hint(const HintKey& hint_key, const Cell& cell, std::uint64_t now_us, bool sync,
                             engine::SyncBy sync_by = engine::SyncBy::commit) {
         std::string scratch;
@@ -105,11 +108,11 @@ public:
     }
 
     // Removes a delivered hint, unless its cell has changed in the meantime.
-    Result<void> remove_delivered(NodeId node, const Hint& hint) {
+    Result<void> remove_delivered(NodeId node, const Hint& hint, bool only_if_optional = false) {
         const StoredKey stored = StoredKey::hint(node, hint.shard, hint.key);
         std::size_t bytes = 0;
         const auto decide = [&](const Record* current, Cell& made) -> engine::Decision {
-            if (current == nullptr) return false;
+            if (current == nullptr || (only_if_optional && !is_optional(current))) return false;
             const Cell existing = unpack_hint(current->cell).cell;
             if (digest_of(existing) != digest_of(hint.cell())) return false;
             bytes = stored_bytes(stored, existing);
@@ -119,8 +122,30 @@ public:
         };
         // Not synced: after a power loss, the hint is simply delivered again.
         KVILT_TRY_ASSIGN(gone, updater_.update_cold(stored, {}, decide, engine::SyncBy::caller));
+        if (gone && only_if_optional) dropped_.fetch_add(1);
         if (gone) remove(bytes);
         return {};
+    }
+
+    // Removes the optional hints, whose targets then need anti-entropy. Returns whether there were any.
+    bool drop_optional() {
+        if (count() == 0 || detail::NoWait::is_active() || !may_have_optional_.exchange(false)) return false;
+        const std::uint64_t before = dropped();
+        Range range = prefix(StoredKey::all_hints());
+        Result<void> done;
+        for (bool more = true; done && std::exchange(more, false);) {
+            std::vector<std::pair<NodeId, Hint>> found;
+            std::size_t bytes = 0;
+            done = walk(range, [&](Bytes stored, const Cell& cell) {
+                found.emplace_back(StoredKey::node_of_hint(stored), hint_of(stored, cell));
+                range.from.assign(stored).push_back('\0');
+                return !(more = (bytes += stored_bytes(stored, cell)) >= 256_KiB);
+            });
+            for (const auto& [node, hint] : found)
+                if (done) done = remove_delivered(node, hint, /*only_if_optional=*/true);
+        }
+        if (!done) may_have_optional_.store(true);
+        return dropped() != before;
     }
 
     // Calls take() for each hint for which is_misaddressed() is true, and removes the hint.
@@ -153,6 +178,10 @@ public:
     std::uint64_t dropped() const noexcept { return dropped_.load(); }
 
 private:
+    static bool is_optional(const Record* hint) noexcept {
+        return hint != nullptr && unpack_hint(hint->cell).since_us == optional_hint;
+    }
+
     static Hint hint_of(Bytes stored, const Cell& cell) {
         return {StoredKey::shard_of_hint(stored), std::string(StoredKey::key_of_hint(stored)), std::string(cell.stamp),
                 std::string(cell.value)};
@@ -173,7 +202,8 @@ private:
 
     Result<void> put(const HintKey& hint_key, std::uint64_t now_us, bool sync, std::size_t estimated_bytes,
                      Choose choose, std::size_t bytes_max, engine::SyncBy sync_by = engine::SyncBy::commit) {
-        if (bytes_.load() > bytes_max || bytes_max - bytes_.load() < estimated_bytes) {
+        if ((now_us == optional_hint && engine_.rejects_puts()) || bytes_.load() > bytes_max ||
+            bytes_max - bytes_.load() < estimated_bytes) {
             dropped_.fetch_add(1);
             return failure(Errc::full, "store hint",
                            "this node's hint storage is full: start the nodes that are down, or raise hint_bytes_max");
@@ -188,7 +218,8 @@ private:
             before = current == nullptr ? 0 : stored_bytes(stored, existing.cell);
             Cell kept;
             KVILT_TRY_ASSIGN(wanted, choose(current == nullptr ? nullptr : &existing.cell, kept));
-            if (!wanted) return false;
+            if (!wanted && (now_us == optional_hint || !is_optional(current))) return false;
+            if (!wanted) kept = existing.cell; // a quorum relies on it from now on
             after = stored_bytes(stored, kept);
             made = pack(kept, std::min(existing.since_us, now_us), scratch);
             return true;
@@ -196,6 +227,7 @@ private:
         // The hint is counted before its sync, because it exists even if that fails.
         KVILT_TRY_ASSIGN(written, updater_.update_cold(stored, {.sync = sync}, decide, engine::SyncBy::caller));
         if (written) {
+            if (now_us == optional_hint) may_have_optional_.store(true);
             add(after);
             if (before != 0) remove(before);
         }
@@ -241,6 +273,7 @@ private:
     NodeMetadata& metadata_;
     std::size_t bytes_max_;
     bool has_long_stamps_ = false;
+    typename P::Threads::template Atomic<bool> may_have_optional_{true};
     Counter bytes_{0};
     Counter count_{0};
     Counter dropped_{0};

@@ -22,7 +22,8 @@ public:
     virtual std::uint64_t approximate_size(const Range& range) const = 0;
     virtual Result<void> erase(const Range& range) = 0; // which must have an end
     virtual Result<void> put(Bytes key, Bytes value) = 0;
-    virtual Result<void> put_metadata(Bytes key, Bytes value) = 0;
+    virtual Result<void> put_metadata(Bytes key, Bytes value, bool is_routine = false) = 0;
+    virtual Result<void> make_room(std::size_t bytes, bool grows) = 0;
     virtual Result<void> sync() = 0;
     virtual Result<void> flush() = 0;
     // Makes everything as durable as the log and table policies allow.
@@ -38,6 +39,8 @@ public:
     virtual Result<void> check_writable() const = 0;
     virtual Result<void> check_present() = 0;
     virtual bool device_full() const noexcept = 0;
+    virtual bool rejects_puts() const noexcept = 0;
+    virtual bool is_reclaiming() const noexcept = 0;
     virtual bool defers_syncs() const noexcept = 0; // it has a WAL, but does not sync every write
     virtual bool survives_process() const noexcept = 0;
     virtual std::uint32_t failures() const noexcept = 0;
@@ -75,7 +78,10 @@ public:
         return write_batch(*engine_, records);
     }
     Result<void> put(Bytes key, Bytes value) override { return engine_->write(key, value, Always(), {}); }
-    Result<void> put_metadata(Bytes key, Bytes value) override { return engine_->put_metadata(key, value); }
+    Result<void> put_metadata(Bytes key, Bytes value, bool is_routine) override {
+        return engine_->put_metadata(key, value, is_routine);
+    }
+    Result<void> make_room(std::size_t bytes, bool grows) override { return engine_->make_room(bytes, grows); }
     Result<void> sync() override {
         if constexpr (P::durable) return engine_->sync();
         return {};
@@ -106,6 +112,8 @@ public:
     Result<void> check_writable() const override { return engine_->check_writable(); }
     Result<void> check_present() override { return engine_->check_present(); }
     bool device_full() const noexcept override { return engine_->device_full(); }
+    bool rejects_puts() const noexcept override { return engine_->rejects_puts(); }
+    bool is_reclaiming() const noexcept override { return engine_->is_reclaiming(); }
     bool defers_syncs() const noexcept override { return P::durable && !engine_->syncs({}); }
     bool survives_process() const noexcept override { return P::LogKind::provides.has(Trait::survives_process); }
     std::uint32_t failures() const noexcept override { return engine_->failures(); }

@@ -237,10 +237,11 @@ public:
         return make_durable();
     }
 
-    Result<void> write(Bytes name, std::uint64_t number) {
+    // See Engine::put_metadata().
+    Result<void> write(Bytes name, std::uint64_t number, bool is_routine = false) {
         char text[sizeof number];
         coding::store(text, number);
-        return engine_.put_metadata(StoredKey::own(name), {text, sizeof text});
+        return engine_.put_metadata(StoredKey::own(name), {text, sizeof text}, is_routine);
     }
 
     Result<void> make_durable() { return engine_.make_durable(); }
@@ -255,7 +256,7 @@ private:
         if (!detail::lock_unless_stuck(mutex_)) return detail::would_wait();
         const std::lock_guard lock(mutex_, std::adopt_lock);
         if (time <= time_.load()) return {};
-        KVILT_TRY(write("time", time + step));
+        KVILT_TRY(write("time", time + step, /*is_routine=*/step != 0));
         time_.store(time + step, std::memory_order_release);
         return {};
     }

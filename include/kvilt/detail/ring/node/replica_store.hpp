@@ -36,7 +36,7 @@ public:
     static constexpr bool logs_changes = !has_leader && P::tables && P::durable;
 
     ReplicaStore(engine::EngineOf<P>& engine, NodeMetadata& metadata, std::size_t shards)
-        : engine_(engine), updater_(engine), metadata_(metadata), shards_(shards), tree_(shards),
+        : engine_(engine), updater_(engine, has_values), metadata_(metadata), shards_(shards), tree_(shards),
           newest_(metadata.time()) {}
 
     // Applies the splits that are not applied yet. Requires exclusive access.
@@ -120,9 +120,9 @@ public:
     }
 
     // Waits for whatever an update() of `key` that adds about `extra_bytes` would wait for. Changes no data.
-    Result<void> prepare_update(ShardId shard, Bytes key, std::size_t extra_bytes) {
-        return updater_.prepare(stored(shard, key),
-                                extra_bytes + (!has_leader ? 3 * (key.size() + 48) : 0)); // see track()
+    Result<void> prepare_update(ShardId shard, Bytes key, std::size_t extra_bytes, bool grows) {
+        return updater_.prepare(stored(shard, key), extra_bytes + (!has_leader ? 3 * (key.size() + 48) : 0),
+                                grows); // see track()
     }
 
     // Stores the cell returned by make(const Cell* present, std::string& scratch) -> Result<Cell>, and copies it to
@@ -444,6 +444,8 @@ private:
         else
             return updater_.update_cold(stored_key, options, decide, sync_by);
     }
+
+    static bool has_values(const Cell& cell) { return C::values(cell) != 0; }
 
     using Verified = typename engine::Scan<typename P::Storage>::Verified;
 

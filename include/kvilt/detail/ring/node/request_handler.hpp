@@ -30,6 +30,7 @@ public:
     void handle(const Message& request, ReplySink& sink) {
         Message reply = reply_to(request);
         if (const auto served = handle_admitted(request, reply, sink); !served) {
+            if (is_write(request) && has_dropped_hints_after(served.error())) return handle(request, sink);
             if (request.hinted_for == no_node) count_failed_write(request, served.error());
             refuse(reply, served.error(), sink);
         }
@@ -85,6 +86,12 @@ public:
 
     RepairHandler<P>& repairs() noexcept { return repair_; }
 
+    // See RoomCheck.
+    Result<void> make_room(std::size_t bytes, bool grows) {
+        Result<void> made = replica_store_.engine().make_room(bytes, grows);
+        return !made && has_dropped_hints_after(made.error()) ? replica_store_.engine().make_room(bytes, grows) : made;
+    }
+
     // Counts writes that arrived after a newer version was already stored.
     std::uint64_t superseded_writes() const noexcept { return superseded_writes_.load(); }
     std::uint64_t corruption_errors() const noexcept { return corruption_errors_.load(); }
@@ -92,6 +99,12 @@ public:
     std::uint64_t failed_writes() const noexcept { return failed_writes_.load(); }
 
 private:
+    // Hints give way to user data. Only a healthy engine guarantees that the failed write has had no effect.
+    [[KVILT_NOINLINE]] bool has_dropped_hints_after(const Error& error) {
+        const auto& engine = replica_store_.engine();
+        return error == Errc::full && engine.rejects_puts() && engine.healthy() && hints_.drop_optional();
+    }
+
     [[KVILT_ALWAYS_INLINE]] bool is_current(const Message& request) const noexcept {
         return request.placement_version == members_.version() &&
                (request.fence_epoch >= metadata_.fence_epoch() || request.kind == MessageKind::fence);
@@ -123,6 +136,9 @@ private:
         switch (request.kind) {
         case MessageKind::update:
             return update(request, reply, sink);
+        case MessageKind::make_room:
+            KVILT_TRY(make_room(request.page_bytes, request.write_kind == RecordKind::put));
+            return sink.reply(reply), Result<void>();
         case MessageKind::read_page:
             return page(request, reply, sink);
         case MessageKind::read_members:
@@ -178,8 +194,11 @@ private:
         if (lacks_ttl_marker()) [[unlikely]]
             KVILT_TRY(metadata_.set_ttl_marker());
         const bool must_sync = P::durable && request.sync;
-        if (to.node != no_node && to.node != coordinator_.self())
-            return hints_.store_hint(to, cell, coordinator_.wall_us(), must_sync, sync_by(request));
+        if (to.node != no_node && to.node != coordinator_.self()) {
+            const bool is_counted = request.operation != 0; // otherwise, nobody reads the reply
+            return hints_.store_hint(to, cell, is_counted ? coordinator_.wall_us() : optional_hint, must_sync,
+                                     sync_by(request));
+        }
         KVILT_TRY_ASSIGN(fresh, replica_store_.write(to.shard, to.key, cell, must_sync, to.fence_epoch));
         if (!fresh) superseded_writes_.fetch_add(1);
         return {};
@@ -199,7 +218,8 @@ private:
             if (request.dry_run) [[unlikely]] {
                 constexpr std::size_t new_stamp_bytes = 64;
                 KVILT_TRY(replica_store_.prepare_update(
-                    request.shard, request.key, request.payload.size() + request.context.size() + new_stamp_bytes));
+                    request.shard, request.key, request.payload.size() + request.context.size() + new_stamp_bytes,
+                    request.write_kind == RecordKind::put));
             }
         if (request.dry_run) return sink.reply(reply), Result<void>();
         CellBuffer result;

@@ -4,6 +4,9 @@
 #include <kvilt/detail/ring/node/node_engine.hpp>
 #include <kvilt/detail/salvage/shard_reader.hpp>
 
+#include <map>
+#include <mutex>
+
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
 class EngineFactory {
@@ -17,12 +20,28 @@ public:
     virtual void share_among(std::size_t nodes) = 0;
     // An engine in memory ignores the arguments.
     virtual Result<std::unique_ptr<NodeEngine>> open(const std::string& directory, const Environment& environment,
-                                                     OpenMode mode,
-                                                     std::shared_ptr<engine::ReserveUsers> reserve) const = 0;
+                                                     OpenMode mode) const = 0;
     // Every close() logs the node's digests, even after a read-only run. The WAL of a series of short runs is therefore
     // mostly garbage, so it is flushed earlier than the engine would flush it. In a single long run, the segment size
     // would have doubled instead.
     virtual void flush_short_runs(NodeEngine& opened) const = 0;
+
+protected:
+    // Counts an engine on the device of `path`, which need not exist yet, for as long as the result lives.
+    std::shared_ptr<engine::NodeDevice> join_device(const FileSystem& files, std::string path) const {
+        Result<FileId> id = files.identify(path = files.absolute(path));
+        for (int level = 0; level < 8 && !id && id.error() == Errc::not_found; ++level)
+            id = files.identify(path = lexically_normal(detail::join_path(path, "..")));
+        const std::lock_guard lock(mutex_);
+        auto& device = devices_[id.value_or(FileId()).device];
+        if (device == nullptr) device = std::make_shared<engine::NodeDevice>();
+        ++device->engines;
+        return {device.get(), [device](engine::NodeDevice*) { --device->engines; }};
+    }
+
+private:
+    mutable std::mutex mutex_{};
+    mutable std::map<std::uint64_t, std::shared_ptr<engine::NodeDevice>> devices_{};
 };
 
 template <class P>
@@ -42,15 +61,14 @@ public:
             options_.memtable_bytes_min = std::max<std::size_t>(16_MiB / nodes, 2_MiB);
     }
 
-    Result<std::unique_ptr<NodeEngine>>
-    open([[maybe_unused]] const std::string& directory, [[maybe_unused]] const Environment& environment, OpenMode mode,
-         [[maybe_unused]] std::shared_ptr<engine::ReserveUsers> reserve) const override {
+    Result<std::unique_ptr<NodeEngine>> open([[maybe_unused]] const std::string& directory,
+                                             [[maybe_unused]] const Environment& environment,
+                                             OpenMode mode) const override {
         engine::EngineOptions<P> options = options_;
         options.create = mode == OpenMode::create;
         options.read_only = options.read_only || mode == OpenMode::read;
         options.error_if_exists = false; // applies to the ring as a whole
-        if constexpr (P::tables && P::durable)
-            if (options.log.spare_bytes_max != 0) options.reserve_users = std::move(reserve);
+        if (P::on_disk && !options.read_only) options.node_device = join_device(*environment.files, directory);
         Result<std::unique_ptr<engine::Engine<P>>> opened = nullptr;
         if constexpr (P::on_disk) opened = engine::Engine<P>::open(std::move(options), directory, environment);
         if constexpr (!P::on_disk) opened = engine::Engine<P>::open(std::move(options));

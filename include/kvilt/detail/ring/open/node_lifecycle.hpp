@@ -177,7 +177,6 @@ public:
 
     // Starts a node from its files. It is then missing the writes since it stopped.
     Result<void> start(NodeId node, ReplicaState::Start how = ReplicaState::Start::later) {
-        const auto reserve = opener_.use_reserve();
         auto replica = open_existing(node);
         if (!replica && replica.error() == Errc::read_only) {
             note_failed_open(node, replica.error());

@@ -116,11 +116,6 @@ public:
     const NodeDirectories& directories() const noexcept { return directories_; }
     std::string directory_of(NodeId node) const { return root_ ? directories_.of(node) : std::string(); }
 
-    // While the returned guard exists, full or damaged nodes still write their metadata, using reserved space if
-    // necessary. Use it only for open, close and membership changes: a client that keeps retrying its writes would
-    // exhaust the reserve.
-    [[nodiscard]] engine::ReserveAccess use_reserve() const noexcept { return engine::ReserveAccess(reserve_users_); }
-
     // Fails while a stuck call may still change the node's files.
     Result<void> check_not_hung(NodeId node) const {
         return disks_ ? disks_->check_not_hung(root_->disk().environment.files->absolute(directory_of(node)))
@@ -129,7 +124,7 @@ public:
 
     // With OpenMode::create, the engine must not exist yet.
     Result<std::unique_ptr<NodeEngine>> open_engine(NodeId node, OpenMode mode) const {
-        if (!root_) return factory_->open({}, environment_, mode, nullptr);
+        if (!root_) return factory_->open({}, environment_, mode);
         const bool fresh = mode == OpenMode::create;
         KVILT_TRY(check_not_hung(node));
         if (fresh && ring_exists_) KVILT_TRY(directories_.create(node));
@@ -138,11 +133,7 @@ public:
         if (mode == OpenMode::read) KVILT_TRY(root_->owner_of(*files, directory_of(node)).check_claimable());
         Environment environment = environment_;
         environment.files = files.get(); // the engine opens a file system of its own
-        const auto reserve = mode == OpenMode::read ? nullptr : reserve_users_; // the engine would create its ballast
-        auto engine = factory_->open(directory_of(node), environment, mode, reserve);
-        if (!engine && engine.error() == Errc::full && reserve && // after a crash on a full disk
-            detail::remove_own(*files, detail::join_path(directory_of(node), "ballast")))
-            engine = factory_->open(directory_of(node), environment, mode, reserve);
+        auto engine = factory_->open(directory_of(node), environment, mode);
         if (!engine && !fresh && engine.error() == Errc::not_found) return std::unexpected(no_data_error(node, *files));
         if (engine) KVILT_TRY(fresh ? directories_.claim(node) : NodeMetadata(**engine).check_readable());
         if (engine && mode == OpenMode::write && awaits_ring_id(node)) {
@@ -201,7 +192,7 @@ public:
             KVILT_TRY(engine::StorePermissions(*disk, directory_of(node)).create_directory(*disk, path));
         Environment environment = root_->disk().environment;
         environment.files = disk.get();
-        return factory_->open(path, environment, OpenMode::create, nullptr);
+        return factory_->open(path, environment, OpenMode::create);
     }
     // Checks that the node's disk accepts writes: writes, syncs and removes a small file. Errc::not_found: the node's
     // files are not there, and nothing was written.
@@ -620,7 +611,6 @@ private:
     std::shared_ptr<NodeDisks> disks_{}; // null unless the ring isolates its disks
     std::optional<DiskWatch> watch_{};   // set while such a ring opens
     bool all_nodes_opened_ = false;
-    std::shared_ptr<engine::ReserveUsers> reserve_users_ = std::make_shared<engine::ReserveUsers>(0U);
     std::string departed_members_file_{};         // see NodeDirectories::follow_departed_nodes
     bool ring_exists_ = false;                    // the ring is not new
     std::optional<RingIdentity> ring_identity_{}; // set by begin()

@@ -106,6 +106,9 @@ public:
     }
     bool alive(NodeId node) const { return liveness(node) != Liveness::dead; } // includes suspects
     bool suspects(NodeId node) const { return liveness(node) == Liveness::suspect; }
+    bool may_be_full(NodeId node) const {
+        return links_.failure_detector && links_.failure_detector->may_be_full(node);
+    }
     void note_storage_failure() const {
         if (links_.failure_detector != nullptr) links_.failure_detector->note_storage_failure(self_);
     }

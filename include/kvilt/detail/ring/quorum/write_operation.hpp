@@ -30,6 +30,7 @@ struct WriteRequest {
     // Only in rings with leaders.
     Commit* commit = nullptr;
     std::span<const detail::SchemaCheck* const> schema_checks{};
+    bool uses_reserve = false; // see RoomNeed
 };
 
 // Observer for callers that do not need the written cell.
@@ -109,7 +110,7 @@ public:
     // Sends the write to fallback nodes for replicas that have not answered, if the plan allows that.
     void retry() override {
         if (!done() && phase_ == Phase::dry_run) return send_update(choose_updater(false), false);
-        if (done() || phase_ != Phase::write || !plan_->uses_fallback_nodes) return;
+        if (done() || phase_ != Phase::write || finish_in_reserve() || !plan_->uses_fallback_nodes) return;
         Message write = write_message();
         for (auto& target : replicas_.targets())
             if (target.state != State::answered && target.asked == target.replica) write_to_fallback(write, target);
@@ -152,6 +153,7 @@ private:
                 .operation = tag(static_cast<unsigned>(phase)),
                 .shard = shard_,
                 .sync = request_.sync,
+                .uses_reserve = request_.uses_reserve,
                 .key = request_.key};
     }
 
@@ -218,6 +220,7 @@ private:
         phase_ = Phase::dry_run;
         Message ask = message(MessageKind::update, Phase::dry_run);
         ask.dry_run = true;
+        ask.write_kind = request_.kind;
         ask.context = request_.context;
         ask.payload = request_.value;
         bool has_asked = false;
@@ -422,9 +425,23 @@ private:
     // A strict quorum leaves no hint, because the replica counts its failed writes and is repaired by anti-entropy.
     [[KVILT_NOINLINE]] void on_rejection(const Message& message, Target& target) {
         note_refusal(message);
+        if (message.error == Errc::full && message.from == target.replica) full_.push_back(message.from);
         if (!plan_->uses_fallback_nodes || !has_failed(message.from)) return;
         Message write = write_message();
         write_to_fallback(write, target);
+    }
+
+    // A write that one node has stored cannot be taken back, so the full replicas that its quorum needs store it in
+    // their reserves. RoomCheck keeps further writes away. Returns false if there is no such replica.
+    [[KVILT_NOINLINE]] bool finish_in_reserve() {
+        if (full_.empty() || written_.replicas + written_.hints == 0 || std::exchange(has_used_reserve_, true))
+            return false;
+        Message write = write_message();
+        write.uses_reserve = true;
+        for (auto& target : replicas_.targets())
+            if (!done() && target.state == State::failed && among(full_, target.replica))
+                write_to(write, target, target.replica);
+        return true;
     }
 
     void conclude() {
@@ -448,6 +465,8 @@ private:
     std::optional<Errc> refusal_{}; // the first rejection
     std::string refusal_reason_{};
     std::vector<NodeId> failed_{};
+    std::vector<NodeId> full_{}; // replicas that had no room for the cell
+    bool has_used_reserve_ = false;
     std::string scratch_{}; // backing storage for the cell
     CellBuffer answered_{}; // the cell that a replica created in `update`
     std::optional<Cell> cell_{};

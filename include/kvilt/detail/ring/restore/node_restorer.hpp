@@ -181,7 +181,6 @@ private:
     }
 
     Result<void> restore(NodeId node, bool is_damaged) {
-        const auto reserve = opener_.use_reserve();
         KVILT_ASSERT(!is_damaged || !relocate_);
         if (!relocate_) KVILT_TRY(ring_.check_none_congested());
         if (!relocate_) KVILT_TRY(opener_.check_not_hung(node));

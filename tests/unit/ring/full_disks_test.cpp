@@ -1,0 +1,175 @@
+// Tests that a ring handles full disks as a single store does.
+
+#include "../../rings.hpp"
+#include "disks.hpp"
+#include <array>
+
+namespace full_disks {
+
+using namespace ring;
+using documented::ReadmeRing;
+using presets::DynamoDb;
+using presets::Mirrored;
+using presets::Riak;
+
+constexpr std::size_t disk_bytes = 3_MiB, row_bytes = 8'000;
+
+template <class Store>
+struct SmallRing {
+    std::array<MemoryWorld, 5> worlds;
+    Disks disks{worlds, true};
+    std::optional<Store> store;
+    bool shares_disk;
+    int rows = 0;
+
+    explicit SmallRing(bool on_one_disk = false) : shares_disk(on_one_disk) {
+        for (std::size_t disk = 0; disk < 3; ++disk) {
+            worlds[disk].set_capacity(on_one_disk ? 3 * disk_bytes : disk_bytes);
+            worlds[disk].files().create_directory(std::to_string(disk)).value();
+        }
+        open();
+    }
+
+    void open() {
+        typename Store::Options options;
+        options.partition.nodes = {{.directory = "0/a"},
+                                   {.directory = shares_disk ? "0/b" : "1/b"},
+                                   {.directory = shares_disk ? "0/c" : "2/c"}};
+        Environment environment = worlds[4].environment();
+        environment.files = &disks;
+        store.reset();
+        store.emplace(Store::open("4", options, environment).value());
+    }
+
+    static std::string row(int n) { return value(n) + std::string(row_bytes, 'v'); }
+    auto overwrite(int n) { return store->put(key(n), row(n), {.context = store->fetch(key(n)).value().context}); }
+    void add_rows(int count) {
+        for (; count > 0; --count, ++rows) store->put(key(rows), row(rows)).value();
+    }
+    // As another program would.
+    void take_free_space(std::size_t disk) { worlds[disk].set_capacity(worlds[disk].used_bytes()); }
+
+    // Every put either succeeds or leaves no trace.
+    void fill() {
+        for (int refusals = 0; refusals < 5;) {
+            REQUIRE(rows < 1'000);
+            const auto put = store->put(key(rows), row(rows));
+            put ? ++rows : ++refusals;
+            if (put) continue;
+            REQUIRE_MESSAGE(put.error() == Errc::full, put.error().message());
+            REQUIRE_FALSE(store->get(key(rows)).value());
+        }
+    }
+    void check_rows(int from = 0) {
+        for (int n = from; n < rows; ++n) REQUIRE((store->get(key(n)).value() == row(n)));
+    }
+    void check_heals() {
+        for (int round = 0; round < 4; ++round) {
+            worlds[4].clock().advance(1min);
+            while (store->cluster().maintain({.anti_entropy_interval = never}).more) {
+            }
+        }
+        for (const HealthProblem& problem : store->cluster().health()) FAIL_CHECK(problem.text);
+    }
+};
+
+TEST_CASE_TEMPLATE("a full ring reads and erases, and then resumes by itself", Store, Mirrored, DynamoDb, ReadmeRing,
+                   Riak) {
+    for (const std::string story : {"equal disks", "one disk", "another program", "a roomy node"}) {
+        CAPTURE(story);
+        SmallRing<Store> full(story == "one disk");
+        full.add_rows(130);
+        if (story == "a roomy node") full.worlds[0].set_capacity(64_MiB), full.worlds[1].set_capacity(4_MiB);
+        for (std::size_t disk = 0; disk < 3 && story == "another program"; ++disk) full.take_free_space(disk);
+        full.fill();
+        full.check_rows();
+        for (int restart = 0; restart < 4; ++restart) {
+            if (restart % 2 != 0) full.store->close().value();
+            full.open();
+            full.fill();
+            full.store->erase(key(restart)).value();
+        }
+        const int erased = full.rows - 10;
+        for (int n = 4; n < erased; ++n) full.store->erase(key(n)).value();
+        full.add_rows(30);
+        full.check_rows(erased);
+        full.check_heals();
+    }
+}
+
+TEST_CASE_TEMPLATE("one full disk of three stops no write", Store, Mirrored, ReadmeRing) {
+    for (std::size_t disk = 0; disk < 2; ++disk) {
+        SmallRing<Store> one;
+        one.add_rows(10);
+        one.take_free_space(disk);
+        one.add_rows(100);
+        CHECK(one.store->cluster().health().at(0).kind == HealthProblem::Kind::node_full);
+        one.worlds[disk].set_capacity(disk_bytes);
+        one.check_heals();
+        one.check_rows();
+    }
+}
+
+TEST_CASE_TEMPLATE("a write that is too large for two disks leaves no trace on the third", Store, Mirrored,
+                   ReadmeRing) {
+    SmallRing<Store> two;
+    two.worlds[0].set_capacity(64_MiB);
+    CHECK(two.store->put("large", std::string(disk_bytes, 'v')).error() == Errc::full);
+    CHECK_FALSE(two.store->get("large", {.level = ConsistencyLevel::all}).value());
+    two.add_rows(1);
+}
+
+TEST_CASE("full followers replace a leader whose last write does not even fit in their reserves") {
+    SmallRing<Mirrored> full;
+    full.worlds[0].set_capacity(64_MiB);
+    full.add_rows(10);
+    for (const std::uint32_t node : {1U, 2U}) full.take_free_space(node);
+    full.store->put("large", std::string(1_MiB, 'v'), {.level = ConsistencyLevel::one}).value();
+    CHECK_FALSE(full.store->get("large").value());
+    full.check_rows();
+    full.store->erase(key(0)).value();
+}
+
+TEST_CASE_TEMPLATE("empty values leave the reserve to erases", Store, Mirrored, ReadmeRing) {
+    SmallRing<Store> full;
+    full.add_rows(10);
+    full.take_free_space(2);
+    const std::size_t reserve = full.worlds[2].contents("2/c/ballast").value().size();
+    for (int n = 0; n < 200; ++n) full.store->put(key(n) + std::string(2'000, 'k'), "").value();
+    CHECK(full.worlds[2].contents("2/c/ballast").value().size() >= reserve / 2);
+}
+
+TEST_CASE_TEMPLATE("overwrites need no manual call, even while hints pile up", Store, Mirrored, ReadmeRing) {
+    SmallRing<Store> busy;
+    busy.add_rows(disk_bytes * 4 / 10 / row_bytes);
+    for (int n = 0; n < 6 * busy.rows; ++n) {
+        if (n == 3 * busy.rows) busy.store->cluster().stop(NodeId{2}).value();
+        busy.overwrite(n * 7 % busy.rows).value();
+    }
+    busy.store->cluster().start(NodeId{2}).value();
+    busy.check_heals();
+}
+
+TEST_CASE("a full node keeps the hints that have counted toward a quorum") {
+    MemoryWorld world({.capacity_bytes = 8_MiB});
+    Riak store = Riak::open("ring", small<Riak>(4), world.environment()).value();
+    const NodeId holder = non_replicas(store, "k")[0];
+    store.cluster().stop(store.cluster().owners("k")[0]).value();
+    store.put("k", "v").value();
+    for (int n = 0; n < 400; ++n) (void)store.put(key(n), std::string(row_bytes, 'v'));
+    REQUIRE(store.put("large", std::string(1_MiB, 'v')).error() == Errc::full);
+    CHECK(store.cluster().nodes()[holder.number].hints != 0);
+    for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.hints_dropped == 0);
+}
+
+TEST_CASE_TEMPLATE("replace() says so if the new disk is too small", Store, Mirrored, ReadmeRing) {
+    SmallRing<Store> full;
+    full.fill();
+    full.worlds[3].set_capacity(1_MiB);
+    CHECK(full.store->cluster().replace(NodeId{2}, {.directory = "3"}).error() == Errc::full);
+    full.worlds[3].set_capacity(64_MiB);
+    full.store->cluster().rebuild(NodeId{2}).value();
+    full.check_rows();
+}
+
+} // namespace full_disks
