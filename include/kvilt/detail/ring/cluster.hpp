@@ -551,10 +551,6 @@ private:
     std::unique_ptr<ReplicaCopy> make_copy(NodeEngine& storage, NodeMetadata& metadata) override {
         return std::unique_ptr<ReplicaCopy>(new ReplicaCopyOf<P>(storage, metadata, placement_));
     }
-    Position position_of([[maybe_unused]] const Cell& cell) const override {
-        if constexpr (Ring::has_leader) return C::position(cell);
-        return {};
-    }
     std::uint64_t fence_epoch(std::uint64_t seen) noexcept override {
         front_->learn_fence_epoch(seen);
         return front_->fence_epoch();

@@ -48,7 +48,6 @@ public:
     // The caller must make the node's metadata durable before other nodes can reach it.
     virtual Result<std::unique_ptr<Replica>> make_replica(NodeId node, std::unique_ptr<NodeEngine> storage) = 0;
     virtual std::unique_ptr<ReplicaCopy> make_copy(NodeEngine& storage, NodeMetadata& metadata) = 0;
-    virtual Position position_of(const Cell& cell) const = 0; // with leaders
 
     // Raises the front's fence epoch to at least `seen`, and returns it.
     virtual std::uint64_t fence_epoch(std::uint64_t seen = 0) noexcept = 0;

@@ -39,8 +39,8 @@ public:
     CatchUpSession(const Group& group, std::optional<Position> common, std::uint64_t seed, bool frees_space)
         : group_(group), common_(common), request_{.token = seed, .wants_sync = frees_space},
           frees_space_(frees_space) {
-        if (!common || *common == Position() || !log_.has_all_from(log_.after(common->sequence))) return;
-        own_log_from_ = request_.log_from = log_.after(common->sequence);
+        if (!common || *common == Position() || !log_.has_all_from(log_entry_after(common->sequence))) return;
+        own_log_from_ = request_.log_from = log_entry_after(common->sequence);
         request_.has_more = *common != state_.position() || state_.incomplete();
     }
 

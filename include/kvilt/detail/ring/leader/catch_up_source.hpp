@@ -19,7 +19,7 @@ public:
     // Adds the keys of the next entries to those that are wanted. The group must stay at `position` meanwhile.
     Result<void> read_log(const KeyLog<P>& log, Position position, std::size_t bytes_max) {
         if (!log.has_all_from(rest_.log_from)) {
-            rest_ = {.token = rest_.token, .log_from = log.after(position.sequence), .wanted = {.ranges = own_}};
+            rest_ = {.token = rest_.token, .log_from = log_entry_after(position.sequence), .wanted = {.ranges = own_}};
             chunk_.starts_copy = true;
         }
         is_at_end_of_log_ = false;
@@ -35,9 +35,10 @@ public:
     // may run meanwhile.
     Result<void> read_cells(std::size_t bytes_max) {
         auto& [keys, ranges] = rest_.wanted;
+        ranges = ranges.within(own_); // the logs may name keys that have split off since
         for (const std::size_t end = cells_.size() + bytes_max; !keys.empty() && cells_.size() < end;) {
             const std::string key = std::move(keys.extract(keys.begin()).value());
-            if (!own_.contains(key) || ranges.contains(key)) continue; // it has split off, or its turn will come
+            if (!own_.contains(key) || ranges.contains(key)) continue;
             bool is_added = false;
             KVILT_TRY(store_.read_stored(key, [&](const Cell& cell) { is_added = add(cells_, key, cell); }));
             if (!is_added) Patch::append_item(cells_, key, {}), ++chunk_.cell_count;

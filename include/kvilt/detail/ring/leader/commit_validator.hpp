@@ -54,7 +54,7 @@ private:
         const Position snapshot = Position::decode(terms);
         if (read_until != no_deadline && read_until <= replica_store_.ring_time()) return Verdict::conflict;
         if (snapshot == state_.position()) return Verdict::committed;
-        std::string from = log_.after(snapshot.sequence), keys;
+        std::string from = log_entry_after(snapshot.sequence), keys;
         if (!state_.history().contains(snapshot, state_.position()) || !log_.has_all_from(from))
             return Verdict::too_old;
         KVILT_TRY_ASSIGN(is_all, log_.read(from, state_.position().sequence, 32_KiB, keys));

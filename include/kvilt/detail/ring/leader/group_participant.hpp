@@ -312,7 +312,7 @@ public:
         KVILT_TRY(state_.reload_after_failure());
         if (leading_term() != term) return make_status(false);
         const bool is_asked = request.has_value();
-        if (!is_asked) request = {.log_from = log_.after(follower.position.sequence)};
+        if (!is_asked) request = {.log_from = log_entry_after(follower.position.sequence)};
         if (!is_asked && (follower.incomplete || !state_.history().contains(follower.position, state_.position()) ||
                           follower.position.sequence < too_far_ || !log_.has_all_from(request->log_from)))
             return offer(follower, chunk);

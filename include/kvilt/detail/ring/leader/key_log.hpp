@@ -30,12 +30,6 @@ public:
 
     void open() { bytes_ = store_.engine().approximate_size(range({}, no_end)).value_or(0); }
 
-    // Returns a lower bound on the names of the entries after `sequence`.
-    static std::string after(std::uint64_t sequence) {
-        std::string name;
-        coding::append(name, std::byteswap(sequence + 1));
-        return name;
-    }
     static std::uint64_t sequence_of(Bytes name) noexcept {
         return name.size() < sizeof(std::uint64_t) ? 0 : std::byteswap(coding::load<std::uint64_t>(name.data()));
     }
@@ -59,13 +53,13 @@ public:
     // bytes. Advances `from`, and returns whether no entry is left.
     Result<bool> read(std::string& from, std::uint64_t last, std::size_t bytes_max, std::string& keys) const {
         Range entries = range(from, last);
-        from = after(last);
+        from = log_entry_after(last);
         const std::size_t end = keys.size() + std::max<std::size_t>(bytes_max, 1);
         KVILT_TRY(store_.walk_stored(std::move(entries), [&](Bytes stored, const Cell& entry) {
             if (keys.size() >= end) return from = StoredKey::key_of_data(stored), false;
             return keys += entry.value, true;
         }));
-        return from == after(last);
+        return from == log_entry_after(last);
     }
 
     // A held log grows further before it is truncated, so that a catch-up outlasts a burst of writes.
@@ -84,19 +78,21 @@ public:
         if (floor >= state_.log_floor()) return {};
         EngineBatch records;
         bool fits = true;
-        KVILT_TRY(store_.walk_stored(parent.range(after(floor), no_end), [&](Bytes stored, const Cell& entry) {
-            KeySet named;
-            fits = named.add_list(entry.value) && records.bytes().size() < 256_KiB;
-            std::erase_if(named.keys, [&](Bytes key) { return !own_.contains(key); });
-            if (!named.empty()) add(records, sequence_of(StoredKey::key_of_data(stored)), named.to_list(), true);
-            return fits;
-        }));
+        KVILT_TRY(
+            store_.walk_stored(parent.range(log_entry_after(floor), no_end), [&](Bytes stored, const Cell& entry) {
+                KeySet named;
+                fits = named.add_list(entry.value) && records.bytes().size() < 256_KiB;
+                std::erase_if(named.keys, [&](Bytes key) { return !own_.contains(key); });
+                named.ranges = named.ranges.within(own_);
+                if (!named.empty()) add(records, sequence_of(StoredKey::key_of_data(stored)), named.to_list(), true);
+                return fits;
+            }));
         return fits ? state_.write_log_floor(records, floor) : Result<void>();
     }
 
     // For a new leader, whose entries must name only its own writes.
     Result<void> drop_after(EngineBatch& records, std::uint64_t last) const {
-        return store_.add_erase(records, range(after(last), no_end));
+        return store_.add_erase(records, range(log_entry_after(last), no_end));
     }
 
     // Removes all entries.
@@ -109,7 +105,7 @@ private:
 
     Range range(Bytes from, std::uint64_t last) const {
         return {std::string(Bytes(StoredKey::key_log(group_, from))),
-                std::string(Bytes(StoredKey::key_log(group_, after(last))))};
+                std::string(Bytes(StoredKey::key_log(group_, log_entry_after(last))))};
     }
 
     // Assumes that the entries have similar sizes. Later truncations correct the error.

@@ -17,6 +17,8 @@ public:
     KVILT_DECL void add(Bytes from, Bytes to);
     KVILT_DECL std::pair<std::string, std::string> take_first();
 
+    // Returns the parts of these ranges that `other` has too.
+    KVILT_DECL RangeSet within(const RangeSet& other) const;
     KVILT_DECL bool contains(Bytes key) const;
     KVILT_DECL bool overlaps(Bytes from, Bytes to) const;
 
@@ -33,6 +35,13 @@ private:
 inline void append_to_key_list(std::string& list, Bytes key, Bytes end = {}) {
     coding::append_length_prefixed(list, key);
     coding::append_length_prefixed(list, end);
+}
+
+// Returns a lower bound on the names of the entries that a KeyLog has after `sequence`.
+inline std::string log_entry_after(std::uint64_t sequence) {
+    std::string name;
+    coding::append(name, coding::byte_swap(sequence + 1));
+    return name;
 }
 
 struct KeySet {

@@ -21,6 +21,13 @@ KVILT_DECL std::pair<std::string, std::string> RangeSet::take_first() {
     return {std::move(first.key()), std::move(first.mapped())};
 }
 
+KVILT_DECL RangeSet RangeSet::within(const RangeSet& other) const {
+    RangeSet both;
+    for (auto a = begin(), b = other.begin(); a != end() && b != other.end(); a->second < b->second ? ++a : ++b)
+        both.add(std::max(a->first, b->first), std::min(a->second, b->second));
+    return both;
+}
+
 KVILT_DECL bool RangeSet::contains(Bytes key) const {
     const auto next = ranges_.upper_bound(key);
     return next != ranges_.begin() && key < std::prev(next)->second;

@@ -7,6 +7,7 @@
 //    All of its records count as lost, unless the caller trusts such nodes as a last resort.
 #pragma once
 
+#include <kvilt/detail/ring/leader/key_set.hpp>
 #include <kvilt/detail/ring/open/node_lifecycle.hpp>
 #include <kvilt/detail/ring/repair/throttle.hpp>
 #include <kvilt/detail/ring/restore/restore_plan.hpp>
@@ -59,6 +60,11 @@ public:
             std::max(plan.shards_short + plan.shards_empty, checked.shards_short + checked.shards_empty);
         plan.shards_empty = 0; // they have lost only some keys
         KVILT_TRY(write_metadata(plan, metadata));
+        for (const auto& [group, keys] : unordered_) { // the start of a key log, which spares the node a full copy
+            const std::uint64_t sequence = plan.groups[group].position.sequence;
+            KVILT_TRY(storage->put(StoredKey::key_log(group, log_entry_after(sequence)), keys.to_list()));
+            KVILT_TRY(metadata.write(log_record(group), sequence));
+        }
         opener_.ring_identity().assign_ring_id(*ring_.environment().random);
         KVILT_TRY(opener_.ring_identity().write_generation(node_, *storage));
         KVILT_TRY(metadata.set_complete());
@@ -119,11 +125,6 @@ private:
         KVILT_TRY(source.read(ranges, [&](const Record& record) -> Result<void> {
             KVILT_TRY_ASSIGN(is_new, copy.add(record, is_own));
             cells_ += is_new && !is_own;
-            if (ring_.traits().has_leader) {
-                GroupProgress& group =
-                    plan.groups[placement_.group_of(placement_.shard_of(StoredKey::key_of_data(record.key)))];
-                if (protocol_.position_of(record.cell) > group.position) is_ahead = group.incomplete = true;
-            }
             return throttle_.pace();
         }));
         KVILT_TRY(source.load_metadata()); // it may have advanced, or a new leader may have rolled it back
@@ -135,13 +136,16 @@ private:
     }
 
     // An erase leaves no cell, so only the position of a source shows that it has writes beyond that of the copy.
-    bool note_later_writes(const ReplicaSource& source, RestorePlan& plan) const {
+    bool note_later_writes(const ReplicaSource& source, RestorePlan& plan) {
         bool has_any = false;
         for (const auto& [shard, parts] : plan.ranges[source.node]) {
-            GroupProgress& group = plan.groups[placement_.group_of(shard)];
-            const auto other = parts.empty() ? std::nullopt : GroupProgress::of(source, placement_.group_of(shard));
-            if (other && (other->incomplete || !group.history.contains(other->last_write(), group.position)))
-                has_any = group.incomplete = true;
+            if (parts.empty()) continue;
+            const GroupId id = placement_.group_of(shard);
+            GroupProgress& group = plan.groups[id];
+            const auto other = GroupProgress::of(source, id);
+            if (other && !other->incomplete && group.history.contains(other->last_write(), group.position)) continue;
+            has_any = group.incomplete = true;
+            for (const Range& part : parts) unordered_[id].ranges.add(part.from, *part.to);
         }
         return has_any;
     }
@@ -185,6 +189,7 @@ private:
     NodeId node_;
     Throttle throttle_{ring_.upkeep().closing}; // never sleeps, because the node is down
     std::list<ReplicaSource> sources_{};        // the node itself comes first
+    std::map<GroupId, KeySet> unordered_{};     // the ranges that may have writes beyond the position
     std::uint64_t cells_ = 0;
 };
 
