@@ -17,7 +17,7 @@ struct Options {
     /// reduces write amplification, but uses more memory and leaves more of the write-ahead log (WAL) to replay on
     /// open. With memtable::Cache, this is the capacity of the cache. Other stores ignore it.
     ///
-    /// In a ring with a WAL, the default is only an upper limit. The nodes share 16 MiB, with at least 2 MiB each, and
+    /// In a ring with a WAL, the default is only an upper limit. The nodes share 48 MiB, with at least 8 MiB each, and
     /// a memtable grows to a quarter of the size of its node's SSTables.
     std::size_t bytes_max = 64_MiB;
 

@@ -92,6 +92,7 @@ public:
     // These are as of the last measure().
     std::size_t free_share_bytes() const noexcept { return free_share_bytes_.load(std::memory_order_relaxed); }
     KVILT_DECL std::size_t memtable_bytes_max() const noexcept;
+    KVILT_DECL std::size_t segment_bytes_max() const noexcept;
     KVILT_DECL std::size_t table_bytes_max() const noexcept;
 
     // ---- writes

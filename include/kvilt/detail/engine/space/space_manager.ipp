@@ -23,6 +23,12 @@ KVILT_DECL std::size_t SpaceManager::memtable_bytes_max() const noexcept {
     return std::min({options_.memtable_bytes_max, fitted_memtable_bytes_.load(), 2 * table_bytes_max()});
 }
 
+// A memtable is frozen only at the end of a segment, so small segments keep a small one close to its limit.
+KVILT_DECL std::size_t SpaceManager::segment_bytes_max() const noexcept {
+    const std::size_t memtable = memtable_bytes_max();
+    return memtable / (memtable == options_.memtable_bytes_min ? 8 : 2);
+}
+
 KVILT_DECL std::size_t SpaceManager::table_bytes_max() const noexcept {
     return std::max<std::size_t>(budget_bytes_.load(std::memory_order_relaxed) / 64, 128_KiB);
 }
@@ -35,7 +41,7 @@ KVILT_DECL Result<bool> SpaceManager::start_segment(Wal& wal, const Usage& usage
     if (options_.has_reserve && usage.table_bytes + usage.unflushed_bytes >= small_store_bytes)
         keeps_headroom_.store(true, std::memory_order_relaxed);
     if (!keeps_headroom()) {
-        KVILT_TRY(wal.start_segment(body_bytes, memtable_bytes_max() / 2));
+        KVILT_TRY(wal.start_segment(body_bytes, segment_bytes_max()));
         return true;
     }
     if (free < plan(usage, free, body_bytes).free_bytes_min) {
@@ -83,7 +89,7 @@ KVILT_DECL Result<bool> SpaceManager::handle_full_memtables(Wal& wal, const Usag
 }
 
 KVILT_DECL Result<void> SpaceManager::start_segment_to_resume(Wal& wal) {
-    return wal.start_segment(1, keeps_headroom() ? 32_KiB : memtable_bytes_max() / 2);
+    return wal.start_segment(1, keeps_headroom() ? 32_KiB : segment_bytes_max());
 }
 
 KVILT_DECL void SpaceManager::begin_reclaiming() noexcept {
@@ -133,8 +139,8 @@ KVILT_DECL SpaceManager::Plan SpaceManager::plan(const Usage& usage, std::size_t
     std::size_t headroom = nodes() * std::max(largest, for_merge + usage.unflushed_bytes);
     // Smaller segments make use of the last of the free space.
     const std::size_t surplus = free_bytes - std::min(free_bytes, headroom + reserve);
-    const std::size_t segment = std::min(
-        std::max<std::size_t>({surplus / 4, headroom / 16, nodes() * 32_KiB}) / nodes(), memtable_bytes_max() / 2);
+    const std::size_t segment =
+        std::min(std::max<std::size_t>({surplus / 4, headroom / 16, nodes() * 32_KiB}) / nodes(), segment_bytes_max());
     const std::size_t written = std::max(segment, body_bytes);
     headroom += nodes() * written;
     headroom += headroom / 16 + 16_KiB; // for filters, indexes and the manifest

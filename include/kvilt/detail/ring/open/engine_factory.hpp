@@ -58,7 +58,7 @@ public:
     void share_among(std::size_t nodes) override {
         options_ = engine::options_per_shard(options_, nodes);
         if (options_.memtable.bytes_max == typename P::MemTable::Options().bytes_max)
-            options_.memtable_bytes_min = std::max<std::size_t>(16_MiB / nodes, 2_MiB);
+            options_.memtable_bytes_min = std::max<std::size_t>(48_MiB / nodes, 8_MiB);
     }
 
     Result<std::unique_ptr<NodeEngine>> open([[maybe_unused]] const std::string& directory,
