@@ -182,13 +182,13 @@ class RandomGroup {
 public:
     explicit RandomGroup(unsigned seed) : random_(seed) {
         const std::size_t log_bytes = std::size_t{64} << 4 * below(4), page_bytes = std::size_t{8} << 3 * below(4);
-        for (std::uint32_t n = 0; n < 3; ++n)
+        for (std::uint32_t n = 0; n < 3 + seed % 3; ++n)
             replicas_.push_back(std::make_unique<TestReplica>(n, log_bytes, page_bytes));
         elect(*replicas_[0]);
     }
 
     void step() {
-        TestReplica& one = *replicas_[below(3)];
+        TestReplica& one = *replicas_[random_() % replicas_.size()];
         const unsigned choice = below(100);
         if (choice < 45)
             write();
@@ -359,7 +359,21 @@ TEST_CASE("a follower receives only what it has missed, even after restarts in t
     leader.elect(2);
     CHECK(catch_up(follower, leader).cells < 200);
     follower.elect(3);
-    CHECK(catch_up(third, follower).cells < 200);
+    CHECK(catch_up(third, follower).cells < 300);
+}
+
+TEST_CASE("undoing the end of a catch-up keeps its earlier writes in the log") {
+    TestReplica first(0), second(1), third(2), stale(3);
+    first.elect(1);
+    for (TestReplica* const follower : {&third, &stale}) catch_up(*follower, first);
+    fill(first, "kept", 5);
+    catch_up(second, first);
+    fill(first, "undone", 5);
+    catch_up(third, first);
+    second.elect(2);
+    catch_up(third, second);
+    third.elect(3);
+    CHECK(catch_up(stale, third).copies == 0);
 }
 
 TEST_CASE("a range that was erased during an outage is neither sent nor saved in the undo log") {

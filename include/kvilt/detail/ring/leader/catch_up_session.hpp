@@ -57,6 +57,8 @@ public:
         std::string keys;
         KVILT_TRY_ASSIGN(is_at_end, log_.read(own_log_from_, log_.no_end, group_.page_bytes / log_share, keys));
         request_.has_more = !is_at_end;
+        // An entry from an earlier catch-up may also stand for writes that are not undone.
+        if (!keys.empty()) logged_.emplace_back(common_->sequence, keys);
         return request_.wanted.add_list(keys);
     }
 

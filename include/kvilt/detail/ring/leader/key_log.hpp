@@ -11,7 +11,8 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // *name* is a big-endian sequence number of the group, with a unique suffix if that number has several entries.
 //
 // 1. If a write after GroupState::log_floor() has changed a key, an entry with that write's sequence number or a later
-//    one names the key. So does an entry beyond the position of an incomplete node, for each key that it has replaced.
+//    one names the key. On a complete node, that entry is not beyond the position. On an incomplete one, entries beyond
+//    the position also name each key that it has replaced.
 // 2. Entries may name further keys, such as those of undone writes. That can only cause needless work.
 //
 // Not thread-safe.
