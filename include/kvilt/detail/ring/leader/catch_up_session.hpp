@@ -71,13 +71,13 @@ public:
         KVILT_TRY(
             patch_.add_items(chunk.cells, group_.own, [](const Cell& cell) { return P::Conflict::well_formed(cell); }));
         request_ = std::move(*rest);
-        is_copy_ = is_copy_ || chunk.starts_copy;
-        if (!chunk.logged.empty() && !is_copy_)
+        drops_log_ = drops_log_ || chunk.starts_copy;
+        if (!chunk.logged.empty() && !drops_log_)
             logged_.emplace_back(std::min(log_.sequence_of(request_.log_from), chunk.to.sequence), chunk.logged);
         bytes_ += chunk.cells.size() + chunk.logged.size() / 2;
         const bool is_last = chunk.step == CatchUpChunk::Step::last;
         const bool keeps = is_last ? !state_.incomplete() || needs_undo()
-                                   : !state_.incomplete() && bytes_ < buffered_pages * group_.page_bytes && !is_copy_;
+                                   : !state_.incomplete() && bytes_ < buffered_pages * group_.page_bytes && !drops_log_;
         if (!keeps || frees_space_) KVILT_TRY(write_page());
         if (!is_last || !request_.wanted.empty() || no_room_) return false;
         KVILT_TRY(write_last(chunk.to, history));
@@ -110,6 +110,8 @@ private:
 
     Result<void> write_page() {
         if (!std::exchange(has_written_, true)) KVILT_TRY(become_incomplete());
+        drops_log_ = drops_log_ || (no_room_ && log_.exceeds_minimum()); // an incomplete node cannot truncate it
+        if (drops_log_ && state_.log_floor() != state_.no_log) KVILT_TRY(log_.clear());
         EngineBatch records;
         add_log_entries(records);
         for (const auto& [from, to] : std::exchange(deferred_, {})) { // a run that has new keys must be read again
@@ -127,8 +129,19 @@ private:
                 no_room_ = written.error();
                 KVILT_TRY(state_.reload_after_failure());
             }
+        if (no_room_) KVILT_TRY(drop_larger_values());
         patch_ = {};
         return {};
+    }
+
+    // For a node without room, which receives these keys again in its next session.
+    Result<void> drop_larger_values() {
+        EngineBatch records;
+        for (const auto& item : patch_.cells)
+            KVILT_TRY(group_.store.read_stored(item.first, [&](const Cell& cell) {
+                if (cell.value.size() > item.second.value.size()) records.remove(item.first);
+            }));
+        return flush(records);
     }
 
     Result<void> become_incomplete() {
@@ -140,7 +153,7 @@ private:
     }
 
     void add_log_entries(EngineBatch& records) {
-        if (is_copy_) state_.forget_log();
+        if (drops_log_) state_.forget_log();
         for (const auto& [sequence, keys] : std::exchange(logged_, {})) {
             log_.add(records, sequence, keys, true);
             log_.count(keys.size(), std::exchange(bytes_, 0));
@@ -216,7 +229,7 @@ private:
     std::size_t bytes_ = 0;                                       // of both
     RangeSet deferred_{};                                         // see rule 2
     std::optional<Error> no_room_{};
-    bool frees_space_, is_copy_ = false, has_written_ = false;
+    bool frees_space_, drops_log_ = false, has_written_ = false;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -97,7 +97,12 @@ public:
     }
 
     // Removes all entries.
-    Result<void> clear() { return remove_through(no_end, GroupState<P>::no_log); }
+    Result<void> clear() {
+        KVILT_TRY(remove_through(no_end, GroupState<P>::no_log));
+        bytes_ = 0;
+        return {};
+    }
+    bool exceeds_minimum() const noexcept { return bytes_ > 2 * bytes_min_ / groups_; }
 
 private:
     static constexpr std::size_t record_bytes = 32;
