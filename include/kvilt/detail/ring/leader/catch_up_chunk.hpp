@@ -36,16 +36,16 @@ struct CatchUpChunk {
     bool starts_copy = false; // the leader has replaced the wanted keys with all keys of the group
     std::uint64_t token = 0;  // of the request, or 0 if the chunk is for a follower at `from`
     Position from{};
-    Position to{}; // the leader's position
-    // Set if the leader has read its log. The number of writes that it found, if they take several pages, and else 0.
-    std::optional<std::uint64_t> backlog{};
+    Position to{};                   // the leader's position
+    bool is_behind = false;          // the chunk does not reach the end of the leader's log
+    std::uint64_t written_bytes = 0; // see KeyLog
     std::uint64_t cell_count = 0;
     Bytes history{}; // the leader's term history, except in a page
     Bytes rest{};    // the request, less what this chunk answers
     Bytes logged{};  // the key list that the leader has read from its log
     Bytes cells{};   // see Patch
 
-    // u8 step | u8 flags | u64 token | 2 positions | u64 backlog | u64 cell_count | 4 length-prefixed strings
+    // u8 step | u8 flags | u64 token | 2 positions | u64 written_bytes | u64 cell_count | 4 length-prefixed strings
     KVILT_DECL std::string encode() const;
     KVILT_DECL static std::optional<CatchUpChunk> decode(Bytes encoded);
 };

@@ -26,11 +26,11 @@ KVILT_DECL std::optional<CatchUpRequest> CatchUpRequest::decode(Bytes encoded) {
 
 KVILT_DECL std::string CatchUpChunk::encode() const {
     std::string encoded(1, static_cast<char>(step));
-    encoded.push_back(static_cast<char>((starts_copy ? 1 : 0) | (backlog ? 2 : 0)));
+    encoded.push_back(static_cast<char>((starts_copy ? 1 : 0) | (is_behind ? 2 : 0)));
     coding::append(encoded, token);
     from.append_to(encoded);
     to.append_to(encoded);
-    coding::append(encoded, backlog.value_or(0));
+    coding::append(encoded, written_bytes);
     coding::append(encoded, cell_count);
     for (const Bytes text : {history, rest, logged, cells}) coding::append_length_prefixed(encoded, text);
     return encoded;
@@ -44,7 +44,8 @@ KVILT_DECL std::optional<CatchUpChunk> CatchUpChunk::decode(Bytes encoded) {
     chunk.token = reader.fixed<std::uint64_t>();
     chunk.from = Position::decode(reader);
     chunk.to = Position::decode(reader);
-    if (const auto writes = reader.fixed<std::uint64_t>(); (flags & 2) != 0) chunk.backlog = writes;
+    chunk.is_behind = (flags & 2) != 0;
+    chunk.written_bytes = reader.fixed<std::uint64_t>();
     chunk.cell_count = reader.fixed<std::uint64_t>();
     for (Bytes* const text : {&chunk.history, &chunk.rest, &chunk.logged, &chunk.cells})
         *text = reader.length_prefixed();

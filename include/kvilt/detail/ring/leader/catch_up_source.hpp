@@ -23,8 +23,8 @@ public:
             chunk_.starts_copy = true;
         }
         is_at_end_of_log_ = false;
+        chunk_.written_bytes = log.written_bytes();
         if (rest_.has_more || !rest_.wanted.keys.empty()) return {};
-        chunk_.backlog = position.sequence + 1 - log.sequence_of(rest_.log_from);
         const std::size_t known = logged_.size();
         KVILT_TRY_ASSIGN(is_at_end, log.read(rest_.log_from, position.sequence, bytes_max, logged_));
         is_at_end_of_log_ = is_at_end;
@@ -43,7 +43,7 @@ public:
             KVILT_TRY(store_.read_stored(key, [&](const Cell& cell) { is_added = add(cells_, key, cell); }));
             if (!is_added) Patch::append_item(cells_, key, {}), ++chunk_.cell_count;
         }
-        if (is_at_end_of_log_ && keys.empty()) chunk_.backlog = 0;
+        chunk_.is_behind = !is_at_end_of_log_ || !keys.empty();
         for (std::size_t bytes = 0; !ranges.empty() && bytes < bytes_max;) {
             const auto [from, to] = ranges.take_first();
             std::string page;

@@ -55,9 +55,10 @@ private:
         if (read_until != no_deadline && read_until <= replica_store_.ring_time()) return Verdict::conflict;
         if (snapshot == state_.position()) return Verdict::committed;
         std::string from = log_entry_after(snapshot.sequence), keys;
-        if (!state_.history().contains(snapshot, state_.position()) || !log_.has_all_from(from))
+        if (!state_.history().contains(snapshot, state_.position()) || !log_.has_all_from(from) ||
+            state_.position().sequence - snapshot.sequence > 1'024)
             return Verdict::too_old;
-        KVILT_TRY_ASSIGN(is_all, log_.read(from, state_.position().sequence, 32_KiB, keys));
+        KVILT_TRY_ASSIGN(is_all, log_.read(from, state_.position().sequence, 1_MiB, keys));
         if (!is_all) return Verdict::too_old;
         KeySet written;
         KVILT_TRY(written.add_list(keys));

@@ -22,9 +22,10 @@ struct FollowerProgress {
     bool is_postponed = false;                  // see catch_up_if_needed()
     bool is_full = false, uses_reserve = false; // see overcome_full_disks()
     std::size_t tries = 0;
-    bool holds_writes = false;     // see relay_chunk()
-    bool has_reached_end = false;  // of a session, while writes were running
-    std::uint64_t backlog_min = 0; // since the follower last kept up with the log
+    bool holds_writes = false;                       // see relay_chunk()
+    bool has_reached_end = false;                    // of a session, while writes were running
+    std::uint64_t written_bytes = ~std::uint64_t{0}; // as of the previous chunk
+    std::uint64_t owed_bytes = 0;
 };
 
 // Relays a follower's requests to the leader, and the leader's chunks to the follower: see CatchUpSession. Calls
@@ -232,7 +233,9 @@ private:
                   {followers_[at].status.encode(), std::string(request)});
     }
 
-    // Writes also wait while the backlog does not shrink, so that a catch-up ends at any rate of writes.
+    // While the follower is behind the log, writes are throttled to a third of the rate of the chunks, up to half of
+    // which
+    // may be a copy. A catch-up therefore ends under any load.
     void relay_chunk(std::size_t at, const Message& reply, const GroupStatus& status) {
         FollowerProgress& follower = followers_[at];
         const auto chunk = CatchUpChunk::decode(reply.payload);
@@ -243,9 +246,12 @@ private:
               (is_background_ || this->take_session_turn(this->coordinator().catch_up_mutex()))))
             return fail_follower(at);
         if (chunk->starts_copy) follower.holds_writes = follower.has_reached_end = false;
-        if (chunk->backlog && !follower.has_reached_end) {
-            follower.holds_writes = follower.backlog_min != 0 && *chunk->backlog >= follower.backlog_min;
-            if (!follower.holds_writes) follower.backlog_min = *chunk->backlog;
+        if (chunk->step != Step::offer && !follower.has_reached_end) {
+            const std::uint64_t written = chunk->written_bytes - std::min(chunk->written_bytes, follower.written_bytes);
+            const std::uint64_t owed = chunk->is_behind ? follower.owed_bytes + 3 * written : 0;
+            follower.written_bytes = chunk->written_bytes;
+            follower.owed_bytes = owed - std::min<std::uint64_t>(owed, reply.payload.size());
+            follower.holds_writes = follower.owed_bytes != 0;
         }
         follower.has_reached_end |= chunk->step == Step::last && chunk->token != 0 && this->has_queues();
         cells_sent_ += chunk->cell_count;

@@ -446,7 +446,7 @@ private:
         Position at;
         EngineBatch records{};
         std::string keys{};
-        std::size_t key_bytes = 0;
+        std::size_t key_bytes = 0, value_bytes = 0;
         bool has_puts = false, erases = false;
     };
 
@@ -479,6 +479,7 @@ private:
         const bool is_put = C::values(cell) != 0;
         is_put ? write.records.add(key, cell) : write.records.remove(key);
         write.has_puts |= is_put;
+        write.value_bytes += cell.value.size();
         write.erases |= !is_put || C::deadline(cell) != no_deadline;
         log_key(write, key, {});
     }
@@ -513,7 +514,7 @@ private:
         if (write.erases || last_erase_.load() >= at.sequence)
             last_erase_.store(at.sequence - !write.erases); // invariant 6
         KVILT_TRY(state_.advance_to(write.records, at));
-        log_.count(write.key_bytes + write.keys.size(), write.records.bytes().size());
+        log_.count(write.key_bytes + write.keys.size(), write.value_bytes);
         last_sequence_.store(at.sequence, std::memory_order_relaxed);
         if (!waiting_pins_.empty()) set_waiting_pins();
         return {};

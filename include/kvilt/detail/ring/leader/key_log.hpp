@@ -48,7 +48,9 @@ public:
     // them than the group holds.
     void count(std::size_t key_bytes, std::size_t value_bytes) noexcept {
         bytes_ += record_bytes + key_bytes + value_bytes / data_share;
+        written_bytes_ += key_bytes + value_bytes;
     }
+    std::uint64_t written_bytes() const noexcept { return written_bytes_; } // all that has been counted in this run
 
     // Appends entries from the name `from` up to the sequence number `last` to `keys`, until it has added `bytes_max`
     // bytes. Advances `from`, and returns whether no entry is left.
@@ -147,6 +149,7 @@ private:
     std::size_t bytes_min_;
     const std::size_t& groups_;
     std::size_t bytes_ = 0, budget_ = 0;
+    std::uint64_t written_bytes_ = 0;
     bool is_held_ = false;
 };
 
