@@ -28,7 +28,7 @@ public:
 
     Result<WriteSummary> put(Bytes key, Bytes value, const RingPutOptions<Conflict>& options) const {
         KVILT_TRY(requests_.cluster.check());
-        return requests_.cluster->put(key, value, options, requests_.via, write_observer(key));
+        return requests_.cluster->put(key, value, options, requests_.via, write_observer(key, options.level));
     }
 
     // If the policy keeps siblings, the erase covers the versions that the session can read.
@@ -42,7 +42,7 @@ public:
                 }));
         requests_.cluster->upkeep().has_tombstones.store(true);
         return requests_.cluster->write({key, RecordKind::tombstone, {}, context, options.level, options.sync},
-                                        requests_.via, write_observer(key));
+                                        requests_.via, write_observer(key, options.level));
     }
 
     template <ring::ReadFor purpose = ring::ReadFor::value, class Use>
@@ -60,7 +60,7 @@ public:
                     (next || !is_gone(key, found->second, cell)))
                     return;
                 used = true;
-                if (cell) remember(key, *cell, fence_epoch, true);
+                if (cell) remember(key, *cell, fence_epoch, true, *asked);
                 use(cell, summary);
             };
             if (auto read = requests_.template read<purpose>(key, *asked, take); !read)
@@ -78,6 +78,7 @@ private:
     struct Seen {
         std::vector<std::string> stamps{}; // just one, unless clients write without a read context
         bool erased = false;
+        bool is_committed = false;     // with leaders, no failover can lose it
         std::uint64_t fence_epoch = 0; // the ring's fence epoch before the latest of them was read
     };
     struct Memory {
@@ -122,11 +123,13 @@ private:
     bool is_gone([[maybe_unused]] Bytes key, const Seen& seen, [[maybe_unused]] const std::optional<Cell>& cell) const {
         if constexpr (Ring::has_leader) {
             if (cell && Conflict::values(*cell) != 0) return false;
+            if (seen.is_committed) return true;
             auto& cluster = *requests_.cluster;
             const typename ring::Cluster<Ring>::Gate::Pass pass(cluster.nodes().gate());
             const ShardId shard = cluster.placement().shard_of(key);
             bool has_survived = false;
             std::uint64_t latest_term = 0;
+            const detail::NoWait no_wait(false);
             for (const NodeId replica : cluster.placement().replicas(shard))
                 cluster.node_slot(replica).with([&](auto& member) {
                     const auto* const group = member.serving_group(shard);
@@ -158,13 +161,15 @@ private:
         const SessionRequests& session;
         Bytes key;
         std::uint64_t fence_epoch;
+        ConsistencyLevel level;
+
         void operator()(const std::optional<Cell>& cell) const {
-            if (cell) session.remember(key, *cell, fence_epoch, false);
+            if (cell) session.remember(key, *cell, fence_epoch, false, level);
         }
     };
-    WriteObserver write_observer(Bytes key) const { return {*this, key, fence_epoch()}; }
+    WriteObserver write_observer(Bytes key, ConsistencyLevel level) const { return {*this, key, fence_epoch(), level}; }
 
-    void remember(Bytes key, const Cell& cell, std::uint64_t fence_epoch, bool replaces) const {
+    void remember(Bytes key, const Cell& cell, std::uint64_t fence_epoch, bool replaces, ConsistencyLevel level) const {
         auto found = memory_->keys.find(std::string(key));
         if (found == memory_->keys.end()) {
             if (memory_->keys.size() >= keys_max_) {
@@ -184,6 +189,8 @@ private:
         seen.stamps.emplace_back(cell.stamp);
         seen.erased = seen.stamps.size() == 1 && Conflict::values(cell) == 0;
         seen.fence_epoch = fence_epoch;
+        seen.is_committed = Replication::provides.has(Capability::linearizable) && level != ConsistencyLevel::one &&
+                            level != ConsistencyLevel::two;
     }
 
     static Result<void> older_than_seen(Errc code, const std::string& why) {

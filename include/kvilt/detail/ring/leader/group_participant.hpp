@@ -149,10 +149,11 @@ public:
         return {};
     }
 
-    // Returns whether the write at `at` is part of this node's history.
+    // Returns whether the write at `at` is part of this node's history, or false if that would wait in a NoWait scope.
     bool has_write(Position at) const {
-        const std::lock_guard lock(mutex_);
-        return state_.history().contains(at, state_.position());
+        if (at.term == leading_term()) return true;
+        const auto lock = lock_for_client();
+        return lock && state_.history().contains(at, state_.position());
     }
 
     // Grants at most one vote per term, and only to a candidate whose position is at least this node's (Raft's election
