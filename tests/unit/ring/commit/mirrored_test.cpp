@@ -514,7 +514,7 @@ TEST_CASE("a follower receives a large commit in few pages, because each page ve
     Batch batch;
     for (int n = 0; n < 1'000; ++n) batch.put("key" + std::to_string(n), std::string(100, 'v'));
     f.store.apply(batch).value();
-    for (const char* value : {"1", "2"}) f.write_all(value).value(); // truncates the log
+    for (int n = 0; n < 100; ++n) f.write_all("1").value(); // truncates the log
     int pages = 0;
     f.links.after = [&](const Message& request) { pages += request.kind == MessageKind::read_catch_up; };
     f.ring().network().heal(f.ring().front(), follower);

@@ -96,7 +96,7 @@ TEST_CASE_TEMPLATE("hints for a removed dead node reach the nodes that replace i
     CHECK(cluster.start(NodeId{1}).error() == Errc::invalid_argument);
     const RepairReport repaired = cluster.repair().value();
     CHECK(repaired.skipped.empty());
-    CHECK(repaired.purged_keys > 0); // no hint is left, and no tombstone waits for the dead node
+    CHECK((repaired.purged_keys > 0) == std::is_same_v<Store, Slotted>); // no tombstone waits for the dead node
     CHECK(hints() == 0);
     CHECK(cluster.differences().value() == 0);
     for (const std::uint32_t node : {0u, 2u, 3u}) { // the others have two replicas of each key

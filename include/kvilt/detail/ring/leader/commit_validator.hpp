@@ -65,11 +65,14 @@ private:
         while (!written.empty() && terms.ok() && !terms.rest().empty()) {
             const CommitCondition::Term read = CommitCondition::read_term(terms);
             const StoredKey first = replica_store_.stored(shard, read.key);
-            if (read.is_one_key()
-                    ? written.contains(first)
-                    : written.overlaps(first, replica_store_.stored_end(shard, read.second.value_or(Bytes()))))
-                // The entries of earlier terms may name more keys than were written, so the values must decide.
-                return snapshot.term == state_.position().term ? Verdict::conflict : Verdict::too_old;
+            const std::string end =
+                read.is_one_key() ? std::string(Bytes(first)) + '\0'
+                                  : std::string(Bytes(replica_store_.stored_end(shard, read.second.value_or(Bytes()))));
+            if (!written.overlaps(first, end)) continue;
+            // An erased range, or an entry of an earlier term, may name more keys than have changed. Then the values
+            // decide.
+            const bool is_exact = snapshot.term == state_.position().term && !written.ranges.overlaps(first, end);
+            return is_exact ? Verdict::conflict : Verdict::too_old;
         }
         return Verdict::committed;
     }

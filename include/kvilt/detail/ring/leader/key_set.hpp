@@ -49,7 +49,6 @@ struct KeySet {
     RangeSet ranges{};
 
     bool empty() const noexcept { return keys.empty() && ranges.empty(); }
-    bool contains(Bytes key) const { return keys.contains(key) || ranges.contains(key); }
     KVILT_DECL bool overlaps(Bytes from, Bytes to) const;
 
     // Errc::corruption: the list is malformed.

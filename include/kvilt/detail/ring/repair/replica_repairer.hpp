@@ -170,7 +170,6 @@ public:
     // See PurgeOperation for `batch_bytes`.
     Result<std::uint64_t> purge(std::uint64_t& bytes, ShardId begin = 0, ShardId end = ~ShardId{0},
                                 std::uint32_t batch_bytes = 0) const {
-        if (ring_.traits().has_leader) return 0; // its erases leave no cells
         KVILT_TRY(ring_.check_none_congested());
         std::uint64_t lowest_epoch = protocol_.fence_epoch(); // the lowest fence epoch of any node
         for (const NodeId node : ring_.members()) {
@@ -182,6 +181,7 @@ public:
         }
         // An older backup would resurrect purged keys, so it must be detectable.
         KVILT_TRY(lifecycle_.begin_generation());
+        if (ring_.traits().has_leader) return 0;   // its erases leave no cells
         std::optional<RequestGate::Closed> closed; // the fence would fail requests in flight
         bool is_dropping = false;
         const auto hold_requests = [&](bool hold) {
