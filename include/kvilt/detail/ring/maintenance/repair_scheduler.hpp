@@ -176,6 +176,7 @@ private:
         for (const NodeId node : ring_.members())
             if (ring_.is_lagging(node) && !ring_.slot(node).is_congested() && now_us() >= next_catch_up_us_[node])
                 run_repair([&](RepairWork& work) {
+                    is_repairing_ = true; // as a leader, it may have left a write with an unknown outcome
                     if (!repairer_.repair_followers(node, work, /*only_node=*/true))
                         next_catch_up_us_[node] = now_us() + second_us;
                 });
