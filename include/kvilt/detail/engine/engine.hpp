@@ -315,10 +315,10 @@ public:
     {
         return state_->snapshots.clock();
     }
-    Deadline latest_expiry(Deadline limit)
+    Deadline latest_expiry(Deadline limit, bool is_busy)
         requires P::is_replica
     {
-        return expiry_.latest_due(limit);
+        return expiry_.latest_due(limit, is_busy);
     }
     bool reclaim_expired()
         requires P::is_replica

@@ -150,11 +150,11 @@ private:
     }
 
     // Releases before 0.29 did not record the deadlines in a replica's SSTables. Those files count as expired, so each
-    // is rewritten once, provided that the ring uses TTLs.
+    // is rewritten once, provided that the ring has used TTLs by then.
     std::vector<TableFile> listed_tables() {
         std::vector<TableFile> files = disk().manifest->state().tables;
         if constexpr (P::is_replica)
-            if (state_->snapshots.clock().format() != DeadlineFormat::none &&
+            if (state_->snapshots.clock().has_unlisted_deadlines.load() &&
                 !has_format(disk().manifest->state().formats, replica_format))
                 for (TableFile& file : files) file.deadlines = {1, 1};
         return files;

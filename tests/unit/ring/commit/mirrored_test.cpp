@@ -286,6 +286,7 @@ TEST_CASE("a mirrored database is backed up, restored and copied, even with a no
     f.admin().faults().crash(NodeId{1}).value();
     Backups backups("backups", f.world.environment());
     CHECK(backups.add(f.db).value().lost_nodes == std::vector{NodeId{1}});
+    f.world.clock().advance(1min); // the clock in a backup is up to ten seconds ahead, as after a crash
     backups.restore("restored").value();
     Database restored = f.open("restored");
     Database copied = f.open("copied");
@@ -293,7 +294,7 @@ TEST_CASE("a mirrored database is backed up, restored and copied, even with a no
     for (Database* const db : {&restored, &copied}) {
         const auto users = Users::open(*db, "users").value();
         CHECK(users.verify().value() == 1);
-        CHECK(users.ttl(1).value() == 1h);
+        CHECK(users.ttl(1).value() == 59min);
     }
 }
 

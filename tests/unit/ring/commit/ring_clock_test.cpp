@@ -35,6 +35,16 @@ struct Fixture {
         for (int n = 0; n < 100; ++n) store->put(ring::key(n), std::string(10'000, 'v'), {.expires_in = 1h}).value();
         store->flush().value();
     }
+    // Makes the manifests of a closed ring look like those of 0.28.
+    void downgrade(const std::string& directory) {
+        for (const char* node : {"/node-0", "/node-1", "/node-2"}) {
+            auto manifest = detail::engine::Manifest::read(world->environment(), directory + node).value();
+            auto state = manifest.state();
+            std::erase_if(state.formats, [](const auto& one) { return one.first == detail::engine::replica_format; });
+            for (auto& file : state.tables) file.deadlines = {};
+            manifest.rewrite(state).value();
+        }
+    }
     auto& backend() { return detail::BackendAccess::backend(*store); }
     auto& member(std::uint32_t node) { return *backend().node_slot(NodeId{node}).member(); }
     NodeId leader() { return backend().front_coordinator().leader_cache().leader(0)->node; }
@@ -123,8 +133,14 @@ TEST_CASE_FIXTURE(Fixture, "TTLs keep their length after a step back, also while
     for (const char* key : {"key", "at"}) CHECK(store->ttl(key).value() == 1h - 1s);
 }
 
-TEST_CASE_FIXTURE(Fixture, "keys expire even if no disk can record the time") {
-    world->inject({.kind = CallKind::write, .call = 1, .os_code = ENOSPC, .for_ever = true});
+TEST_CASE_FIXTURE(Fixture, "keys expire even if full disks cannot record the time") {
+    std::string full;
+    SUBCASE("all of them") {}
+    SUBCASE("one, while another is out") {
+        store->cluster().stop(NodeId{2}).value();
+        full = "node-1/";
+    }
+    world->inject({.kind = CallKind::write, .call = 1, .os_code = ENOSPC, .for_ever = true, .path = full});
     world->clock().advance(2h);
     CHECK_FALSE(store->get("key", level::one).value());
 }
@@ -133,15 +149,7 @@ TEST_CASE_FIXTURE(Fixture, "an idle ring reclaims expired values while a disk is
     fill();
     store.reset();
     SUBCASE("of this release") {}
-    SUBCASE("of a release that did not record their deadlines") {
-        for (const char* node : {"ring/node-0", "ring/node-1", "ring/node-2"}) {
-            auto manifest = detail::engine::Manifest::read(world->environment(), node).value();
-            auto state = manifest.state();
-            std::erase_if(state.formats, [](const auto& one) { return one.first == detail::engine::replica_format; });
-            for (auto& file : state.tables) file.deadlines = {};
-            manifest.rewrite(state).value();
-        }
-    }
+    SUBCASE("of a release that did not record their deadlines") { downgrade("ring"); }
     open();
     store->cluster().stop(NodeId{2}).value();
     const std::uint64_t version = member(0).metadata().clock_version();
@@ -159,6 +167,43 @@ TEST_CASE_FIXTURE(Fixture, "an idle ring reclaims expired values while a disk is
     CHECK(member(0).serving_group(0)->status().value().position == position);
     store->cluster().start(NodeId{2}).value();
     CHECK(store->cluster().differences().value() == 0);
+}
+
+TEST_CASE_FIXTURE(Fixture, "the first TTL after an upgrade rewrites no SSTable") {
+    open("old");
+    store->put("archive", "value").value();
+    store->flush().value();
+    store.reset();
+    downgrade("old");
+    open("old");
+    store->put("key", "value", {.expires_in = 1h}).value();
+    maintain();
+    CHECK(store->stats().compactions == 0);
+}
+
+TEST_CASE_FIXTURE(Fixture, "while clients write, the engines learn of a few expired values that nobody reads") {
+    store->put("archive", std::string(100'000, 'v')).value();
+    store->flush().value();
+    store.reset();
+    open();
+    world->clock().advance(2h);
+    store->put("other", "value").value();
+    CHECK_FALSE(member(0).replica_store().read_cold(0, "key", [](const Cell&) {}).value());
+}
+
+TEST_CASE_FIXTURE(Fixture, "the record of a shutdown on an absent disk does not undo a later expiry") {
+    store->put("soon", "value", {.expires_in = 5s, .sync = true}).value();
+    auto& metadata = member(2).metadata();
+    const std::string settled = backend().ttl_state().clock->source().freeze();
+    metadata.save_clock(detail::ring::ClockRecord::encode(metadata.clock_version() + 1, settled)).value();
+    store->sync().value();
+    lose_power();
+    world->inject({.kind = CallKind::open, .call = 1, .os_code = EACCES, .for_ever = true, .path = "node-2/"});
+    open();
+    CHECK_FALSE(store->get("soon").value());
+    lose_power();
+    open();
+    CHECK_FALSE(store->get("soon").value());
 }
 
 TEST_CASE_FIXTURE(Fixture, "a pin that a follower sets late reads at the time of the snapshot") {

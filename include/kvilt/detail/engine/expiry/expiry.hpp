@@ -136,16 +136,20 @@ public:
         return false;
     }
 
-    // Returns the latest time up to `limit` at which expiry makes a file worth rewriting, or 0.
-    Deadline latest_due(Deadline limit) {
+    // Returns the latest time up to `limit` at which expiry makes a file worth rewriting, or 0. An engine that
+    // `is_busy` rewrites files for other reasons too, and may run out of space, so any expired record counts.
+    Deadline latest_due(Deadline limit, bool is_busy) {
         Deadline latest = 0;
         if constexpr (P::tables) {
             const typename Epochs<typename P::Threads>::Pin pin(state_.epochs);
             for (const TableFile& file : state_.current_view().tables->files())
-                if (file.deadlines.quarter <= limit) latest = std::max(latest, file.deadlines.quarter);
+                if (is_busy && file.deadlines.any_expired(limit))
+                    return limit;
+                else if (file.deadlines.quarter <= limit)
+                    latest = std::max(latest, file.deadlines.quarter);
         } else {
             const detail::MutexLock lock(state_.writer);
-            latest = sweeper_.latest_due(limit);
+            latest = sweeper_.latest_due(limit, is_busy);
         }
         return latest;
     }

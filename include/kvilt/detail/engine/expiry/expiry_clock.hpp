@@ -105,7 +105,8 @@ public:
     }
 
     // Starts the clock from a state that a ClockStorage has saved. A clock that already runs only moves forward.
-    void restore(Bytes state) {
+    // Only the time up to `saved_at` counts as durable, since a later freeze() may have withdrawn the rest.
+    void restore(Bytes state, Deadline saved_at = 0) {
         std::string text(state);
         text.resize(copy_bytes);
         const detail::MutexLock writing(file_mutex_);
@@ -113,6 +114,7 @@ public:
         const Deadline reached = started() ? read_clocks() : 0;
         stored_ = {};
         resume(decode(text));
+        stored_.time = std::min(stored_.time, saved_at);
         exact_ = std::max(exact_, reached);
         if (reached != 0) retry_at_.store(0); // the state may not cover this run
         read_clocks();

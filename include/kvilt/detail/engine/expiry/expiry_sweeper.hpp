@@ -43,11 +43,14 @@ public:
     // Returns the time that must be durable before sweep() can continue. Persist it without the writer lock.
     Deadline awaited() const noexcept KVILT_REQUIRES(writer_lock) { return awaited_; }
 
-    // Returns the latest time up to `limit` at which a segment is due, or 0.
-    Deadline latest_due(Deadline limit) const noexcept KVILT_REQUIRES(writer_lock) {
+    // See Expiry::latest_due().
+    Deadline latest_due(Deadline limit, bool is_busy) const noexcept KVILT_REQUIRES(writer_lock) {
         Deadline latest = 0;
         for (const Segment& segment : known_)
-            if (segment.due <= limit) latest = std::max(latest, segment.due);
+            if (is_busy && segment.first <= limit)
+                return limit;
+            else if (segment.due <= limit)
+                latest = std::max(latest, segment.due);
         return latest;
     }
 
@@ -57,8 +60,9 @@ public:
 private:
     struct Segment {
         SegmentNumber number;
-        Deadline due;         // time of the next scan
-        Deadline swept_until; // records that expired by this time have left the index
+        Deadline due;                 // time of the next scan
+        Deadline swept_until;         // records that expired by this time have left the index
+        Deadline first = no_deadline; // the earliest deadline of the others
     };
 
     static constexpr Deadline retry_us = 60'000'000; // retry interval while a snapshot blocks the removal of a record
@@ -103,6 +107,7 @@ private:
         const Deadline last = summary_.last();
         Segment done{cursor_.number, quarter != 0 ? quarter : last != 0 ? last : no_deadline, now_};
         if (blocked_) done = {done.number, std::min(done.due, now_ + retry_us), swept_until_};
+        if (last != 0) done.first = summary_.deadlines().first;
         const auto place =
             std::lower_bound(known_.begin(), known_.end(), done.number,
                              [](const Segment& one, SegmentNumber number) { return one.number < number; });

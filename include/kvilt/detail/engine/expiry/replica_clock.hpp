@@ -31,6 +31,8 @@ public:
 
     // A comparison of replicas ignores the cells that expire by this time, since it reads one replica after the other.
     std::atomic<Deadline> compared_after{0};
+    // Whether a node of a release before 0.29 has been found with the TTL marker: see Recovery::listed_tables().
+    std::atomic<bool> has_unlisted_deadlines{false};
 
 private:
     std::optional<Source> source_{};

@@ -45,8 +45,8 @@ public:
 
     Outcome outcome() const {
         if (have_quorum(ring_, [this](NodeId node) { return among(saved_, node); })) return Outcome::saved;
-        return have_quorum(ring_, [this](NodeId node) { return among(failed_, node); }) ? Outcome::failed
-                                                                                        : Outcome::unavailable;
+        const auto has_answered = [this](NodeId node) { return among(saved_, node) || among(failed_, node); };
+        return have_quorum(ring_, has_answered) ? Outcome::failed : Outcome::unavailable;
     }
 
 private:
@@ -59,7 +59,7 @@ private:
 //
 // 1. A time is durable once a majority of every shard's replicas has synced a record that covers it. A shard that has
 //    lost its majority does not hold up the others: it suffices that all working nodes have, if they can serve a shard.
-// 2. If a whole quorum fails to write, as when all disks are full, the ring continues as a single disk does.
+// 2. If a quorum runs but cannot write, as when disks are full, the ring continues as a single disk does.
 // 3. The record with the highest version supersedes the others. A version is the time of writing, made unique.
 // 4. A node gets the latest record before it starts, so a new disk replaces the copy on a lost one. If the node has a
 //    later record, the clock moves forward first, because the node may have dropped cells by it.
@@ -90,7 +90,7 @@ public:
         std::unique_lock lock(mutex_);
         const std::string learned = std::exchange(learned_, {});
         lock.unlock();
-        if (!learned.empty()) clock().restore(ClockRecord::state(learned));
+        if (!learned.empty()) clock().restore(ClockRecord::state(learned), ClockRecord::version(learned));
         if (is_in_use()) clock().start();
     }
 
@@ -104,6 +104,7 @@ public:
     // Call before a write with this deadline, which may be no_deadline, once the ring uses TTLs.
     void before_write(Deadline deadline) {
         if (!is_stored_) return;
+        if (!is_busy_.load(std::memory_order_relaxed)) is_busy_.store(true);
         if (ring_.supervisor() == nullptr && is_due(next_tick_us_)) tick(); // the ring may have no thread for it
         if (deadline == no_deadline) return;
         const RequestGate::Pass pass(ring_.gate());
@@ -148,7 +149,8 @@ private:
         const std::string record = next_record(state);
         ClockWrite write(ring_, record);
         std::optional<ClientRequest> request;
-        if (ring_.supervisor() != nullptr) request.emplace(write, ClientRequest::Kind::write, timers_);
+        if (ring_.supervisor() != nullptr)
+            request.emplace(write, ClientRequest::Kind::write, ring_.supervisor()->timers());
         write.start();
         if (request && !write.done()) request->wait();
         return write.outcome();
@@ -161,12 +163,13 @@ private:
 
     void tick() {
         const std::string record = latest();
+        const bool is_busy = is_busy_.exchange(false);
         Deadline due = 0;
         each_working([&](Replica& replica) {
             NodeMetadata& metadata = replica.metadata();
             if (metadata.clock_version() < ClockRecord::version(record) && metadata.save_clock(record))
                 (void)metadata.make_durable();
-            due = std::max(due, replica.storage().latest_expiry(clock().now()));
+            due = std::max(due, replica.storage().latest_expiry(clock().now(), is_busy));
         });
         const RequestGate::Pass pass(ring_.gate());
         clock().tick();
@@ -181,8 +184,8 @@ private:
 
     RingCore& ring_;
     const bool is_stored_ = ring_.traits().has_leader && ring_.traits().is_on_disk;
-    RequestTimers timers_{to_us(ring_.traits().slow_disks.request_timeout)};
     std::atomic<std::uint64_t> next_tick_us_{0}, next_maintenance_us_{0};
+    std::atomic<bool> is_busy_{false}; // a client has written since the last tick
     bool has_more_ = false;
     std::mutex mutex_{}; // guards the two fields below
     std::string record_{};

@@ -96,7 +96,7 @@ private:
             task_began_us_ = now_us();
             const std::uint64_t healed = report_.started + report_.rebuilt;
             if (ring_.upkeep().closing.load()) return report_;
-            if (const bool reclaims = lifecycle_.clock_keeper().maintain(); !do_task() && !reclaims) return report_;
+            if (const bool has_worked = do_task(); !lifecycle_.clock_keeper().maintain() && !has_worked) return report_;
             if (healed != report_.started + report_.rebuilt) {
                 // Other nodes may hold hints for the node, and it may have been the obstacle to a round or a move.
                 senders_done_ = 0;

@@ -29,7 +29,7 @@ public:
     // Makes everything as durable as the log and table policies allow.
     virtual Result<void> make_durable() = 0;
     virtual Result<void> compact() = 0;
-    virtual Deadline latest_expiry(Deadline limit) = 0;
+    virtual Deadline latest_expiry(Deadline limit, bool is_busy) = 0;
     virtual bool reclaim_expired() = 0;
     virtual Result<void> resume() = 0;
     virtual Result<void> close() = 0;
@@ -92,7 +92,7 @@ public:
     }
     Result<void> make_durable() override { return P::durable ? sync() : flush(); }
     Result<void> compact() override { return engine_->compact(); }
-    Deadline latest_expiry(Deadline limit) override { return engine_->latest_expiry(limit); }
+    Deadline latest_expiry(Deadline limit, bool is_busy) override { return engine_->latest_expiry(limit, is_busy); }
     bool reclaim_expired() override { return engine_->reclaim_expired(); }
     Result<void> resume() override {
         if constexpr (P::on_disk) return engine_->resume();

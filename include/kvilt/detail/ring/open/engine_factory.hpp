@@ -73,7 +73,13 @@ public:
         if constexpr (P::on_disk) opened = engine::Engine<P>::open(std::move(options), directory, environment);
         if constexpr (!P::on_disk) opened = engine::Engine<P>::open(std::move(options));
         if (!opened) return std::unexpected(std::move(opened).error());
-        return std::unique_ptr<NodeEngine>(new NodeEngineOf<P>(std::move(*opened)));
+        std::unique_ptr<NodeEngine> node(new NodeEngineOf<P>(std::move(*opened)));
+        // An existing node is opened read-only first, and converted only when it is opened again.
+        if (P::tables && mode == OpenMode::read && options_.expiry.clock != nullptr &&
+            !engine::has_format(node->disk()->manifest->state().formats, engine::replica_format) &&
+            node->view(StoredKey::own("expiry"), [](Bytes) {}).value_or(false))
+            options_.expiry.clock->has_unlisted_deadlines.store(true);
+        return node;
     }
     void flush_short_runs([[maybe_unused]] NodeEngine& opened) const override {
         if constexpr (P::tables && P::durable)
