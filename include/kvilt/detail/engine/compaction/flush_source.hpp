@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/core/containers/lean_vector.hpp>
+#include <kvilt/detail/engine/compaction/unflushed_writes.hpp>
 #include <kvilt/detail/engine/state.hpp>
 
 #include <algorithm>
@@ -21,8 +22,11 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 template <class P>
 class FlushSource {
 public:
-    FlushSource(const State<P>& state, const MemTableInstance<P>& memtable)
-        : state_(&state), memtable_(&memtable), has_snapshots_(state.snapshots.any()), heads_(make_heads()) {
+    // Omits the values that newer memtables have replaced with durable writes, which are those up to `synced`. On a
+    // full disk, erases could otherwise never make this flush fit.
+    FlushSource(State<P>& state, const MemTableInstance<P>& memtable, Sequence synced = 0)
+        : state_(&state), memtable_(&memtable), synced_(synced > memtable.highest ? synced : 0),
+          has_snapshots_(state.snapshots.any()), heads_(make_heads()) {
         if constexpr (P::durable)
             for (const SegmentNumber number : memtable.segments) segments_.push_back(state.log->contents(number));
         if constexpr (P::ordered)
@@ -106,7 +110,17 @@ private:
 
     void load_head() {
         record_ = nullptr;
+        if (synced_ != 0) [[unlikely]]
+            skip_replaced();
         if (heads_.valid()) accept(heads_.record(), in_segments(heads_.record()));
+    }
+
+    [[KVILT_COLD, KVILT_NOINLINE]] void skip_replaced() {
+        for (const UnflushedWrites<P> durable(*state_, synced_); heads_.valid(); heads_.next()) {
+            const LogRecord* const head = heads_.record();
+            if (!in_segments(head) || head->kind() != RecordKind::put || !durable.hides(head->key(), head->sequence()))
+                return;
+        }
     }
 
     void accept(const LogRecord* record, bool plausible) noexcept {
@@ -125,8 +139,9 @@ private:
         return !P::durable; // without a WAL on disk, the records are in private process memory
     }
 
-    const State<P>* state_;
+    State<P>* state_;
     const MemTableInstance<P>* memtable_;
+    Sequence synced_;
     bool has_snapshots_; // later snapshots see only the newest version of each key
     Heads heads_;
     detail::LeanVector<Bytes> segments_{};

@@ -55,7 +55,7 @@ public:
             // The flush makes this shard's part of a cross-shard batch durable, so the other parts must be durable
             // first.
             if (flushing_->has_parts && state_.shard_group != nullptr) KVILT_TRY(state_.shard_group->make_durable());
-            flush_ = state_.tables->plan_flush(FlushSource<P>(state_, *flushing_), state_.snapshots.list(),
+            flush_ = state_.tables->plan_flush(FlushSource<P>(state_, *flushing_, synced_), state_.snapshots.list(),
                                                erased_ranges_.droppable_until(std::max(flushing_->highest, synced_)));
         }
         auto flush = std::move(flush_); // on an error or exception, the job is destroyed and deletes its files
