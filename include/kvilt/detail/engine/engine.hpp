@@ -176,9 +176,10 @@ public:
 
     // Returns the argument for Writer::prepare() on a ring node, which a ReserveScope overrides.
     bool needs_headroom(bool grows) noexcept {
-        if (!ReserveScope::is_active()) return grows;
-        if constexpr (P::tables && P::durable) state_->space.announce_drop();
-        return false;
+        const ReserveScope::Use use = ReserveScope::current();
+        if constexpr (P::tables && P::durable)
+            if (use == ReserveScope::whole) state_->space.announce_drop();
+        return grows && use == ReserveScope::none;
     }
 
     Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {

@@ -86,10 +86,10 @@ struct ThreadState {
     ring::ClientRequest* client_request = nullptr;
     DeferredHook* deferred_hooks = nullptr; // see HookDeferral
     unsigned hook_deferring_locks = 0;
-    bool turned_away = false;    // see WriteGate
-    bool scans_briefly = false;  // see BriefScan
-    bool blocks_signals = false; // see within_file_size_limit()
-    bool uses_reserve = false;   // see ReserveScope
+    bool turned_away = false;     // see WriteGate
+    bool scans_briefly = false;   // see BriefScan
+    bool blocks_signals = false;  // see within_file_size_limit()
+    std::uint8_t reserve_use = 0; // see ReserveScope
 
 private:
     [[KVILT_COLD]] KVILT_DECL static ThreadState& find(ThreadState*& found) noexcept;

@@ -230,7 +230,11 @@ private:
         return sizes_.check_budget();
     }
 
-    bool can_reclaim() noexcept KVILT_REQUIRES(writer_lock) {
+    // On a ring node, new writes may be mere metadata. Copying a log without garbage would only waste the reserve.
+    bool can_reclaim() KVILT_REQUIRES(writer_lock) {
+        if (state_.options.node_device != nullptr && state_.range_tombstones() == nullptr &&
+            !sizes_.has_garbage(sizes_.segment_bytes() / 4))
+            return false;
         return order_.can_reclaim(state_.published.load(), *state_.log);
     }
 
@@ -239,7 +243,10 @@ private:
         if (appended_bytes_ >= check_bytes) {
             sweep_ranges(512);
             const std::size_t bytes = std::exchange(appended_bytes_, 0);
-            if (sizes_.over(sizes_.limit()) || (device_full_ && can_reclaim())) {
+            // A full ring node is asked again and again, and copies into small segments can lose more than they free.
+            const bool waits =
+                state_.options.node_device != nullptr && (device_full_ || rejects_puts()) && !sizes_.has_much_garbage();
+            if (!waits && (sizes_.over(sizes_.limit()) || (device_full_ && can_reclaim()))) {
                 auto cleaned = step(sizes_.bytes_to_scan(bytes));
                 // An erase can proceed without cleaning, provided that there is room for its tombstone.
                 if (!cleaned && (grows || cleaned.error() != Errc::full)) return cleaned;
@@ -258,8 +265,10 @@ private:
     // Either way, a put must first allocate the whole reserve.
     bool continue_reopened(std::size_t body_bytes, bool grows) KVILT_REQUIRES(writer_lock) {
         if (state_.log->room() < body_bytes || body_bytes > sizes_.small_bytes_max()) return false;
+        if (state_.options.node_device != nullptr) sizes_.measure_disk();
         const std::size_t whole = sizes_.reserve_bytes();
-        if (!state_.reserved_space.template reserve<P::keeps_history>(whole, state_.disk, *state_.log)) {
+        if (!claim_share_of_reserve() ||
+            !state_.reserved_space.template reserve<P::keeps_history>(whole, state_.disk, *state_.log)) {
             device_full_ = true;
             return !grows;
         }
@@ -294,6 +303,9 @@ public:
         reserve_for_free();
         if constexpr (P::durable) {
             auto begun = begin_segment_with_reserve(body_bytes, use);
+            if (!begun && begun.error() == Errc::full && use == ReservedSpaceUse::erases &&
+                ReserveScope::current() == ReserveScope::whole && begin_small_segment(body_bytes))
+                begun = {};
             announce_released(state_.reserved_space.bytes());
             KVILT_TRY(begun);
         } else {
@@ -316,9 +328,12 @@ private:
     // Starts a segment. Only operations that free space may draw on the reserve.
     Result<void> begin_segment_with_reserve(std::size_t body_bytes, ReservedSpaceUse use) KVILT_REQUIRES(writer_lock) {
         sizes_.measure_disk();
+        const bool has_share =
+            use == ReservedSpaceUse::copies ? state_.options.node_device == nullptr : claim_share_of_reserve();
+        if (use == ReservedSpaceUse::puts && !has_share) return no_space();
         auto begun = check_other_shards(body_bytes);
         if (use == ReservedSpaceUse::puts && !begun) return begun;
-        if (use == ReservedSpaceUse::puts || reserve_bytes_ == 0) {
+        if (use == ReservedSpaceUse::puts || (reserve_bytes_ == 0 && has_share)) {
             const std::size_t whole = sizes_.reserve_bytes();
             if (auto kept = state_.reserved_space.template reserve<P::keeps_history>(whole, state_.disk, *state_.log))
                 reserve_bytes_ = whole;
@@ -346,11 +361,28 @@ private:
         return begin_segment(body_bytes, 32_KiB); // only the smaller reserve of a closed store was left
     }
 
-    // A ring node writes on every start. If the disk is full by then, it must not spend its reserve all at once.
+    // Returns false if the reserve lacks more than this ring node's share of the free space, and then takes that share.
+    // The rest may be what the other nodes on the device have released for cleaning, even in an earlier process.
+    bool claim_share_of_reserve() KVILT_REQUIRES(writer_lock) {
+        const NodeDevice* const device = state_.options.node_device.get();
+        ReservedSpace& reserve = state_.reserved_space;
+        const std::size_t whole = sizes_.reserve_bytes();
+        if (device == nullptr || reserve.bytes() >= whole) return true;
+        reserve.adopt(state_.disk);
+        const auto share = [&]() KVILT_REQUIRES(writer_lock) {
+            return reserve.bytes() + state_.disk.free_bytes().value_or(SpaceManager::unlimited / 2) / device->engines;
+        };
+        if (device->engines == 1 || share() >= whole) return true;
+        ReservedSpace::remove_spares(*state_.log);
+        reserve.refill(std::min(share(), whole), state_.disk);
+        return reserve.bytes() >= whole;
+    }
+
+    // Takes a small part of the reserve of a ring node. A node writes on every start, so it must not spend all at once.
     bool begin_small_segment(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
         if (state_.options.node_device == nullptr || sizes_.reserve_bytes() == 0) return false;
         ReservedSpace& reserve = state_.reserved_space;
-        reserve.refill(sizes_.reserve_bytes(), state_.disk);
+        reserve.refill(ReservedSpace::bytes_for_erases(state_.live_bytes), state_.disk);
         const std::size_t step = round_up(body_bytes + 16_KiB, 4_KiB);
         reserve.shrink(reserve.bytes() - std::min(reserve.bytes(), step), state_.disk, *state_.log);
         device_full_ = true;
@@ -372,6 +404,9 @@ private:
         ReservedSpace::remove_spares(*state_.log);
         const std::size_t needed = released + std::max(body_bytes, sizes_.segment_bytes());
         if (state_.disk.free_bytes().value_or(needed) >= needed) return {};
+        return no_space();
+    }
+    std::unexpected<Error> no_space() const {
         return failure(Errc::full, "write", state_.disk.directory + ": free some disk space", detail::os::no_space);
     }
 

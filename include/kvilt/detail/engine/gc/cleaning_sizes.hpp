@@ -38,10 +38,11 @@ public:
     }
 
     // Whether cleaning the whole log would free enough space for another segment.
-    bool has_much_garbage() const KVILT_REQUIRES(writer_lock) {
+    bool has_much_garbage() const KVILT_REQUIRES(writer_lock) { return has_garbage(2 * segment_bytes()); }
+    bool has_garbage(std::size_t bytes_min) const KVILT_REQUIRES(writer_lock) {
         std::size_t bytes = 0;
         for (const SegmentNumber number : state_.log->segments()) bytes += state_.log->used_bytes(number);
-        return bytes > state_.live_bytes + 2 * segment_bytes();
+        return bytes > state_.live_bytes + bytes_min;
     }
 
     // The fixed allowance, on top of 1.75 times the live data, that a store may use before cleaning starts.

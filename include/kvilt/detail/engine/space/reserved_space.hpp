@@ -20,19 +20,21 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 // a quarter for their tombstones. The cleaner may use all of it, because it must copy a segment before freeing it.
 enum class ReservedSpaceUse : std::uint8_t { puts, erases, copies };
 
-// While this object exists, the cells that the current thread stores on a ring node may use the whole reserve.
+// While this object exists, the cells that the current thread stores on a ring node may use the reserve.
 class ReserveScope {
 public:
-    ReserveScope() noexcept = default;
+    enum Use : std::uint8_t { none, like_erases, whole };
+
+    explicit ReserveScope(Use use = whole) noexcept : outer_(std::exchange(current_, use)) {}
     ReserveScope(const ReserveScope&) = delete;
     ReserveScope& operator=(const ReserveScope&) = delete;
-    ~ReserveScope() { is_active_ = was_active_; }
+    ~ReserveScope() { current_ = outer_; }
 
-    static bool is_active() noexcept { return ThreadState::current().uses_reserve; }
+    static Use current() noexcept { return static_cast<Use>(ThreadState::current().reserve_use); }
 
 private:
-    bool& is_active_ = ThreadState::current().uses_reserve;
-    bool was_active_ = std::exchange(is_active_, true);
+    std::uint8_t& current_ = ThreadState::current().reserve_use;
+    std::uint8_t outer_;
 };
 
 // Manages `ballast`, a file whose only purpose is to occupy space. The file outlives the process, so that the store can
