@@ -36,6 +36,7 @@ public:
     void fill() const { run("for size in 1M 4k 4k; do dd if=/dev/zero bs=$size >>disk/other; sync -f disk; done"); }
     void leave(std::size_t bytes) const { run("truncate -s -" + std::to_string(bytes) + " disk/other"); }
     void unfill() const { run("rm disk/other; sync -f disk"); }
+    void clear() const { run("rm -rf disk/store*"); }
 
 private:
     bool run(const std::string& command) const {

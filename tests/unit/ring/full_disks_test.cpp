@@ -1,8 +1,11 @@
 // Tests that a ring handles full disks as a single store does.
 
+#include "../../from_environment.hpp"
 #include "../../rings.hpp"
+#include "../../small_disk.hpp"
 #include "disks.hpp"
 #include <array>
+#include <random>
 
 namespace full_disks {
 
@@ -124,10 +127,44 @@ TEST_CASE("full followers replace a leader whose last write does not even fit in
     full.worlds[0].set_capacity(64_MiB);
     full.add_rows(10);
     for (const std::uint32_t node : {1U, 2U}) full.take_free_space(node);
-    full.store->put("large", std::string(1_MiB, 'v'), {.level = ConsistencyLevel::one}).value();
-    CHECK_FALSE(full.store->get("large").value());
+    full.store->put(key(9), std::string(1_MiB, 'v'), {.level = ConsistencyLevel::one}).value();
+    SUBCASE("the leader has room") {}
+    SUBCASE("the leader needs its reserve to undo the write") {
+        full.take_free_space(0);
+        full.open();
+    }
+    CHECK((full.store->get(key(9)).value() == full.row(9)));
+    full.store->cluster().stop(NodeId{2}).value();
     full.check_rows();
     full.store->erase(key(0)).value();
+}
+
+TEST_CASE_TEMPLATE("a full node makes room with the erases that it has missed", Store, Mirrored, ReadmeRing) {
+    SmallRing<Store> one;
+    one.add_rows(150);
+    one.store->flush().value();
+    one.store->cluster().stop(NodeId{2}).value();
+    one.take_free_space(2);
+    for (int n = 0; n < 140; ++n) one.store->erase(key(n)).value();
+    one.add_rows(40);
+    one.store->close().value();
+    one.open();
+    one.check_heals();
+    CHECK(one.store->cluster().differences().value() == 0);
+}
+
+TEST_CASE("reads do not force puts into the reserves") {
+    SmallRing<Mirrored> full;
+    full.add_rows(10);
+    full.take_free_space(2);
+    SUBCASE("one full follower") {}
+    SUBCASE("two full followers") { full.take_free_space(1); }
+    for (int n = 0; n < 60; ++n) {
+        (void)full.store->put(key(10 + n), full.row(n), {.level = ConsistencyLevel::one});
+        (void)full.store->get(key(10 + n), {.level = ConsistencyLevel::all});
+    }
+    CHECK(full.worlds[1].contents("1/b/ballast").value().size() >= 64_KiB);
+    CHECK(full.worlds[2].contents("2/c/ballast").value().size() >= 64_KiB);
 }
 
 TEST_CASE_TEMPLATE("empty values leave the reserve to erases", Store, Mirrored, ReadmeRing) {
@@ -148,6 +185,36 @@ TEST_CASE_TEMPLATE("overwrites need no manual call, even while hints pile up", S
     }
     busy.store->cluster().start(NodeId{2}).value();
     busy.check_heals();
+}
+
+// Mounted only once, because the threads that an earlier ring leaves in the pool would not see new mounts.
+const std::array<SmallDisk, 3>& empty_disks(std::size_t mib) {
+    static const std::array<SmallDisk, 3> disks{SmallDisk(mib), SmallDisk(mib), SmallDisk(mib)};
+    for (const SmallDisk& disk : disks) disk.clear();
+    return disks;
+}
+
+// With real threads. The variables are those of tests/overwrites.hpp.
+TEST_CASE_TEMPLATE("live data of 40 % of real disks can be overwritten", Store, Mirrored, DynamoDb, ReadmeRing) {
+    const std::size_t mib = from_environment("KVILT_DISK_MIB", 8), bytes = from_environment("KVILT_VALUE_BYTES", 4000);
+    const auto& [a, b, c] = empty_disks(mib);
+    if (!a || !b || !c) return;
+    typename Store::Options options;
+    options.partition.nodes = {{.directory = a.store()}, {.directory = b.store()}, {.directory = c.store()}};
+    Store store = Store::open(a.store() + "-ring", options).value();
+    const std::size_t per_disk = (mib << 20) / (bytes + 10);
+    std::vector<std::size_t> last(per_disk * 4 / 10);
+    const auto key_of = [](std::size_t n) { return std::to_string(1'000'000'000 + n); };
+    const auto value_of = [&](std::size_t put) { return key_of(put) + std::string(bytes - 10, 'v'); };
+    std::mt19937_64 random(test_seed());
+    for (std::size_t put = 0, puts = last.size() + per_disk * from_environment("KVILT_DISK_WRITES", 1); put < puts;
+         ++put) {
+        const std::size_t n = put < last.size() ? put : random() % last.size();
+        std::string context;
+        if constexpr (std::same_as<Store, ReadmeRing>) context = store.fetch(key_of(n)).value().context;
+        store.put(key_of(n), value_of(last[n] = put), {.context = context}).value();
+    }
+    for (std::size_t n = 0; n < last.size(); ++n) REQUIRE((store.get(key_of(n)).value() == value_of(last[n])));
 }
 
 TEST_CASE("a full node keeps the hints that have counted toward a quorum") {

@@ -130,9 +130,12 @@ private:
     }
 
     // The leader's writes block the group until a majority has them. So the full followers try to store them in their
-    // reserves, one at a time, and only if that takes a single chunk. If a majority still cannot, it elects a leader
-    // without those writes.
+    // reserves, one at a time. If a majority still cannot, it elects a leader without those writes. Reads pass no
+    // RoomCheck, so only a write may ask for more than a majority.
     [[KVILT_COLD]] void overcome_full_disks() {
+        std::size_t at_target = 1;
+        for (const FollowerProgress& follower : followers_) at_target += follower.is_caught_up;
+        if (at_target >= R::majority && !has_rejected_write_) return;
         FollowerProgress* nearest = nullptr;
         std::size_t full = 0;
         for (FollowerProgress& follower : followers_) {
@@ -177,8 +180,9 @@ private:
         for (FollowerProgress& follower : followers_)
             if (follower.node == sent.node && code == Errc::full) {
                 follower.is_full = true;
-                if (sent.purpose == Purpose::append_write)
-                    follower.status.position = {target_.term, target_.sequence - 1};
+                if (sent.purpose != Purpose::append_write) continue;
+                has_rejected_write_ = true;
+                follower.status.position = {target_.term, target_.sequence - 1};
             }
         if (!is_catch_up(sent)) return on_refusal(sent, code, why);
         if (!is_current(sent)) return;
@@ -257,7 +261,7 @@ private:
         cells_sent_ += chunk->cell_count;
         Message apply = this->group_message(MessageKind::apply_catch_up, leader_);
         apply.sync = syncs_;
-        apply.uses_reserve = follower.uses_reserve && chunk->token == 0;
+        apply.uses_reserve = follower.uses_reserve;
         this->ask(follower.node, Purpose::apply_catch_up, round_of(at), apply, {{}, std::string(reply.payload)});
     }
 
@@ -274,7 +278,7 @@ private:
     std::uint64_t generation_ = 0; // incremented whenever the target changes
     std::vector<FollowerProgress> followers_{};
     std::uint64_t cells_sent_ = 0;
-    bool syncs_ = false, is_background_ = false;
+    bool syncs_ = false, is_background_ = false, has_rejected_write_ = false;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -138,6 +138,7 @@ private:
         if (!status.is_leader || status.current_term < asked_.term) return look_for_leader();
         this->set_target({status.current_term, sent.node}, status.position);
         waiting_ = 0;
+        at_target_ = 1;
         for (const NodeId replica : this->replicas()) {
             if (replica == sent.node || (local_handler_ ? replica != node_ : !this->can_answer(replica))) continue;
             if (only_catches_up_node_ && replica != node_) continue;
@@ -169,6 +170,7 @@ private:
 
     void on_caught_up(NodeId) override {
         ++repaired_followers_;
+        if (!local_handler_) this->note_replicas_at_target(++at_target_); // lets a full follower drop its undo log
         conclude();
     }
 
@@ -198,6 +200,7 @@ private:
     NodeId node_;
     LocalHandler local_handler_;
     std::vector<NodeId> lost_;
+    std::size_t at_target_ = 0;
     std::uint64_t moves_version_;
     bool only_catches_up_node_ = false;
     GroupId at_ = 0;

@@ -390,6 +390,9 @@ private:
             const auto* const leases = coordinator_.leases();
             return leases && leases->covers(coordinator_.placement().group_of(request.shard), request.term, sequence);
         };
+        std::optional<engine::ReserveScope> reserve; // any number of pages may follow
+        if (request.uses_reserve && chunk->step == CatchUpChunk::Step::page)
+            reserve.emplace(engine::ReserveScope::like_erases);
         std::string wanted;
         const auto taken = group.take(leader_of(request), *chunk, wanted, is_committed);
         group.note_outcome(request, taken);

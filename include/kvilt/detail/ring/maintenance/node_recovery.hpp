@@ -152,8 +152,12 @@ private:
         const Result<void> found = storage.device_full() ? storage.make_room(16_KiB, true) : Result<void>();
         if (found || found.error() != Errc::full) return {};
         (void)lifecycle_.share_members_if_needed();
-        if (RepairWork work; ring_.traits().has_leader)
-            (void)repairer_.repair_followers(node, work, /*only_node=*/true);
+        if (RepairWork work; ring_.traits().has_leader) {
+            (void)repairer_.repair_followers(node, work);
+        } else if (const std::uint64_t began_us = ring_.now_us(); began_us >= next_erases_us_[node]) {
+            repairer_.send_missed_erases(node);
+            next_erases_us_[node] = began_us + 50 * (ring_.now_us() - began_us);
+        }
         return found;
     }
 
@@ -220,6 +224,7 @@ private:
     const MaintainOptions& options_; // both belong to the current call of maintain()
     MaintainReport& report_;
     std::uint64_t next_file_probe_us_ = 0;
+    std::map<NodeId, std::uint64_t> next_erases_us_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

@@ -40,9 +40,7 @@ template <class Coordinator>
 class RoomCheck final : public Operation {
 public:
     static bool is_needed(const Coordinator& coordinator, ShardId shard, const RoomNeed& need) {
-        for (const NodeId replica : coordinator.placement().replicas(shard))
-            if (coordinator.may_be_full(replica)) return true;
-        return need.is_large();
+        return is_any_full(coordinator, shard) || need.is_large();
     }
 
     RoomCheck(Coordinator& coordinator, ShardId shard, ConsistencyLevel level, const RoomNeed& need)
@@ -60,6 +58,9 @@ public:
     void start() override {
         if (!plan_) return finish();
         replicas_.count_alive(coordinator_);
+        // The next read would force a weaker write on a majority.
+        if constexpr (Coordinator::has_leader && R::provides.has(Capability::reads_see_writes))
+            if (is_any_full(coordinator_, request_.shard)) plan_->needed = std::max(plan_->needed, R::majority);
         for (const bool includes_full : {false, true}) // these come last, because they may take long
             for (auto& target : replicas_.targets()) {
                 if (done() || target.state != State::idle) continue;
@@ -72,8 +73,8 @@ public:
 
     void reply(const Message& message) override {
         coordinator_.learn_from(message);
-        if (message.error != Errc::full)
-            return count(message.from, !message.error || message.is_busy || has_fallback());
+        if (message.is_busy && !coordinator_.suspects(message.from)) return count(message.from, true); // a write waits
+        if (message.error != Errc::full) return count(message.from, !message.error || has_fallback());
         refusal_ = name_of(message.from) + " has no room: " + std::string(message.payload);
         count(message.from, false);
     }
@@ -88,6 +89,12 @@ private:
     using R = typename Coordinator::Replication;
     using Replicas = typename ReplicaSetsOf<R>::ForWrite;
     using State = typename Replicas::State;
+
+    static bool is_any_full(const Coordinator& coordinator, ShardId shard) {
+        for (const NodeId replica : coordinator.placement().replicas(shard))
+            if (coordinator.may_be_full(replica)) return true;
+        return false;
+    }
 
     // A fallback node stands in for a replica that is down, but not for a full one, which may never take its hints.
     bool has_fallback() const {

@@ -140,6 +140,31 @@ public:
         return reconcile_all([this](NodeId a, NodeId b) { return ring_.known(a) && ring_.known(b); }, work);
     }
 
+    // For a full node without leaders, on which hints and anti-entropy stop at the first value. Copies those tombstones
+    // of its peers that replace one of its values. Errors are left to the next call.
+    void send_missed_erases(NodeId node) const {
+        const auto short_timeout = ring_.scoped_timeout();
+        Replica& full = *ring_.slot(node).replica();
+        if (!full.knows_members() || ring_.is_current(node, Writes::reachable)) return;
+        const auto merge = [&](const Record& record) -> Result<void> {
+            const Bytes key = StoredKey::key_of_data(record.key);
+            const ShardId shard = ring_.placement().shard_of(key);
+            if (record.cell.value.empty() && ring_.placement().is_replica(shard, node))
+                KVILT_TRY(full.merge(shard, key, record.cell));
+            return {};
+        };
+        for (const NodeId peer : ring_.members(node)) {
+            if (!ring_.can_communicate(node, peer)) continue;
+            const NodeEngine& source = ring_.slot(peer).replica()->storage();
+            (void)source.scan(prefix(Bytes(&StoredKey::purgeable_space, 1)), [&](const Record& entry) -> Result<void> {
+                const std::string stored = StoredKey::data_space + std::string(entry.key.substr(1));
+                bool has_value = false;
+                KVILT_TRY(full.storage().view(stored, [&](Bytes value) { has_value = !value.empty(); }));
+                return has_value ? source.scan({stored, stored + '\0'}, merge) : Result<void>();
+            });
+        }
+    }
+
     // Anti-entropy for rings with leaders: catches up the followers in the groups of `node`, or in all groups if it is
     // no_node. With `only_node`, it leaves the other followers alone; see FollowerRepair::limit().
     Result<void> repair_followers(NodeId node, RepairWork& work, bool only_node = false) const {
