@@ -30,6 +30,9 @@ enum class NodeFiles : std::uint8_t {
 struct NodeCounters {
     std::uint64_t failed_writes = 0, corruption_errors = 0, superseded_writes = 0;
     std::uint64_t hints = 0, hint_bytes = 0, dropped_hints = 0;
+    std::uint64_t device_errors = 0;
+
+    std::uint64_t damage_errors() const noexcept { return corruption_errors + device_errors; }
 };
 
 // How far a rebuild or a catch-up has come.
@@ -160,7 +163,7 @@ public:
 
     const std::optional<Error>& damage() const noexcept { return damage_; } // found outside a request
     std::uint64_t new_corruption_errors() const noexcept {
-        return counters_.corruption_errors - handled_.corruption_errors;
+        return counters_.damage_errors() - handled_.damage_errors();
     }
     const RetryTimer& retry() const noexcept { return retry_; }
 
@@ -171,6 +174,16 @@ public:
     void on_verified() noexcept {
         damage_.reset();
         handled_.corruption_errors = counters_.corruption_errors;
+        handled_.device_errors = counters_.device_errors;
+    }
+    // The I/O errors of a disk that was out as a whole are no reason to verify all of its files. A bad sector fails
+    // again when it is next read.
+    bool was_disk_out() const noexcept { return was_disk_out_; }
+    void on_disk_out() noexcept { was_disk_out_ = true; }
+    void on_disk_working() noexcept {
+        if (!std::exchange(was_disk_out_, false)) return;
+        if (damage_ && *damage_ != Errc::corruption) damage_.reset();
+        handled_.device_errors = counters_.device_errors;
     }
     void on_attempt(const Result<void>& result, std::uint64_t now_us, std::uint64_t taken_us) {
         if (result) retry_ = {};
@@ -183,6 +196,7 @@ private:
     std::uint64_t run_ = 0, down_since_us_;
     std::string directory_{};
     std::optional<Error> down_reason_{}, damage_{};
+    bool was_disk_out_ = false;
     Completeness writes_{};
     std::optional<CopyProgress> progress_{};
     NodeCounters counters_{}, handled_{}; // the latter when anti-entropy or a scrub last dealt with them

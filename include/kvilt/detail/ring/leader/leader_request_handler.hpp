@@ -74,6 +74,7 @@ public:
 
     std::uint64_t superseded_writes() const noexcept { return 0; } // a leader's writes never arrive late
     std::uint64_t corruption_errors() const noexcept { return base_.corruption_errors(); }
+    std::uint64_t device_errors() const noexcept { return base_.device_errors(); }
     std::uint64_t failed_writes() const noexcept { return base_.failed_writes(); }
     bool can_write() const noexcept { return base_.can_write(); }
     std::uint64_t leading_term(ShardId shard) {

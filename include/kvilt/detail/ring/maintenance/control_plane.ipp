@@ -137,7 +137,7 @@ struct ControlPlane::Parts {
         status.hint_bytes = state.counters().hint_bytes;
         status.hints_dropped = state.counters().dropped_hints;
         status.superseded_writes = state.counters().superseded_writes;
-        status.corruption_errors = state.counters().corruption_errors;
+        status.corruption_errors = state.counters().damage_errors();
         return status;
     }
 

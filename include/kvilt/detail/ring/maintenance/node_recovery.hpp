@@ -161,9 +161,18 @@ private:
         return found;
     }
 
+    Result<void> probe_disk(NodeId node) {
+        const Result<void> probed = opener_.probe_disk(node);
+        (void)ring_.slot(node).read_state(); // takes in the errors so far
+        if (probed) ring_.slot(node).report()->on_disk_working();
+        if (!probed && is_damage(probed.error())) ring_.slot(node).report()->on_disk_out();
+        return probed;
+    }
+
     // Restarts the node if its disk works but its open files do not, as after a remount.
     Result<void> resume_engine(NodeId node) {
-        KVILT_TRY(opener_.probe_disk(node)); // each failed resume() would leave a file behind
+        if (!ring_.slot(node).replica()->storage().check_writable()) ring_.slot(node).report()->on_disk_out();
+        KVILT_TRY(probe_disk(node)); // each failed resume() would leave a file behind
         Replica& replica = *ring_.slot(node).replica();
         Result<void> resumed = replica.storage().resume();
         // Only a successful write shows a node that its disk works again.
@@ -201,6 +210,8 @@ private:
 
     bool scrub_next_file(NodeId node) {
         ReplicaSlot& slot = ring_.slot(node);
+        if (const auto lock = lock_if([&] { return slot.read_state().was_disk_out(); }); lock && probe_disk(node))
+            return true;
         Result<bool> more = false;
         std::uint64_t run = 0;
         if (const auto replica = slot.enter())
@@ -213,6 +224,7 @@ private:
                 more = std::unexpected(present.error());
         if (lock) more.ok() ? slot.report()->on_verified() : slot.report()->on_error(more.error());
         return !lock || !slot.is_running() || attempt(node, [&]() -> Result<void> {
+            if (!more.ok() && more.error() != Errc::corruption) (void)probe_disk(node);
             if (!more.ok() && !must_repair(node, more.error())) return std::unexpected(more.error());
             if (!more.ok()) KVILT_TRY(restore(node, /*is_lost=*/false));
             return slot.replica()->metadata().write("checked", ring_.wall_us());

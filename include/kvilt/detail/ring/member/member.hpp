@@ -142,7 +142,8 @@ public:
                 request_handler_.superseded_writes(),
                 hints_.count(),
                 hints_.bytes(),
-                hints_.dropped()};
+                hints_.dropped(),
+                request_handler_.device_errors()};
     }
     bool can_write() const noexcept override { return request_handler_.can_write(); }
     bool has_long_stamps() const noexcept override { return hints_.has_long_stamps(); }

@@ -71,7 +71,7 @@ public:
     void refuse(Message& reply, const Error& error, ReplySink& sink) {
         if constexpr (P::Threads::many)
             if (detail::NoWait::absorb(error)) return;
-        if (is_damage(error)) corruption_errors_.fetch_add(1);
+        if (is_damage(error)) (error == Errc::corruption ? corruption_errors_ : device_errors_).fetch_add(1);
         std::string why = error.reason(); // the coordinator adds the operation name and error code
         replace_engine_advice(why);
         const std::string time = coordinator_.encode_latest_time();
@@ -95,6 +95,7 @@ public:
     // Counts writes that arrived after a newer version was already stored.
     std::uint64_t superseded_writes() const noexcept { return superseded_writes_.load(); }
     std::uint64_t corruption_errors() const noexcept { return corruption_errors_.load(); }
+    std::uint64_t device_errors() const noexcept { return device_errors_.load(); }
     // Counts writes that this replica is missing because it failed to store them or a member table.
     std::uint64_t failed_writes() const noexcept { return failed_writes_.load(); }
 
@@ -323,7 +324,7 @@ private:
     // sender and operation of the last accepted request
     std::pair<NodeId, std::uint64_t> members_changed_by_{no_node, 0};
     typename P::Threads::template Atomic<std::uint64_t> superseded_writes_{0};
-    typename P::Threads::template Atomic<std::uint64_t> corruption_errors_{0};
+    typename P::Threads::template Atomic<std::uint64_t> corruption_errors_{0}, device_errors_{0};
     typename P::Threads::template Atomic<std::uint64_t> failed_writes_{0};
     // NodeMetadata::writes() when the disk last failed a write
     typename P::Threads::template Atomic<std::uint64_t> failed_at_{~std::uint64_t{0}};

@@ -250,10 +250,13 @@ private:
         const auto shard = at.by_shard ? std::optional(at.shard) : std::nullopt;
         const auto stale =
             nodes_where({node, peer}, [&](NodeId each) { return !ring_.is_current(each, Writes::reachable); });
-        const auto attempt = [&] {
+        const auto attempt = [&]() -> Result<void> {
             if (at.operation == nullptr && at.uses_logs)
                 if (const auto marks = ChangeComparison::common_marks(ring_, node, peer))
                     at.operation.reset(new ChangeComparison(ring_, node, peer, *marks));
+            if (at.operation == nullptr && at.uses_logs &&
+                work.bytes_max != RepairWork().bytes_max) // the next round takes short steps
+                return failure(Errc::unavailable, "repair", "a change log no longer reaches back far enough");
             if (at.operation == nullptr) at.operation = slot.replica()->compare_with(peer, at.exchange, shard);
             Result<void> advanced = advance(*at.operation, work, stale);
             if (advanced && at.operation->done()) work.differing_keys += at.operation->totals().items;
@@ -261,7 +264,7 @@ private:
             return advanced;
         };
         const auto peer_errors = [&] {
-            return ring_.is_running(peer) ? ring_.slot(peer).replica()->counters().corruption_errors : 0;
+            return ring_.is_running(peer) ? ring_.slot(peer).replica()->counters().damage_errors() : 0;
         };
         const std::uint64_t errors_before = peer_errors();
         Result<void> result = retry_after_fence(attempt, &at.has_retried);
