@@ -68,13 +68,13 @@ public:
         std::ranges::sort(nodes, {}, [&](NodeId node) { return std::pair(ring_.is_running(node), node); });
         for (const NodeId node : nodes) {
             Result<void> restored = restore(node, /*is_damaged=*/false);
-            if (std::vector<NodeId> none; !restored && !verifies && has_failed_to_fill_ &&
-                                          restored.error() != Errc::closed && restored.error() != Errc::full) {
-                relocate_ = {}; // it has moved
-                if (repair_damaged(none, node, /*verifies=*/true)) restored = restore(node, /*is_damaged=*/false);
-            }
+            if (!restored && !verifies && has_failed_to_fill_ && restored.error() != Errc::closed &&
+                restored.error() != Errc::full)
+                restored = fill_again(node, restored.error());
             KVILT_TRY(restored);
         }
+        relocate_ = {};
+        if (std::vector<NodeId> none; !verifies) repair_damaged(none, no_node, /*verifies=*/false);
         report_.lost = ring_.down_nodes();
         return report_;
     }
@@ -100,6 +100,21 @@ private:
         if (ring_.slot(node).read_state().files() == NodeFiles::missing) return true;
         return (keeps_files || opener_.has_lost_files(node)) && ring_.placement().copies() > 2 &&
                !ring_.placement().is_moving() && are_all_current(ring_, node);
+    }
+
+    // Repairing a source stops it, which may cost the quorum while the node is missing. So the copy is first tried
+    // without the sources that have reported damage.
+    Result<void> fill_again(NodeId node, const Error& why) {
+        relocate_ = {}; // it has moved
+        if (RepairWork work; ring_.traits().has_leader) // only a follower that has caught up can replace its leader
+            (void)repairer_.repair_followers(no_node, work);
+        const auto is_damaged = [&](NodeId peer) {
+            return ring_.slot(peer).read_state().files() == NodeFiles::damaged;
+        };
+        if (std::ranges::any_of(ring_.members(node), is_damaged) && restore(node, /*is_damaged=*/false)) return {};
+        std::vector<NodeId> none;
+        return repair_damaged(none, node, /*verifies=*/true) ? restore(node, /*is_damaged=*/false)
+                                                             : std::unexpected(why);
     }
 
     // Returns whether any node was damaged, and takes the repaired ones out of `wanted`. Unless it `verifies` all
