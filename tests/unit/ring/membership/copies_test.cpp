@@ -30,8 +30,12 @@ void use(MemoryWorld& world, Model& model, const typename Copies<N>::Options& op
     REQUIRE(wrong(store, model, keys) == "");
     for (int n = 0; n < keys; ++n) CHECK(store.cluster().owners(key(n)).size() == N);
     std::uint64_t stored = 0;
-    for (const NodeStatus& node : store.cluster().nodes()) stored += node.memtable_keys;
-    CHECK(stored < keys * N + 35 * store.cluster().nodes().size()); // replicas that were given up are gone
+    const auto count_cells = [&](NodeId, detail::ring::Replica& replica) {
+        return replica.storage().scan(prefix(detail::ring::StoredKey::all_data()),
+                                      [&](const Record&) { return ++stored, Result<void>(); });
+    };
+    detail::BackendAccess::backend(store).nodes().each(count_cells).value();
+    CHECK(stored <= keys * N); // replicas that were given up are gone
     CHECK(store.cluster().differences().value() == 0);
     const auto nodes = store.cluster().nodes();
     for (std::size_t down = 0; down < N - N / 2 - 1; ++down) { // a majority is enough

@@ -238,9 +238,11 @@ TEST_CASE("a rebuild does not copy a value that was damaged after its node had r
     SUBCASE("in the WAL") {}
     SUBCASE("in an SSTable") { store.flush().value(); }
     store.cluster().repair().value(); // reads everything
+    int copied = 177;                 // a key that the rebuild takes from node 0
+    while (store.cluster().owners(key(copied))[0] != NodeId{0}) ++copied;
     const auto names = world.files().list("ring/node-0").value();
     for (const std::string& name : names)
-        if (const std::size_t at = world.contents("ring/node-0/" + name).value().find(value(177)); at != Bytes::npos)
+        if (const std::size_t at = world.contents("ring/node-0/" + name).value().find(value(copied)); at != Bytes::npos)
             world.flip("ring/node-0/" + name, at, 0x20).value();
     store.cluster().stop(NodeId{1}).value();
     lose_disk(world, "ring/node-1");

@@ -70,7 +70,8 @@ TEST_CASE_FIXTURE(ArchiveRing, "an outage is repaired from the change logs after
 
 TEST_CASE_FIXTURE(ArchiveRing, "writes that a full change log has omitted are repaired too") {
     store->cluster().stop(NodeId{2}).value();
-    put(0, 150, 60'000);
+    for (int n = 0; n < 150; ++n) put(0, 1, 60'000);
+    put(1, 2);
     SUBCASE("in the same process") { store->cluster().start(NodeId{2}).value(); }
     SUBCASE("in the next one") { lose_power(); }
     check_heals();
@@ -159,4 +160,46 @@ TEST_CASE_FIXTURE(ArchiveRing, "a node that takes over shards from a stale repli
     store->cluster().start(stale).value();
     store->cluster().leave(stale).value();
     check_heals();
+}
+
+TEST_CASE_FIXTURE(ArchiveRing, "a disk that returns is not scrubbed for the I/O errors of its outage") {
+    world->inject({.for_ever = true, .path = "node-2"});
+    put(0, 20);
+    SUBCASE("which maintenance has seen") { maintain(); }
+    SUBCASE("which it has not") {}
+    world->clear_faults();
+    world->clock().advance(1min);
+    check_heals(archive_bytes / 4);
+}
+
+TEST_CASE_FIXTURE(ArchiveRing, "a full ring gives up its change logs and its tombstones") {
+    maintain();
+    put(0, 20, 60'000);
+    world->set_capacity(world->used_bytes());
+    for (int n = 0; store->put(key(n), std::string(100'000, 'v')); ++n) REQUIRE(n < 1'000);
+    store->erase("absent").value();
+    CHECK(maintain().purged_keys == 1);
+    Sequence position = 0;
+    CHECK(replica(0).change_log().read(position, replica(0).metadata().writes()).value().size() < 20);
+}
+
+TEST_CASE_TEMPLATE("replace() stops no damaged source while the node is missing", S, Careful, Versioned) {
+    for (const std::string damaged : {"ring/node-0/", "ring/node-1/"}) {
+        MemoryWorld world;
+        auto store = S::open("ring", small<S>(3), world.environment()).value();
+        for (int n = 0; n < 200; ++n) store.put(key(n), std::string(2'000, 'v')).value();
+        store.compact().value();
+        for (const std::string& name : std::vector(world.files().list(damaged).value()))
+            for (std::uint64_t at = 100'000; name.starts_with("table-") && at < 300'000; at += 10'000)
+                world.flip(damaged + name, at, 0x10).value();
+        std::size_t down_max = 0;
+        world.on_call([&](const Call&) {
+            down_max = std::max(down_max, detail::BackendAccess::backend(store).nodes().down_nodes().size());
+        });
+        store.cluster().replace(NodeId{2}, {.directory = "new"}).value();
+        world.on_call({});
+        CHECK(down_max == 1);
+        CHECK(store.verify().ok());
+        CHECK(store.cluster().differences().value() == 0);
+    }
 }

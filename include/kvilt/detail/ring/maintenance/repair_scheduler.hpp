@@ -214,6 +214,9 @@ private:
     void renew_marks() {
         if (!ring_.traits().logs_changes || now_us() < next_marks_us_) return;
         const std::lock_guard lock(ring_.operator_mutex());
+        for (const ReplicaSlot* const slot : ring_.all_slots())
+            if (slot->is_running() && !slot->is_congested() && slot->replica()->change_log().must_give_way())
+                (void)slot->replica()->change_log().clear();
         ReplicaAgreement agreement(*this);
         if (!(std::exchange(has_ended_round_, false) ? agreement.renew() : agreement.renew_if_due()))
             next_marks_us_ = now_us() + second_us;
@@ -277,7 +280,9 @@ private:
         if (full_round_ && full_round_->is_within_comparison()) return false;
         const auto shards = static_cast<ShardId>(ring_.placement().shards());
         const bool scans = purge_from_ < shards;
-        if (!scans && !(wants_purge_ && now_us() >= next_purge_us_) && !have_scans_paid_for_purge()) return false;
+        const bool is_paid = have_scans_paid_for_purge();
+        if (!scans && !is_paid && !(now_us() >= next_purge_us_ && (wants_purge_ || needs_space_of_tombstones())))
+            return false;
         for (std::uint32_t node = 0; node < nodes(); ++node) // clients wait while every node syncs the fence
             if (ring_.slot(NodeId{node}).liveness() == Liveness::suspect) return false;
         const std::lock_guard lock(ring_.operator_mutex());
@@ -287,7 +292,10 @@ private:
             scans ? repairer_.purge(report_.bytes, purge_from_, end) : repairer_.purge_indexed(report_.bytes);
         report_.purged_keys += purged.value_or(0);
         purge_from_ = purged.ok() && end < shards ? end : ~ShardId{0};
+        has_purged_ = has_purged_ || purged.ok();
         if (scans) return true;
+        // The scans may have met tombstones of an earlier release, which are in no index.
+        if (is_paid && purged.value_or(1) == 0 && !std::exchange(has_sought_unindexed_, true)) purge_from_ = 0;
         // A full batch is listed once, and each replica confirms it both ways and drops it.
         const std::uint64_t key_bytes = (report_.bytes - bytes_before) / (1 + 3 * ring_.placement().copies());
         wants_purge_ = purged.value_or(0) != 0 && key_bytes >= ReplicaRepairer::purge_batch_bytes;
@@ -303,6 +311,12 @@ private:
             if (const auto replica = slot->enter(); replica && replica->can_write())
                 if (replica->drop_old_tombstones().value_or(false)) return true;
         return false;
+    }
+
+    // Erasing a small value frees nothing until its tombstone is purged. An earlier process may have left some.
+    bool needs_space_of_tombstones() const {
+        return (!has_purged_ || ring_.upkeep().has_tombstones.load()) &&
+               std::ranges::any_of(ring_.members(), [this](NodeId node) { return ring_.may_be_full(node); });
     }
 
     // A queue would otherwise step over all of its erased entries for each pop, until the next anti-entropy round. A
@@ -329,7 +343,7 @@ private:
     std::uint64_t next_move_us_ = 0;                     // backoff after a failure
     std::optional<AntiEntropyRound> gap_round_{}, full_round_{};
     std::uint64_t next_marks_us_ = 0, next_purge_us_ = 0;
-    bool has_ended_round_ = false, wants_purge_ = false;
+    bool has_ended_round_ = false, wants_purge_ = false, has_purged_ = false, has_sought_unindexed_ = false;
     std::uint64_t next_round_us_ = 0; // backoff after a failure
     std::optional<std::uint64_t> last_full_round_us_{};
     unsigned failed_rounds_ = 0;       // since the last success

@@ -46,7 +46,8 @@ public:
     // Calls put() with the record that belongs in the frame of the cell.
     void add(Bytes key, std::uint64_t digest, detail::FunctionRef<void(Bytes, const Cell&)> put) {
         const Sequence position = metadata_.writes() + 1;
-        if (bytes_.fetch_add(key.size() + entry_bytes) > 4 * retained_bytes_max_.load()) void_marks();
+        if (bytes_.fetch_add(key.size() + entry_bytes) > (is_extended_.load() ? 16 : 4) * retained_bytes_max_.load())
+            void_marks();
         const bool is_full = is_void_.load();
         entry_.clear();
         coding::append(entry_, is_full ? position : digest);
@@ -77,6 +78,15 @@ public:
     // The oldest come first.
     std::span<const PeerMark> marks() const noexcept { return {marks_.data(), is_void_.load() ? 0 : marks_.size()}; }
     bool needs_mark() const noexcept { return bytes_.load() >= marked_bytes_ + 1_MiB; }
+    bool is_far_behind(const PeerMark& mark) const {
+        return size_of(entries(mark.position)) > retained_bytes_max_.load();
+    }
+    // Whether the log is useless, or takes enough of a full disk to be worth a comparison of Merkle trees.
+    bool must_give_way() const noexcept {
+        return is_void_.load() || (metadata_.engine().rejects_puts() && bytes_.load() > retained_bytes_max_.load() / 2);
+    }
+    // Lets the log grow to a quarter of the data until it has been trimmed, because a copy will depend on it.
+    void extend() noexcept { is_extended_.store(true); }
     void void_marks() noexcept { is_void_.store(true); }
 
     // Returns the position for new marks. Only a request that is already in flight may fail to be logged after it.
@@ -90,16 +100,14 @@ public:
         marks_.insert(marks_.end(), marks.begin(), marks.end());
         return metadata_.write_own("marks", payload::encode_numbers(marks_));
     }
-    // Also drops the marks that are too far behind, and then the entries that no mark needs.
+    // Also erases the entries that no mark needs.
     Result<void> drop_marks(detail::FunctionRef<bool(const PeerMark&)> is_dropped) {
-        std::vector<PeerMark> kept;
-        for (const PeerMark& mark : marks_)
-            if (!is_dropped(mark) && (!kept.empty() || mark.token == marks_.back().token ||
-                                      size_of(entries(mark.position)) <= retained_bytes_max_.load()))
-                kept.push_back(mark);
+        std::vector<PeerMark> kept = marks_;
+        std::erase_if(kept, is_dropped);
         if (kept.size() != marks_.size()) KVILT_TRY(metadata_.write_own("marks", payload::encode_numbers(kept)));
         marks_ = std::move(kept);
         measure();
+        if (bytes_.load() <= retained_bytes_max_.load()) is_extended_.store(false);
         const Sequence needed = marks_.empty() ? metadata_.writes() : marks_.front().position;
         if (size_of(entries(erased_, needed)) >= 512_KiB && metadata_.engine().erase(entries(erased_, needed)))
             erased_ = needed;
@@ -134,7 +142,7 @@ private:
     Sequence erased_ = 0;
     std::uint64_t marked_bytes_ = 0; // the part of bytes_ that precedes the newest mark
     std::atomic<std::uint64_t> bytes_{0}, retained_bytes_max_{0};
-    std::atomic<bool> is_on_{false}, is_void_{false};
+    std::atomic<bool> is_on_{false}, is_void_{false}, is_extended_{false};
     std::string entry_{};
 };
 

@@ -36,7 +36,9 @@ public:
         for (const NodeId a : sources)
             for (const NodeId b : sources)
                 if (!among(nodes_, a) || (a < b && !pairs_.contains({a, b}))) return false;
-        return !ring_.placement().is_moving() && prove();
+        if (ring_.placement().is_moving() || !prove()) return false;
+        for (const NodeId source : sources) log(source).extend();
+        return true;
     }
     // Call when that copy is complete, and before its node starts. Whatever the copy has taken from one source is on
     // the others too, unless they have missed a write since.
@@ -106,7 +108,9 @@ private:
             const Part& part = entry.second;
             const auto dropped = part.replica->change_log().drop_marks([&](const PeerMark& mark) {
                 const NodeId peer{static_cast<std::uint32_t>(mark.peer)};
-                if (!pairs_.contains(std::minmax(entry.first, peer))) return !ring_.known(peer);
+                if (!pairs_.contains(std::minmax(entry.first, peer)))
+                    return !ring_.known(peer) ||
+                           (!lifecycle_.is_working(peer) && part.replica->change_log().is_far_behind(mark));
                 return (mark.token != token) == (part.is_durable && parts_.at(peer).is_durable);
             });
             is_recorded = is_recorded && part.is_durable && dropped;
