@@ -121,13 +121,19 @@ private:
         const LeaderReads<typename Cluster::Ring> leader(cluster_);
         KVILT_TRY_ASSIGN(snapshot, leader.take_snapshot(0));
         const Position acknowledged = snapshot->position();
+        const auto clock_of = [this](NodeId node) {
+            return cluster_.node_slot(node).member()->metadata().clock_version();
+        };
+        std::uint64_t latest_clock = 0; // an older one could revive rows that have expired
+        for (const NodeId node : nodes_) latest_clock = std::max(latest_clock, clock_of(node));
         cluster_.nodes().drain();
         std::vector<Position> positions;
         std::vector<std::uint64_t> clocks;
         const auto read_positions = [&] {
             for (const NodeId node : nodes_) {
                 const auto* const group = cluster_.node_slot(node).member()->serving_group(0);
-                positions.push_back(group != nullptr ? group->stored_position() : Position());
+                positions.push_back(group != nullptr && clock_of(node) >= latest_clock ? group->stored_position()
+                                                                                       : Position());
                 clocks.push_back(cluster_.node_slot(node).member()->metadata().clock_version());
             }
         };

@@ -381,6 +381,12 @@ TEST_CASE("a follower that lags within the term, or is incomplete, does not beco
     f.store.cluster().repair().value();
     f.cut_off(NodeId{1});
     SUBCASE("lagging") { f.write_all("2").value(); }
+    SUBCASE("with an old TTL clock") {
+        auto& metadata = f.ring().node_slot(NodeId{0}).member()->metadata();
+        metadata.save_clock(detail::ring::ClockRecord::encode(1, {})).value();
+        CHECK(back_up(f) == "0");
+        return;
+    }
     SUBCASE("incomplete") {
         auto& metadata = f.ring().node_slot(NodeId{1}).member()->metadata();
         const std::string name = detail::ring::position_record(f.ring().placement().group_of(0));
