@@ -40,6 +40,7 @@ struct Backup {
     /// False if the backup's file list is damaged, in which case it cannot be restored.
     bool readable = true;
     /// The nodes of a ring that Backups::add() has left out, or that Backups::restore() has skipped as damaged.
+    /// A mirror with a quorum lists a node that was down, although a restore fills it too.
     std::vector<NodeId> lost_nodes{};
     /// The directory of the store that was backed up. Empty for backups made by kvilt 0.6.0.
     std::string source{};

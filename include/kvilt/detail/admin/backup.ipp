@@ -57,7 +57,7 @@ KVILT_DECL Result<void> Backups::write_all(detail::engine::BackupWriter& writer,
                                            const detail::ring::BackupPlaces& nodes,
                                            const detail::engine::BackupSource& source, const Place* earlier) {
     FileSystem& files = *environment_.files;
-    detail::engine::PinnedStore pinned = store.pin();
+    detail::engine::PinnedStore pinned = store.pin(writer);
     auto& images = pinned.engines;
     std::uint64_t identity = store.root == nullptr ? images[0]->identity() : pinned.root.identity;
     // A ring that has lost its own directory is recognized by its nodes.
@@ -65,7 +65,6 @@ KVILT_DECL Result<void> Backups::write_all(detail::engine::BackupWriter& writer,
         identity =
             detail::ring::backed_up_identity(files, detail::join_path(earlier->directory, "")).value_or(identity);
     KVILT_TRY(writer.check_same_store(identity, source));
-    if (!pinned.sources.empty()) detail::ring::keep_one_replica(pinned, nodes, writer);
     writer.list().replicas = pinned.replicas;
     progress_.begin(0);
     for (const auto& image : images) progress_.all += image != nullptr ? image->bytes() : 0;

@@ -101,13 +101,24 @@ public:
 
     const std::vector<Engine*>& engines() const noexcept { return engines_; }
     // The caller holds the locks that guard the ring's manifest and its members.
-    engine::PinnedStore pin(const engine::ManifestState& root) const {
-        if constexpr (is_mirror)
-            for (int attempt = 0; attempt < 3 && !cluster_.placement().is_moving(); ++attempt) { // leaders may change
-                auto pinned = pin_mirror(root);
-                if (!pinned) break; // without a quorum, only an election after the restore can tell what is committed
-                if (!pinned->sources.empty()) return std::move(*pinned);
+    engine::PinnedStore pin(const engine::ManifestState& root, [[maybe_unused]] const engine::BackupTarget& to) {
+        if constexpr (is_mirror) {
+            // Each replica flushes and compacts on its own, so only the one in the previous backup has files to share.
+            NodeId preferred = no_node;
+            for (const NodeId node : cluster_.placement().replicas(0))
+                if (preferred == no_node && index_of(node) < nodes_.size() && !is_damaged(node) &&
+                    to.earlier_bytes(node_place(node.number) + engine::manifest_name(1)) != 0)
+                    preferred = node;
+            for (int attempt = 0; attempt < 4 && !cluster_.placement().is_moving(); ++attempt) {
+                engine::PinnedStore pinned{root};
+                const NodeId source = pin_mirror(pinned, preferred);
+                if (attempt < 2 && preferred != no_node && source != preferred)
+                    catch_up(preferred);
+                else if (source != no_node)
+                    return keep_one_replica(std::move(pinned), source);
             }
+        }
+        // In a mirror without a quorum, only an election after the restore can tell what is committed.
         return {root, engine::pin_live_files(engines_, [] {})};
     }
     const BackupPlaces& places() const noexcept { return places_; }
@@ -115,12 +126,29 @@ public:
 private:
     using Guard = typename std::remove_reference_t<decltype(std::declval<Cluster&>().node_slot({}))>::CallGuard;
 
-    // A replica is a source if it is complete, has every write that was acknowledged before this call, and has only
-    // committed writes and the latest TTL clock. docs/decisions/0123-reduce-the-overhead-of-a-mirror.md
-    Result<engine::PinnedStore> pin_mirror(const engine::ManifestState& root) const {
+    std::size_t index_of(NodeId node) const {
+        return static_cast<std::size_t>(std::find(nodes_.begin(), nodes_.end(), node) - nodes_.begin());
+    }
+    bool is_damaged(NodeId node) const {
+        const auto files = cluster_.node_slot(node).read_state().files();
+        return files != decltype(files)::intact;
+    }
+
+    // Maintenance cannot do this while the backup holds its locks.
+    void catch_up(NodeId node) const {
+        if (auto* const isolated = cluster_.node_slot(node).isolated()) isolated->drain(/*even_if_suspect=*/true);
+        typename Cluster::Ring::RepairFollowers repair(cluster_.front_coordinator(), node);
+        repair.limit(/*only_node=*/true);
+        repair.run_part(16_MiB);
+    }
+
+    // Pins all nodes. Returns a replica that is complete, has every write that was acknowledged before this call, and
+    // has only committed writes, or else no_node. docs/decisions/0123-reduce-the-overhead-of-a-mirror.md
+    NodeId pin_mirror(engine::PinnedStore& pinned, NodeId preferred) const {
         const LeaderReads<typename Cluster::Ring> leader(cluster_);
-        KVILT_TRY_ASSIGN(snapshot, leader.take_snapshot(0));
-        const Position acknowledged = snapshot->position();
+        const auto snapshot = leader.take_snapshot(0);
+        if (!snapshot.ok()) return no_node;
+        const Position acknowledged = (*snapshot)->position();
         const auto clock_of = [this](NodeId node) {
             return cluster_.node_slot(node).member()->metadata().clock_version();
         };
@@ -137,18 +165,28 @@ private:
                 clocks.push_back(cluster_.node_slot(node).member()->metadata().clock_version());
             }
         };
-        engine::PinnedStore pinned{root, engine::pin_live_files(engines_, read_positions)};
-        std::vector<std::size_t>
-            suspects; // one I/O error makes a node count as damaged, and a backup verifies its files
+        pinned.engines = engine::pin_live_files(engines_, read_positions);
+        NodeId source = no_node;
         for (const NodeId node : cluster_.placement().replicas(0)) {
-            const auto at = static_cast<std::size_t>(std::find(nodes_.begin(), nodes_.end(), node) - nodes_.begin());
-            pinned.replicas.push_back({node.number, at == nodes_.size() ? 0 : pinned.engines[at]->identity()});
-            if (at == nodes_.size() || positions[at] < acknowledged || clocks[at] < std::ranges::max(clocks)) continue;
-            const auto files = cluster_.node_slot(node).read_state().files();
-            KVILT_TRY_ASSIGN(is_committed, leader.confirm({}, positions[at]));
-            if (is_committed) (files == decltype(files)::intact ? pinned.sources : suspects).push_back(at);
+            const std::size_t at = index_of(node);
+            if (at == nodes_.size() || positions[at] < acknowledged) continue;
+            // One I/O error makes a node count as damaged. It is still the last resort, because its files are verified.
+            const bool is_better = source == no_node || node == preferred || (is_damaged(source) && !is_damaged(node));
+            if (is_better && leader.confirm({}, positions[at]).value_or(false)) source = node;
         }
-        if (pinned.sources.empty()) pinned.sources = std::move(suspects);
+        return source;
+    }
+
+    // Unpins the other replicas, and lets them stop.
+    engine::PinnedStore keep_one_replica(engine::PinnedStore pinned, NodeId source) {
+        for (const NodeId node : cluster_.placement().replicas(0)) {
+            const std::size_t at = index_of(node);
+            pinned.replicas.push_back({node.number, at == nodes_.size() ? 0 : pinned.engines[at]->identity()});
+            if (node == source) std::swap(pinned.replicas.front(), pinned.replicas.back());
+            if (node == source || at == nodes_.size()) continue;
+            pinned.engines[at].reset();
+            guards_[at].reset();
+        }
         return pinned;
     }
 
@@ -218,16 +256,16 @@ private:
         // These locks prevent shard moves and tombstone purges until the backup has pinned its files.
         std::unique_lock members(ring_.nodes().members_mutex());
         std::unique_lock others(ring_.nodes().operator_mutex());
-        const OpenNodes nodes(ring_, left_out);
+        OpenNodes nodes(ring_, left_out);
         if (nodes.engines().empty()) return failure(Errc::unavailable, "back up", "no node is running");
         KVILT_TRY(check_complete_without(nodes.places().left_out));
         const auto& root = ring_.control().root();
         engine::StoreFiles files{.root = &ring_.disk()};
         for (const auto* const one : nodes.engines()) files.engines.push_back(&one->disk());
-        files.pin = [&] { // the first write with a TTL changes the ring's manifest
+        files.pin = [&](const engine::BackupTarget& to) { // the first write with a TTL changes the ring's manifest
             const std::tuple held(std::move(members), std::move(others),
                                   std::unique_lock(ring_.ttl_state().manifest_mutex()));
-            return nodes.pin(*root.manifest());
+            return nodes.pin(*root.manifest(), to);
         };
         const auto permissions = root.permissions();
         BackupPlaces places = nodes.places();
@@ -263,26 +301,16 @@ inline NodeId node_of(Bytes path) {
 // Returns whether the ring has a node that it had at the time of an earlier backup.
 inline bool shares_node(FileSystem& files, const engine::BackupWriter::Place& earlier, const engine::PinnedStore& ring,
                         const BackupPlaces& places) {
-    for (std::size_t at = 0; at < ring.engines.size(); ++at) {
-        const std::uint64_t identity = ring.engines[at]->identity();
-        if (backed_up_identity(files, detail::join_path(earlier.directory, places.place_of(at))) == identity)
-            return true;
+    const auto was_there = [&](const std::string& place, std::uint64_t identity) {
         for (const engine::MirrorReplica& replica : earlier.list.replicas)
             if (replica.identity == identity) return true;
-    }
+        return backed_up_identity(files, detail::join_path(earlier.directory, place)) == identity;
+    };
+    for (std::size_t at = 0; at < ring.engines.size(); ++at)
+        if (ring.engines[at] != nullptr && was_there(places.place_of(at), ring.engines[at]->identity())) return true;
+    for (const engine::MirrorReplica& replica : ring.replicas)
+        if (replica.identity != 0 && was_there(node_place(replica.node), replica.identity)) return true;
     return false;
-}
-
-// Unpins all replicas of a mirror but one, and moves that to the front of the list. Each replica flushes and compacts
-// on its own, so only the one in the previous backup has files to share.
-inline void keep_one_replica(engine::PinnedStore& mirror, const BackupPlaces& places, const engine::BackupTarget& to) {
-    std::size_t kept = mirror.sources.front();
-    for (const std::size_t source : mirror.sources)
-        if (to.earlier_bytes(places.place_of(source) + engine::manifest_name(1)) != 0) kept = source;
-    for (std::size_t at = 0; at < mirror.engines.size(); ++at)
-        for (engine::MirrorReplica& replica : mirror.replicas)
-            if (node_place(replica.node) == places.place_of(at))
-                at == kept ? std::swap(replica, mirror.replicas.front()) : mirror.engines[at].reset();
 }
 
 // Returns the paths to which a file of the backup is restored. Its own comes first.

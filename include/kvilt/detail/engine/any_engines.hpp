@@ -64,17 +64,15 @@ struct MirrorReplica {
 struct PinnedStore {
     ManifestState root{}; // if StoreFiles::root is set
     std::vector<std::unique_ptr<PinnedFiles>> engines{};
-    // Both are empty unless the store is a mirror. Any one of the `sources`, which are indexes into `engines`, can fill
-    // all `replicas`.
-    std::vector<MirrorReplica> replicas{};
-    std::vector<std::size_t> sources{};
+    std::vector<MirrorReplica> replicas{}; // if set, the first stands for the others, whose `engines` are null
 };
 
 // Valid while the store is open.
 struct StoreFiles {
     std::vector<const StoreDirectory*> engines{};
     const StoreDirectory* root = nullptr; // the top directory of a sharded or replicated store
-    std::function<PinnedStore()> pin{};   // pins the files of all engines at a single point in time; call it once
+    // Pins the files of all engines at a single point in time. Call it once, and do not use `engines` afterwards.
+    std::function<PinnedStore(const BackupTarget&)> pin{};
 };
 
 // ---- bulk loads

@@ -273,7 +273,7 @@ public:
             files.engines.push_back(&engines.back()->disk());
         }
         if constexpr (Provides<B, Capability::sharded>) files.root = &backend_.disk();
-        files.pin = [&backend = backend_, root = files.root, engines] {
+        files.pin = [&backend = backend_, root = files.root, engines](const engine::BackupTarget&) {
             [[maybe_unused]] const auto held = detail::hold_back_batches(backend);
             return engine::PinnedStore{root != nullptr ? root->manifest->state() : engine::ManifestState(),
                                        engine::pin_live_files(engines, [] {})};

@@ -381,6 +381,12 @@ TEST_CASE("a follower that lags within the term, or is incomplete, does not beco
     f.store.cluster().repair().value();
     f.cut_off(NodeId{1});
     SUBCASE("lagging") { f.write_all("2").value(); }
+    SUBCASE("unless it can catch up") {
+        f.write_all("3").value();
+        f.ring().network().heal_all();
+        CHECK(back_up(f) == "1");
+        return check_restored(f.world, "3");
+    }
     SUBCASE("with an old TTL clock") {
         auto& metadata = f.ring().node_slot(NodeId{0}).member()->metadata();
         metadata.save_clock(detail::ring::ClockRecord::encode(1, {})).value();
