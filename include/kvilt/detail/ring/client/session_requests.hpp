@@ -118,8 +118,7 @@ private:
     }
 
     // Returns whether the strongest read is right although it does not cover the remembered versions. With leaders, it
-    // is
-    // if the key is absent, and no failover has lost the remembered write.
+    // is if the key is absent, and no failover has lost the remembered write.
     bool is_gone([[maybe_unused]] Bytes key, const Seen& seen, [[maybe_unused]] const std::optional<Cell>& cell) const {
         if constexpr (Ring::has_leader) {
             if (cell && Conflict::values(*cell) != 0) return false;

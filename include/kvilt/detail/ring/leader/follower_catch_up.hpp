@@ -238,8 +238,7 @@ private:
     }
 
     // While the follower is behind the log, writes are throttled to a third of the rate of the chunks, up to half of
-    // which
-    // may be a copy. A catch-up therefore ends under any load.
+    // which may be a copy. A catch-up therefore ends under any load.
     void relay_chunk(std::size_t at, const Message& reply, const GroupStatus& status) {
         FollowerProgress& follower = followers_[at];
         const auto chunk = CatchUpChunk::decode(reply.payload);

@@ -131,8 +131,7 @@ public:
     std::uint64_t last_sequence() const noexcept { return last_sequence_.load(std::memory_order_relaxed); }
 
     // While this node leads, the sequence number that must be committed before a key is reported as absent, or 0 for
-    // the
-    // start of the term. Call it after the lookup. Lock-free.
+    // the start of the term. Call it after the lookup. Lock-free.
     std::uint64_t last_erase() const noexcept {
         const std::uint64_t sequence = last_erase_.load();
         return sequence <= term_start_.load(std::memory_order_relaxed) ? 0 : sequence;
@@ -305,8 +304,8 @@ public:
     // ---- catch-up: leader side
 
     // Answers a follower's request with a CatchUpChunk, or else its status. The result is not `done` if this node is
-    // not
-    // the leader of `term`. Writers wait only for the log, and for the cells that they have written during the call.
+    // not the leader of `term`. Writers wait only for the log, and for the cells that they have written during the
+    // call.
     Result<GroupStatus> read_chunk(std::uint64_t term, const GroupStatus& follower,
                                    std::optional<CatchUpRequest> request, std::string& chunk) {
         std::unique_lock lock(mutex_);

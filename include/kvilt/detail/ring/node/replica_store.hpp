@@ -296,9 +296,8 @@ public:
     }
 
     // Like walk(), for a bounded range of stored keys. Stops at the first key for which `page` has at least `bytes`
-    // bytes,
-    // and returns that key, or else the end of the range. Each page verifies the WAL frames that it touches, so a page
-    // grows with large frames. Copying a large commit would otherwise take quadratic time.
+    // bytes, and returns that key, or else the end of the range. Each page verifies the WAL frames that it touches, so
+    // a page grows with large frames. Copying a large commit would otherwise take quadratic time.
     Result<std::string> walk_page(const Range& range, std::size_t bytes, const std::string& page,
                                   VisitCell visit) const {
         auto scan = engine_.cursor(range, {}, KeySpace::all);

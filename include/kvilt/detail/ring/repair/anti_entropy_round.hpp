@@ -15,8 +15,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 class AntiEntropyRound {
 public:
     // A full round verifies all replicas with their Merkle trees. Any other uses the change logs where it can. It
-    // covers
-    // all replicas too if hints were dropped, because their targets are unknown.
+    // covers all replicas too if hints were dropped, because their targets are unknown.
     AntiEntropyRound(RingCore& ring, bool is_full) : ring_(ring), parts_(ring.slot_count()), is_full_(is_full) {
         if (!is_full && ring.traits().logs_changes) cursor_ = {.uses_logs = true};
         bool has_dropped_hints = false;
