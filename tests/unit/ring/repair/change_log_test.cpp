@@ -72,6 +72,7 @@ TEST_CASE_FIXTURE(ArchiveRing, "writes that a full change log has omitted are re
     store->cluster().stop(NodeId{2}).value();
     for (int n = 0; n < 150; ++n) put(0, 1, 60'000);
     put(1, 2);
+    store->sync().value();
     SUBCASE("in the same process") { store->cluster().start(NodeId{2}).value(); }
     SUBCASE("in the next one") { lose_power(); }
     check_heals();
