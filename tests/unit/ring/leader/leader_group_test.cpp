@@ -362,6 +362,21 @@ TEST_CASE("a follower receives only what it has missed, even after restarts in t
     CHECK(catch_up(third, follower).cells < 300);
 }
 
+TEST_CASE("a catch-up or a copy ends although the nodes keep restarting") {
+    for (const std::size_t log_bytes : {1U, 1'000'000U}) {
+        TestReplica leader(0, log_bytes, 200), follower(1, log_bytes, 200);
+        leader.elect(1);
+        catch_up(follower, leader);
+        fill(leader, "key", 1'000);
+        for (std::uint64_t term = 2; follower.contents() != leader.contents(); leader.elect(term++)) {
+            REQUIRE(term < 20);
+            Relay relay{follower, leader};
+            for (int steps = 0; steps < 100 && relay.step();) ++steps;
+            for (TestReplica* const replica : {&leader, &follower}) replica->sync(), replica->lose_power();
+        }
+    }
+}
+
 TEST_CASE("undoing the end of a catch-up keeps its earlier writes in the log") {
     TestReplica first(0), second(1), third(2), stale(3);
     first.elect(1);

@@ -17,6 +17,8 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // 2. Otherwise the node is incomplete from its first write on, and saves the cells that it replaces in the undo log.
 //    It leaves long runs of erased keys to the last write, which is atomic and needs no undo records.
 // 3. A key is in the key log before its cell changes, so the next session need not start a copy.
+// 4. Each page begins by recording the leader's position and the request that was open before it. A later session can
+//    resume there if its leader has that position, since no cell can then have come from an undone write.
 //
 // Not thread-safe.
 template <class P>
@@ -28,6 +30,7 @@ public:
         KeyLog<P>& log;
         const RangeSet& own; // the stored keys of the group
         std::size_t page_bytes;
+        NodeId leader;
     };
     static constexpr std::size_t buffered_pages = 16;
     static constexpr std::size_t log_share = 16; // keys fill this share of a page, since each may take a random read
@@ -40,7 +43,7 @@ public:
         : group_(group), common_(common), request_{.token = seed, .wants_sync = frees_space},
           frees_space_(frees_space) {
         if (!common || *common == Position() || !log_.has_all_from(log_entry_after(common->sequence))) return;
-        own_log_from_ = request_.log_from = log_entry_after(common->sequence);
+        own_log_from_ = any_log_from_ = request_.log_from = log_entry_after(common->sequence);
         request_.has_more = *common != state_.position() || state_.incomplete();
     }
 
@@ -49,6 +52,25 @@ public:
     bool frees_space() const noexcept { return frees_space_; }
     bool has_skipped_values() const noexcept { return no_room_.has_value(); } // if so, the session never ends
     const Error& no_room() const noexcept { return *no_room_; }
+
+    // Continues an interrupted session if rule 4 allows it. Call it first.
+    Result<void> resume(const TermHistory& leaders_history, Position leaders_position) {
+        KVILT_TRY_ASSIGN(point, state_.resume_point());
+        coding::Reader reader(point);
+        const Position seen = Position::decode(reader);
+        const Bytes progress = reader.rest();
+        const NodeId leader{reader.fixed<std::uint32_t>()};
+        const Bytes any_log_from = reader.length_prefixed();
+        auto request = CatchUpRequest::decode(reader.rest());
+        if (!reader.ok() || !request || !leaders_history.contains(seen, leaders_position)) return {};
+        KVILT_ASSERT(state_.incomplete());
+        progress_ = progress;
+        any_log_from_ = any_log_from;
+        request_ = {request_.token, leader == group_.leader ? request->log_from : any_log_from_,
+                    std::move(request->wanted)};
+        drops_log_ = state_.log_floor() == state_.no_log;
+        return {};
+    }
 
     // Call at the start, and after each chunk.
     Result<void> prepare_request() {
@@ -72,13 +94,15 @@ public:
             patch_.add_items(chunk.cells, group_.own, [](const Cell& cell) { return P::Conflict::well_formed(cell); }));
         request_ = std::move(*rest);
         drops_log_ = drops_log_ || chunk.starts_copy;
+        if (chunk.starts_copy) progress_.clear();
+        if (!chunk.is_behind) any_log_from_ = request_.log_from;
         if (!chunk.logged.empty() && !drops_log_)
             logged_.emplace_back(std::min(log_.sequence_of(request_.log_from), chunk.to.sequence), chunk.logged);
         bytes_ += chunk.cells.size() + chunk.logged.size() / 2;
         const bool is_last = chunk.step == CatchUpChunk::Step::last;
         const bool keeps = is_last ? !state_.incomplete() || needs_undo()
                                    : !state_.incomplete() && bytes_ < buffered_pages * group_.page_bytes && !drops_log_;
-        if (!keeps || frees_space_) KVILT_TRY(write_page());
+        if (!keeps || frees_space_) KVILT_TRY(write_page(chunk.to));
         if (!is_last || !request_.wanted.empty() || no_room_) return false;
         KVILT_TRY(write_last(chunk.to, history));
         return true;
@@ -108,11 +132,12 @@ private:
         return state_.advance_to(records, to, false, history);
     }
 
-    Result<void> write_page() {
+    Result<void> write_page(Position leaders_position) {
         if (!std::exchange(has_written_, true)) KVILT_TRY(become_incomplete());
         drops_log_ = drops_log_ || (no_room_ && log_.exceeds_minimum()); // an incomplete node cannot truncate it
         if (drops_log_ && state_.log_floor() != state_.no_log) KVILT_TRY(log_.clear());
         EngineBatch records;
+        state_.add_resume_point(records, leaders_position.encode() + progress_);
         add_log_entries(records);
         for (const auto& [from, to] : std::exchange(deferred_, {})) { // a run that has new keys must be read again
             const auto first = patch_.cells.lower_bound(from);
@@ -131,7 +156,17 @@ private:
             }
         if (no_room_) KVILT_TRY(drop_larger_values());
         patch_ = {};
+        if (!request_.has_more && !frees_space_) note_progress();
         return {};
+    }
+
+    // u32 leader | length-prefixed any_log_from_ | request
+    void note_progress() {
+        progress_.clear();
+        coding::append(progress_, group_.leader.number);
+        coding::append_length_prefixed(progress_, any_log_from_);
+        progress_ += request_.encode();
+        for (const auto& [from, to] : deferred_) append_to_key_list(progress_, from, to);
     }
 
     // For a node without room, which receives these keys again in its next session.
@@ -224,6 +259,9 @@ private:
     std::optional<Position> common_;
     CatchUpRequest request_;
     std::string own_log_from_{};
+    // Nodes group writes into entries differently, so only the end of a log is a point in the others too.
+    std::string any_log_from_{};
+    std::string progress_{};                                      // see rule 4
     Patch patch_{};                                               // received, but not written yet
     std::vector<std::pair<std::uint64_t, std::string>> logged_{}; // likewise, entries for the key log
     std::size_t bytes_ = 0;                                       // of both

@@ -178,6 +178,11 @@ public:
         if (!is_replica_ || state_.voted_for() != Leader{term, self_} || state_.position().term >= term)
             return make_status(false);
         session_.reset();
+        if (state_.incomplete()) {
+            EngineBatch records;
+            state_.add_resume_point(records, {});
+            KVILT_TRY(state_.advance_to(records, state_.position(), true));
+        }
         if (state_.fallback()) KVILT_TRY(roll_back());
         TermHistory history = state_.history();
         std::uint64_t floor = state_.position().sequence;
@@ -588,7 +593,9 @@ private:
             return failure(Errc::corruption, "catch up", "the term history is malformed");
         const auto common = state_.history().common(state_.position(), theirs, offer.to);
         if (common != state_.position() && state_.position().term >= leader.term) return {};
-        return keep_session(make_session(common, false));
+        auto session = make_session(common, false);
+        KVILT_TRY(session->resume(theirs, offer.to));
+        return keep_session(std::move(session));
     }
 
     // The session is out of its place meanwhile, so that any error or exception ends it.
@@ -617,8 +624,8 @@ private:
     std::unique_ptr<Session> make_session(std::optional<Position> common, bool frees_space) {
         const std::uint64_t seed = mix(mix(mix(incarnation_), replica_store_.engine().last_sequence()), ++sessions_);
         return std::make_unique<Session>(
-            typename Session::Group{replica_store_, state_, log_, own_, settings_.page_bytes}, common, seed,
-            frees_space);
+            typename Session::Group{replica_store_, state_, log_, own_, settings_.page_bytes, known_leader_.node},
+            common, seed, frees_space);
     }
 
     Result<void> keep_session(std::unique_ptr<Session> session) {

@@ -20,6 +20,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // - terms/G: the term history. Written atomically with the first position of a term.
 // - fallback/G: position | term history. The state to which the UndoLog leads back while the node is incomplete.
 // - log/G: u64. The sequence number after which the KeyLog is complete. Without it, the log starts at the position.
+// - log/G/resume: the point from which an incomplete node can resume its CatchUpSession.
 //
 // Not thread-safe.
 template <class P>
@@ -57,6 +58,11 @@ public:
     Result<void> write_log_floor(EngineBatch& records, std::uint64_t floor) {
         next_log_floor_ = floor;
         return write(records, position_, incomplete_, nullptr);
+    }
+
+    Result<std::string> resume_point() const { return metadata_.read_text(resume_record(group_)); }
+    void add_resume_point(EngineBatch& records, Bytes point) const {
+        records.put_metadata(StoredKey::own(resume_record(group_)), point);
     }
 
     struct Fallback {
@@ -130,6 +136,7 @@ private:
         records.put_metadata(StoredKey::own(position_name_), encoded);
         const std::string terms = history == nullptr ? std::string() : history->encode();
         if (history != nullptr) records.put_metadata(StoredKey::own(terms_name_), terms);
+        if (incomplete_ && !incomplete) add_resume_point(records, {});
         if (fallback_ && !incomplete) records.put_metadata(StoredKey::own(fallback_record(group_)), {});
         KVILT_TRY(write_batch(replica_store_.engine(), records));
         log_floor_ = next_log_floor_.value_or(log_floor_);
