@@ -105,7 +105,7 @@ private:
     // Repairing a source stops it, which may cost the quorum while the node is missing. So the copy is first tried
     // without the sources that have reported damage.
     Result<void> fill_again(NodeId node, const Error& why) {
-        relocate_ = {}; // it has moved
+        relocate_ = {};                                 // it has moved
         if (RepairWork work; ring_.traits().has_leader) // only a follower that has caught up can replace its leader
             (void)repairer_.repair_followers(no_node, work);
         const auto is_damaged = [&](NodeId peer) {
