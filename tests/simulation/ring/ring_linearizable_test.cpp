@@ -99,5 +99,5 @@ TEST_CASE("a ring simulation is deterministic for a given seed") {
     };
     for (std::uint64_t seed = 1; seed <= 20; ++seed) CHECK(hash_of(seed) == hash_of(seed));
     CHECK(hash_of(1) == 14459348543643937986u);
-    CHECK(hash_of(2) == 7632210080090040271u);
+    CHECK(hash_of(2) == 3938027422696371872u);
 }

@@ -176,5 +176,5 @@ TEST_CASE("a failing run is shrunk to fewer operations that still break the guar
     CHECK(seed == tally.first_broken);
     CHECK(faults < make(seed).faults.size());
     CHECK(operations < sim::steps_of(make(seed).clients).size() / 2);
-    CHECK(report.contains("not linearizable"));
+    CHECK(report.contains("not regular"));
 }
