@@ -20,7 +20,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // - terms/G: the term history. Written atomically with the first position of a term.
 // - fallback/G: position | term history. The state to which the UndoLog leads back while the node is incomplete.
 // - log/G: u64. The sequence number after which the KeyLog is complete. Without it, the log starts at the position.
-// - log/G/resume: the point from which an incomplete node can resume its CatchUpSession.
+// - log/G-resume: the point from which an incomplete node can resume its CatchUpSession.
 //
 // Not thread-safe.
 template <class P>

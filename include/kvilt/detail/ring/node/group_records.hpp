@@ -18,7 +18,7 @@ inline std::string position_record(GroupId group) { return "position/" + std::to
 inline std::string terms_record(GroupId group) { return "terms/" + std::to_string(group); }
 inline constexpr std::string_view log_prefix = "log/";
 inline std::string log_record(GroupId group) { return std::string(log_prefix) + std::to_string(group); }
-inline std::string resume_record(GroupId group) { return log_record(group) + "/resume"; }
+inline std::string resume_record(GroupId group) { return log_record(group) + "-resume"; }
 inline constexpr std::string_view fallback_prefix = "fallback/";
 inline std::string fallback_record(GroupId group) { return std::string(fallback_prefix) + std::to_string(group); }
 
