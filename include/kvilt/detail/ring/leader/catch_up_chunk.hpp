@@ -11,7 +11,7 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
-// What a follower still needs. It has the leader's cell for every key that is neither in `wanted` nor in the leader's
+// A follower's next request. It has the leader's cell for every key that is neither in `wanted` nor in the leader's
 // key log from `log_from` on, unless `has_more` is set.
 struct CatchUpRequest {
     std::uint64_t token = 0; // identifies this request, so that the follower takes one answer only

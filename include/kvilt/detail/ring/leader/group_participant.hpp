@@ -22,7 +22,7 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
-// What the groups of a node have in common.
+// Settings shared by all groups of a node.
 struct GroupSettings {
     std::size_t log_bytes_min = 0, page_bytes = 1;
     std::size_t groups = 1; // that the node replicates

@@ -36,7 +36,7 @@ public:
     }
     bool has_all_from(Bytes name) const noexcept { return state_.log_floor() < sequence_of(name); }
 
-    // Without `is_extra`, the entry replaces that of an undone write with the same sequence number.
+    // Without `is_extra`, the entry overwrites any that an undone write has left under this sequence number.
     void add(EngineBatch& records, std::uint64_t sequence, Bytes keys, bool is_extra) const {
         char name[16];
         coding::store(name, std::byteswap(sequence));

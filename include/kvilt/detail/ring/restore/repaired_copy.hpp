@@ -135,7 +135,7 @@ private:
         return copy.flush();
     }
 
-    // An erase leaves no cell, so only the position of a source shows that it has writes beyond that of the copy.
+    // An erase leaves no cell, so only a source's position shows whether it is ahead of the copy.
     bool note_later_writes(const ReplicaSource& source, RestorePlan& plan) {
         bool has_any = false;
         for (const auto& [shard, parts] : plan.ranges[source.node]) {
