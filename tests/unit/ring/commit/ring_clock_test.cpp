@@ -133,7 +133,7 @@ TEST_CASE_FIXTURE(Fixture, "TTLs keep their length after a step back, also while
     for (const char* key : {"key", "at"}) CHECK(store->ttl(key).value() == 1h - 1s);
 }
 
-TEST_CASE_FIXTURE(Fixture, "keys expire even if full disks cannot record the time") {
+TEST_CASE_FIXTURE(Fixture, "no expiry is revealed while the disks cannot record the time") {
     std::string full;
     SUBCASE("all of them") {}
     SUBCASE("one, while another is out") {
@@ -142,7 +142,7 @@ TEST_CASE_FIXTURE(Fixture, "keys expire even if full disks cannot record the tim
     }
     world->inject({.kind = CallKind::write, .call = 1, .os_code = ENOSPC, .for_ever = true, .path = full});
     world->clock().advance(2h);
-    CHECK_FALSE(store->get("key", level::one).value());
+    CHECK(store->get("key", level::one).error() == Errc::unavailable);
 }
 
 TEST_CASE_FIXTURE(Fixture, "an idle ring reclaims expired values while a disk is out, and otherwise writes no clock") {

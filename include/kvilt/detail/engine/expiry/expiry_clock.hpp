@@ -24,12 +24,8 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 // Takes the place of the CLOCK file in a ring.
 class ClockStorage {
 public:
-    enum class Outcome : std::uint8_t {
-        saved,
-        failed,      // see rule 7 of ExpiryClock
-        unavailable, // the time does not become durable
-    };
-    virtual Outcome save(Bytes state) = 0;
+    // Returns whether the state is durable. Rule 7 of ExpiryClock does not apply to a failure.
+    virtual bool save(Bytes state) = 0;
 
 protected:
     ~ClockStorage() = default;
@@ -359,7 +355,6 @@ private:
 
     // Writes the file, unless it is up to date and covers `time` with `margin_us` to spare.
     [[KVILT_NOINLINE, KVILT_COLD]] void renew(Deadline time, Deadline margin_us = 0) noexcept {
-        using enum ClockStorage::Outcome;
         const std::uint32_t outages = outages_.load();
         const detail::MutexLock writing(file_mutex_);
         if (outages != outages_.load()) return; // waiting threads share one timeout
@@ -375,17 +370,15 @@ private:
         else if (stored_.boot_id != 0 && exact_ <= bound)
             next.at_boot = stored_.at_boot; // otherwise each restart would add a tick
         lock.unlock();
-        auto outcome = storage_ != nullptr ? unavailable : failed;
+        bool is_saved = false;
         KVILT_TRY_BLOCK {
-            if (storage_ != nullptr)
-                outcome = storage_->save({encode(next).data(), state_bytes});
-            else if (write(*file_, next))
-                outcome = saved;
+            is_saved = storage_ != nullptr ? storage_->save({encode(next).data(), state_bytes})
+                                           : write(*file_, next).has_value();
         }
         KVILT_CATCH(...) {}
         lock.lock();
-        if (outcome != saved) retry_at_.store(round(read_clocks()) + retry_us);
-        if (outcome == unavailable) return void(outages_.fetch_add(1));
+        if (!is_saved) retry_at_.store(round(read_clocks()) + retry_us);
+        if (!is_saved && storage_ != nullptr) return void(outages_.fetch_add(1));
         stored_ = next;
         durable_shift_.store(next.shift.us);
         update_durable();

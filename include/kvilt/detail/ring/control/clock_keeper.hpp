@@ -10,8 +10,6 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // Sends a clock record to all running nodes. Like the clock itself, it ignores cut links. Requires a gate pass.
 class ClockWrite final : public Operation {
 public:
-    using Outcome = engine::ClockStorage::Outcome;
-
     ClockWrite(RingCore& ring, Bytes record) : Operation(0), ring_(ring), record_(record) {}
 
     // Whether the chosen nodes suffice to serve any shard.
@@ -34,19 +32,18 @@ public:
     }
     // Waits for a majority of every shard, but not for suspects if other shards can do without them.
     void hedge() override {
-        const auto is_awaited = [this](NodeId node) {
-            return ring_.liveness(node) == Liveness::alive && !among(saved_, node) && !among(failed_, node);
+        const auto has_answered = [this](NodeId node) { return among(saved_, node) || among(failed_, node); };
+        const auto is_awaited = [&](NodeId node) {
+            return ring_.liveness(node) == Liveness::alive && !has_answered(node);
         };
         if (2 * (members_.size() - saved_.size()) < ring_.traits().copies ||
-            (std::ranges::none_of(members_, is_awaited) && outcome() != Outcome::unavailable))
+            (std::ranges::none_of(members_, is_awaited) && is_saved()))
             finish();
     }
     void expire() override { finish(); }
 
-    Outcome outcome() const {
-        if (have_quorum(ring_, [this](NodeId node) { return among(saved_, node); })) return Outcome::saved;
-        const auto has_answered = [this](NodeId node) { return among(saved_, node) || among(failed_, node); };
-        return have_quorum(ring_, has_answered) ? Outcome::failed : Outcome::unavailable;
+    bool is_saved() const {
+        return have_quorum(ring_, [this](NodeId node) { return among(saved_, node); });
     }
 
 private:
@@ -59,7 +56,7 @@ private:
 //
 // 1. A time is durable once a majority of every shard's replicas has synced a record that covers it. A shard that has
 //    lost its majority does not hold up the others: it suffices that all working nodes have, if they can serve a shard.
-// 2. If a quorum runs but cannot write, as when disks are full, the ring continues as a single disk does.
+// 2. On a full disk, the record uses the reserve. If even that fails, the time does not become durable.
 // 3. The record with the highest version supersedes the others. A version is the time of writing, made unique.
 // 4. A node gets the latest record before it starts, so a new disk replaces the copy on a lost one. If the node has a
 //    later record, the clock moves forward first, because the node may have dropped cells by it.
@@ -144,8 +141,8 @@ private:
     }
 
     // The caller has taken its gate pass before the clock's lock, for which other holders of a pass may wait.
-    Outcome save(Bytes state) override {
-        if (!has_quorum()) return Outcome::unavailable;
+    bool save(Bytes state) override {
+        if (!has_quorum()) return false;
         const std::string record = next_record(state);
         ClockWrite write(ring_, record);
         std::optional<ClientRequest> request;
@@ -153,7 +150,7 @@ private:
             request.emplace(write, ClientRequest::Kind::write, ring_.supervisor()->timers());
         write.start();
         if (request && !write.done()) request->wait();
-        return write.outcome();
+        return write.is_saved();
     }
 
     void each_working(detail::FunctionRef<void(Replica&)> act) const {
