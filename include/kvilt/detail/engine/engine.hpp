@@ -175,12 +175,7 @@ public:
     }
 
     // Returns the argument for Writer::prepare() on a ring node, which a ReserveScope overrides.
-    bool needs_headroom(bool grows) noexcept {
-        const ReserveScope::Use use = ReserveScope::current();
-        if constexpr (P::tables && P::durable)
-            if (use == ReserveScope::whole) state_->space.announce_drop();
-        return grows && use == ReserveScope::none;
-    }
+    static bool needs_headroom(bool grows) noexcept { return grows && ReserveScope::current() == ReserveScope::none; }
 
     Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
         KVILT_TRY(batch.check());

@@ -7,7 +7,9 @@
 #include <kvilt/detail/engine/store_directory.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
 
+#include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -81,6 +83,7 @@ public:
         KVILT_TRY(open_tables());
         state_->publish_first_view();
         scan_.tolerates_full_disk = may_defer() && state_->options.shards == 1;
+        if constexpr (P::is_replica && P::tables && P::durable) KVILT_TRY(drop_superseded_segments());
         KVILT_TRY(replay());
         if constexpr (P::tables) // version 0.1.0 gave an SSTable its final name before the manifest listed it
             if (disk().manifest->has_duplicate_frames())
@@ -169,6 +172,27 @@ private:
             KVILT_TRY_ASSIGN(tables, TablesOf<P>::type::open(context, state_->options.table, listed_tables()));
             state_->tables = std::move(tables);
         }
+        return {};
+    }
+
+    // A ring node overwrites the same few records at every start. If its disk has no room for a flush, those starts
+    // would use up the reserve. So the segments whose records have all been overwritten become leftovers.
+    Result<void> drop_superseded_segments() {
+        if (state_->options.read_only || disk().free_bytes().value_or(1_MiB) >= 1_MiB || scan_.segments.empty())
+            return {};
+        std::map<Bytes, SegmentNumber> newest;
+        std::set<SegmentNumber> needed{scan_.segments.back().number};
+        KVILT_TRY(visit([&](const Frame& frame) -> Result<void> {
+            frame.for_each([&](LogRecord& record) {
+                if (record.kind() == RecordKind::range_tombstone)
+                    needed.insert(frame.position.number);
+                else
+                    newest[record.key()] = frame.position.number;
+            });
+            return {};
+        }));
+        for (const auto& [key, number] : newest) needed.insert(number);
+        std::erase_if(scan_.segments, [&](const SealedSegment& segment) { return !needed.contains(segment.number); });
         return {};
     }
 

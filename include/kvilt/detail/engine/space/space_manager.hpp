@@ -31,6 +31,9 @@ enum class SpaceState : std::uint8_t {
 // 6. Erases of single keys leave the last part of the reserve alone, because they may never free a whole file. The
 //    store can therefore still open, erase a range and drop a collection.
 // 7. The nodes of a ring reclaim space independently, so each leaves headroom for all that share its device.
+// 8. A node must write in order to start. Its erases therefore stay out of the segments in the last part of the
+// reserve,
+//    which Recovery can then free, and no segment takes the room for the manifest.
 //
 // The caller holds the writer lock, except where noted.
 class SpaceManager {
@@ -105,6 +108,9 @@ public:
     // has no room even after reclaiming space, a put fails, and an erase continues in the full memtable.
     KVILT_DECL Result<bool> handle_full_memtables(Wal& wal, const Usage& usage, std::size_t body_bytes, bool grows);
 
+    // Whether the current thread's write, which adds no data, may use the space that is kept from puts.
+    KVILT_DECL bool admits_erase() const;
+
     // Starts the first segment after resume(), which must work without the headroom.
     KVILT_DECL Result<void> start_segment_to_resume(Wal& wal);
 
@@ -178,6 +184,7 @@ private:
     KVILT_DECL bool start_segment_for_erase(Wal& wal, const Usage& usage, std::size_t body_bytes);
     KVILT_DECL bool start_in_reserve(Wal& wal, std::size_t body_bytes, std::size_t step, std::size_t kept_bytes);
 
+    std::size_t last_part_bytes() const noexcept { return std::max<std::size_t>(reserve_bytes_ / 8, 48_KiB); }
     static std::size_t erase_reserve_bytes(const Usage& usage) noexcept {
         return ReservedSpace::bytes_for_erases(usage.table_bytes + usage.unflushed_bytes);
     }
@@ -194,6 +201,7 @@ private:
     std::atomic<std::size_t> free_share_bytes_{unlimited};
     std::atomic<std::size_t> fitted_memtable_bytes_{unlimited}; // see Options::memtable_bytes_min
     std::atomic<std::size_t> budget_bytes_{unlimited};
+    std::size_t reserve_bytes_ = 0; // the intended size of the reserve when it was last used
     std::size_t wanted_bytes_ = 0;
     std::size_t waiting_body_bytes_ = 0; // the largest frame that is waiting
     bool has_waiting_erase_ = false;

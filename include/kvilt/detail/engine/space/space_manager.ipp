@@ -88,6 +88,13 @@ KVILT_DECL Result<bool> SpaceManager::handle_full_memtables(Wal& wal, const Usag
     return failure(Errc::full, "flush", disk_.directory + ": free some disk space", detail::os::no_space);
 }
 
+KVILT_DECL bool SpaceManager::admits_erase() const {
+    if (!keeps_headroom()) return false;
+    if (options_.node_device == nullptr || ReserveScope::current() == ReserveScope::whole) return true;
+    return reserve_.bytes() >= last_part_bytes() ||
+           disk_.free_bytes().value_or(unlimited) >= last_part_bytes() - reserve_.bytes();
+}
+
 KVILT_DECL Result<void> SpaceManager::start_segment_to_resume(Wal& wal) {
     return wal.start_segment(1, keeps_headroom() ? 32_KiB : segment_bytes_max());
 }
@@ -117,8 +124,9 @@ KVILT_DECL void SpaceManager::open_node(const Usage& usage) {
     if (!keeps_headroom()) return;
     reserve_.adopt(disk_);
     refill_reserve(usage);
+    reserve_bytes_ = erase_reserve_bytes(usage);
     const std::size_t free = measure(usage.table_bytes + usage.log_bytes);
-    note_verdict(reserve_.bytes() >= erase_reserve_bytes(usage) && free >= plan(usage, free, 0).free_bytes_min);
+    note_verdict(reserve_.bytes() >= reserve_bytes_ && free >= plan(usage, free, 0).free_bytes_min);
 }
 
 KVILT_DECL void SpaceManager::want(std::size_t free_bytes, std::size_t body_bytes, bool grows) noexcept {
@@ -159,6 +167,7 @@ KVILT_DECL Result<void> SpaceManager::start_as_planned(Wal& wal, const Usage& us
         return failure(Errc::full, "write", disk_.directory + ": free some disk space", detail::os::no_space);
     const std::size_t reserve = erase_reserve_bytes(usage);
     auto begun = reserve_.reserve<true>(reserve + (fits ? 0 : next.headroom_bytes + next.segment_bytes), disk_, wal);
+    if (!begun) begun.error().subject = disk_.directory + ": free some disk space"; // but not by deleting the reserve
     if (begun) begun = wal.start_segment(body_bytes, next.segment_bytes);
     if (fits) return begun;
     reserve_.shrink(reserve, disk_);
@@ -171,16 +180,20 @@ KVILT_DECL Result<void> SpaceManager::start_as_planned(Wal& wal, const Usage& us
 // but its last part (invariant 6).
 KVILT_DECL bool SpaceManager::start_segment_for_erase(Wal& wal, const Usage& usage, std::size_t body_bytes) {
     const bool is_last_try = state() == SpaceState::exhausted;
-    const std::size_t reserve = erase_reserve_bytes(usage);
+    const std::size_t reserve = reserve_bytes_ = erase_reserve_bytes(usage);
     const std::size_t step = std::max(reserve / 8, round_up(body_bytes + 1_KiB, 4_KiB));
     const std::size_t needed = std::max(usage.largest_table_bytes, usage.unflushed_bytes + step);
     const bool has_surplus = disk_.free_bytes().value_or(0) >= needed + needed / 16 + 2 * step;
     reserve_.adopt(disk_);
-    const std::size_t kept = is_last_try ? std::max<std::size_t>(reserve / 8, 48_KiB) : reserve / 2;
+    const bool is_node = options_.node_device != nullptr;
+    if (is_node && !admits_erase()) return false;
+    const std::size_t kept = is_last_try ? last_part_bytes() : reserve / 2;
     bool begun = ((has_surplus || is_last_try) && wal.start_segment(body_bytes, step)) ||
                  start_in_reserve(wal, body_bytes, step, kept);
-    if ((begun || is_last_try) && drops_.exchange(false, std::memory_order_relaxed) && !begun) {
-        begun = start_in_reserve(wal, body_bytes, round_up(body_bytes + 4_KiB, 4_KiB), 0);
+    const bool is_drop =
+        (begun || is_last_try) && (is_node ? ReserveScope::current() == ReserveScope::whole : drops_.exchange(false));
+    if (is_drop && !begun) {
+        begun = start_in_reserve(wal, body_bytes, round_up(body_bytes + 4_KiB, 4_KiB), is_node ? kept / 4 : 0);
         if (!begun) refill_reserve(usage); // the frame was too large
     }
     if (begun && state() != SpaceState::wanted) enter(SpaceState::full);

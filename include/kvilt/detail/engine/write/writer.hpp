@@ -345,15 +345,17 @@ public:
     // reclaiming space, because the node must run in order to be repaired.
     Result<bool> prepare_metadata(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
         if constexpr (P::tables && P::durable) {
-            state_.space.announce_drop();
+            const ReserveScope reserve;
             if (!state_.health.healthy() && state_.options.node_device != nullptr && state_.health.check_no_failure()) {
                 if (state_.log->room() >= body_bytes) return true;
                 if (State<P>::must_not_wait()) return false;
                 Wal wal(*this);
                 if (state_.space.start_segment_despite_damage(wal, body_bytes)) return true;
             }
+            return prepare(body_bytes, false);
+        } else {
+            return prepare(body_bytes, false);
         }
-        return prepare(body_bytes, false);
     }
 
     SpaceManager::Usage usage() const KVILT_REQUIRES(writer_lock) {
@@ -413,7 +415,7 @@ private:
             SpaceManager& space = state_.space;
             Wal wal(*this);
             if (space.state() == SpaceState::reclaiming) return false;
-            if (!grows && space.is_short() && space.keeps_headroom() && state_.log->room() >= body_bytes) return true;
+            if (!grows && space.is_short() && state_.log->room() >= body_bytes && space.admits_erase()) return true;
             if (full && !may_freeze()) return space.handle_full_memtables(wal, usage(), body_bytes, grows);
             state_.free_ready();
             if (full) KVILT_TRY(freeze());

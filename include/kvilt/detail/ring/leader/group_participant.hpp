@@ -191,6 +191,7 @@ public:
             KVILT_TRY(adopt_unordered_writes(term, ++floor)); // one more write stands for the keys that it has erased
         }
         last_erase_.store(floor);
+        const engine::ReserveScope reserve;
         EngineBatch records;
         KVILT_TRY(log_.drop_after(records, floor));
         KVILT_TRY(state_.advance_to(records, {term, floor + 1}, false, history));

@@ -134,8 +134,7 @@ private:
         to.append_to(encoded);
         encoded.push_back(incomplete ? '\1' : '\0');
         records.put_metadata(StoredKey::own(position_name_), encoded);
-        const std::string terms = history == nullptr ? std::string() : history->encode();
-        if (history != nullptr) records.put_metadata(StoredKey::own(terms_name_), terms);
+        if (history != nullptr) add_history(records, *history);
         if (incomplete_ && !incomplete) add_resume_point(records, {});
         if (fallback_ && !incomplete) records.put_metadata(StoredKey::own(fallback_record(group_)), {});
         KVILT_TRY(write_batch(replica_store_.engine(), records));
@@ -147,6 +146,15 @@ private:
         if (!incomplete) fallback_.reset();
         loaded_ = true;
         return {};
+    }
+
+    // Like the key log, the history gives way on a full disk, where every election takes its room from the reserve.
+    void add_history(EngineBatch& records, const TermHistory& history) const {
+        constexpr std::size_t bytes_when_full = 32 * Position::bytes;
+        std::string terms = history.encode();
+        if (terms.size() > bytes_when_full && replica_store_.engine().rejects_puts())
+            terms.erase(0, terms.size() - bytes_when_full);
+        records.put_metadata(StoredKey::own(terms_name_), terms);
     }
 
     Result<void> load() {
