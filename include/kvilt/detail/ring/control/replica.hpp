@@ -49,6 +49,7 @@ public:
     virtual AnyOperation fill_from(NodeId peer, ShardId shard) = 0;
     virtual ChangeLog& change_log() noexcept = 0;
     virtual AnyOperation deliver_hints_to(NodeId peer) = 0;
+    virtual Result<void> give_up_hints(NodeId peer, detail::FunctionRef<Result<void>(Bytes)> store) = 0; // see Hints
     // With leaders, fetches everything that the node lacks, before other nodes can reach it. The nodes in `lost` have
     // also lost their disks.
     virtual AnyOperation fetch_from_leaders(const std::vector<NodeId>& lost) = 0;

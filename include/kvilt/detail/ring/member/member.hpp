@@ -199,6 +199,11 @@ public:
     AnyOperation deliver_hints_to(NodeId peer) override {
         return AnyOperation(new typename Ring::DeliverHints(coordinator_, hints_, peer));
     }
+    Result<void> give_up_hints([[maybe_unused]] NodeId peer,
+                               [[maybe_unused]] detail::FunctionRef<Result<void>(Bytes)> store) override {
+        if constexpr (!Ring::has_leader) return hints_.give_up(peer, store);
+        return {};
+    }
     AnyOperation fetch_from_leaders([[maybe_unused]] const std::vector<NodeId>& lost) override {
         if constexpr (Ring::has_leader) return AnyOperation(new ReceiveShards(gather(lost, 0)));
         return nullptr;

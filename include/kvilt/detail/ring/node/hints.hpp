@@ -4,6 +4,7 @@
 #include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/ring/node/long_stamps.hpp>
 #include <kvilt/detail/ring/node/replica_store.hpp>
+#include <kvilt/detail/ring/protocol/payload.hpp>
 
 #include <algorithm>
 #include <string>
@@ -146,6 +147,19 @@ public:
         }
         if (!done) may_have_optional_.store(true);
         return dropped() != before;
+    }
+
+    // Drops the optional hints. Passes the others for `node` to store() in payloads of cells, and removes them.
+    Result<void> give_up(NodeId node, detail::FunctionRef<Result<void>(Bytes)> store) {
+        drop_optional();
+        for (std::vector<Hint> batch;;) {
+            KVILT_TRY_ASSIGN(found, next(node, batch.empty() ? nullptr : &batch.back(), 256_KiB));
+            if ((batch = std::move(found)).empty()) return {};
+            std::string cells;
+            for (const Hint& hint : batch) payload::append_cell(cells, hint.shard, hint.key, hint.cell());
+            KVILT_TRY(store(cells));
+            for (const Hint& hint : batch) KVILT_TRY(remove_delivered(node, hint));
+        }
     }
 
     // Calls take() for each hint for which is_misaddressed() is true, and removes the hint.

@@ -173,17 +173,22 @@ public:
             if ((node == no_node || each == node) && ring_.is_lagging(each))
                 lagging.emplace_back(ring_.slot(each).isolated())->begin_catch_up();
         const AnyOperation operation = protocol_.repair_followers(node, only_node);
-        const auto receivers =
-            nodes_where(ring_.members(), [&](NodeId at) { return at == node && ring_.is_running(at); });
+        const auto is_behind = [&](NodeId at) {
+            return (at == node || !only_node) && lifecycle_.is_working(at) &&
+                   !ring_.slot(at).replica()->groups_behind().empty();
+        };
         // The log would outgrow a catch-up that kept to the budget. close() waits for a short one only.
         RepairWork part = work;
-        while (!operation->done()) {
+        Result<void> done;
+        while (done && !operation->done()) {
             if (part.bytes - work.bytes >= 16_MiB && ring_.upkeep().closing.load())
                 return failure(Errc::closed, "catch up", "the store is being closed");
             part.bytes_max = part.bytes + 256_KiB;
-            KVILT_TRY(advance(*operation, part, receivers));
+            done = advance(*operation, part, nodes_where(ring_.members(), is_behind));
         }
-        for (const NodeId receiver : receivers) ring_.slot(receiver).report()->on_copy_ended();
+        for (const NodeId each : ring_.members())
+            if (ring_.is_running(each)) ring_.slot(each).report()->on_copy_ended();
+        KVILT_TRY(done);
         work.bytes = part.bytes, work.cells = part.cells;
         work.comparisons += operation->totals().items;
         for (IsolatedNode* const follower : lagging) follower->end_catch_up();
@@ -196,10 +201,11 @@ public:
     Result<std::uint64_t> purge(std::uint64_t& bytes, ShardId begin = 0, ShardId end = ~ShardId{0},
                                 std::uint32_t batch_bytes = 0) const {
         KVILT_TRY(ring_.check_none_congested());
-        std::uint64_t lowest_epoch = protocol_.fence_epoch(); // the lowest fence epoch of any node
+        const bool is_any_full = give_up_hints_for_full_nodes(); // clients may keep adding to them
+        std::uint64_t lowest_epoch = protocol_.fence_epoch();    // the lowest fence epoch of any node
         for (const NodeId node : ring_.members()) {
             Replica* const replica = ring_.slot(node).replica();
-            if (replica == nullptr || replica->counters().hints != 0)
+            if (replica == nullptr || (replica->counters().hints != 0 && !is_any_full))
                 return failure(Errc::unavailable, "purge", "a node is down or has undelivered hints");
             lowest_epoch = std::min(lowest_epoch, replica->metadata().fence_epoch());
             protocol_.fence_epoch(replica->metadata().fence_epoch()); // the purge must pick an unused epoch
@@ -211,6 +217,7 @@ public:
         bool is_dropping = false;
         const auto hold_requests = [&](bool hold) {
             (is_dropping = !hold) ? closed.reset() : void(closed.emplace(ring_.gate()));
+            if (hold) give_up_hints_for_full_nodes();
         };
         const AnyOperation operation = protocol_.purge(begin, end, hold_requests, lowest_epoch, batch_bytes);
         ring_.upkeep().has_tombstones.store(false);
@@ -234,6 +241,47 @@ public:
     }
 
 private:
+    // A full node may need a purge to make room, while the purge waits for it to take its hints. Those are therefore
+    // left to anti-entropy, once a write quorum of replicas has them. Returns whether there was a full node to help.
+    bool give_up_hints_for_full_nodes() const {
+        const auto full = nodes_where(ring_.members(), [this](NodeId node) { return ring_.may_be_full(node); });
+        if (full.empty() || !ring_.down_nodes().empty() || ring_.network().any_cut() || ring_.placement().is_moving())
+            return false;
+        const auto short_timeout = ring_.scoped_timeout();
+        const auto store = [this](Bytes cells) {
+            Result<void> stored;
+            payload::for_each_cell(cells, [&](const payload::Entry& entry) {
+                if (stored) stored = store_on_quorum(entry);
+            });
+            for (const NodeId node : ring_.members())
+                if (stored) stored = ring_.slot(node).replica()->storage().make_durable();
+            return stored;
+        };
+        for (const NodeId holder : ring_.members()) // the gate may be closed, so each() would block
+            for (const NodeId node : full)
+                if (!ring_.slot(holder).replica()->give_up_hints(node, store)) return false;
+        return true;
+    }
+
+    // Full replicas use their reserves only if the quorum needs them, as for any write that has been admitted.
+    Result<void> store_on_quorum(const payload::Entry& entry) const {
+        const ShardId shard = ring_.placement().shard_of(entry.key);
+        for (const auto use : {engine::ReserveScope::none, engine::ReserveScope::like_erases}) {
+            const engine::ReserveScope reserve(use);
+            std::size_t copies = 0;
+            for (const NodeId node : ring_.placement().replicas(shard)) {
+                if (!ring_.known(node)) continue;
+                Replica& replica = *ring_.slot(node).replica();
+                if (replica.knows_members() && replica.merge(shard, entry.key, entry.cell).ok())
+                    ++copies;
+                else
+                    ring_.slot(node).report()->on_missed_write();
+            }
+            if (copies >= ring_.traits().write.needed) return {};
+        }
+        return failure(Errc::full, "deliver hints", "too few replicas have room");
+    }
+
     Result<void> send_hints(Replica& sender, NodeId to, RepairWork& work) const {
         const AnyOperation operation = sender.deliver_hints_to(to);
         Result<void> sent = advance(*operation, work);
