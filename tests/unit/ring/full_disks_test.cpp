@@ -100,6 +100,49 @@ TEST_CASE_TEMPLATE("a full ring reads and erases, and then resumes by itself", S
     }
 }
 
+TEST_CASE_TEMPLATE("restarts do not use up the reserves of disks that have no room for a flush", Store, Mirrored,
+                   DynamoDb, ReadmeRing) {
+    SmallRing<Store> full;
+    for (std::size_t disk = 0; disk < 3; ++disk) full.worlds[disk].set_capacity(64_MiB);
+    full.open();
+    full.add_rows(30);
+    full.store->put("brief", "v", {.expires_in = 1h}).value();
+    for (std::size_t disk = 0; disk < 3; ++disk) full.take_free_space(disk);
+    full.fill();
+    int erases = 0;
+    for (std::size_t restart = 0; restart < from_environment("KVILT_RESTARTS", 30); ++restart) {
+        CAPTURE(restart);
+        while (full.store->erase(std::string(500, 'e') + key(++erases))) REQUIRE(erases < 10'000);
+        if (restart % 2 != 0) (void)full.store->close();
+        full.open();
+        for (int n = 0; n < 10; ++n) REQUIRE(full.store->get(key(n)).value());
+    }
+    full.worlds[4].clock().advance(2h);
+    if (!std::same_as<Store, ReadmeRing>) CHECK_FALSE(full.store->get("brief").value());
+    for (std::size_t disk = 0; disk < 3; ++disk) full.worlds[disk].set_capacity(64_MiB);
+    full.check_heals();
+    full.check_rows();
+}
+
+TEST_CASE_TEMPLATE("hints for a full node block no purge", Store, ReadmeRing, Riak) {
+    SmallRing<Store> one;
+    one.store->cluster().join({.directory = "3"}).value();
+    one.add_rows(10);
+    for (int n = 0; n < 10; ++n) one.store->erase(key(n)).value();
+    one.store->cluster().stop(NodeId{2}).value();
+    one.take_free_space(2);
+    one.add_rows(80);
+    CHECK(one.store->cluster().start(NodeId{2}).error() == Errc::full);
+    std::uint64_t purged = 0;
+    for (int round = 0; round < 4; ++round, one.worlds[4].clock().advance(1min))
+        purged += one.store->cluster().maintain({.anti_entropy_interval = never}).purged_keys;
+    CHECK(purged == 10);
+    one.check_rows(10);
+    one.worlds[2].set_capacity(disk_bytes);
+    one.check_heals();
+    CHECK(one.store->cluster().differences().value() == 0);
+}
+
 TEST_CASE_TEMPLATE("one full disk of three stops no write", Store, Mirrored, ReadmeRing) {
     for (std::size_t disk = 0; disk < 2; ++disk) {
         SmallRing<Store> one;
@@ -232,7 +275,10 @@ TEST_CASE("a full node keeps the hints that have counted toward a quorum") {
 TEST_CASE_TEMPLATE("replace() says so if the new disk is too small", Store, Mirrored, ReadmeRing) {
     SmallRing<Store> full;
     full.fill();
-    full.worlds[3].set_capacity(1_MiB);
+    full.worlds[3].set_capacity(768_KiB);
+    CHECK(full.store->cluster().replace(NodeId{2}, {.directory = "3"}).error() == Errc::full);
+    CHECK(full.store->get(key(0), {.level = ConsistencyLevel::all}).value());
+    full.store->cluster().stop(NodeId{2}).value();
     CHECK(full.store->cluster().replace(NodeId{2}, {.directory = "3"}).error() == Errc::full);
     full.worlds[3].set_capacity(64_MiB);
     full.store->cluster().rebuild(NodeId{2}).value();

@@ -70,7 +70,9 @@ public:
         return phase_ == NodePhase::running && (damage_ || new_corruption_errors() != 0) ? NodeFiles::damaged : files_;
     }
 
-    void on_directory_change(const std::string& directory) { directory_ = directory; }
+    void on_directory_change(const std::string& directory) {
+        if (std::exchange(directory_, directory) != directory) retry_ = {};
+    }
     void on_start(Start how, bool is_torn) noexcept {
         KVILT_ASSERT(phase_ == NodePhase::down || phase_ == NodePhase::stalled);
         KVILT_ASSERT(how == Start::with_ring ? run_ == 0 : how != Start::resumed || run_ != 0);

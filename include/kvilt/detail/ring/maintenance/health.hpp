@@ -102,7 +102,8 @@ private:
         if (state.failed_writes() != 0)
             note(Kind::replicas_differ, node,
                  "failed to store " + count(state.failed_writes(), "write") + ": once it can write, " + maintenance() +
-                     " compares it with the other replicas" + if_disk_lost + progress_of(state));
+                     " compares it with the other replicas" + (ring_.may_be_full(node) ? "" : if_disk_lost) +
+                     progress_of(state));
         else if (!state.has_all(Writes::reachable) || ring_.is_lagging(node))
             add_stale(node);
     }
@@ -210,7 +211,8 @@ private:
         note(Kind::node_lost, node,
              "has lost its data" + down +
                  (plan ? count(plan->shards, "shard") + (plan->shards == 1 ? " has" : " have") +
-                             " lost a replica; start() the node if its disk comes back, otherwise rebuild() it"
+                             " lost a replica; start() the node if its disk comes back, otherwise rebuild() it" +
+                             (ring_.traits().members_can_change ? ", or replace() it with another disk" : "")
                        : plan.error().subject));
     }
 

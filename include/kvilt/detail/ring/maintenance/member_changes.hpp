@@ -78,10 +78,15 @@ public:
             return failure(Errc::invalid_argument, "replace node",
                            name_of(node) + " is already in this directory: use rebuild(), or choose another directory");
         KVILT_TRY(opener_.check_directory(node, spec)); // before the node is stopped
+        const std::uint64_t bytes =
+            !ring_.is_running(node) || ring_.slot(node).is_congested()
+                ? 0
+                : ring_.slot(node).replica()->storage().approximate_size(prefix(StoredKey::all_data()));
         return restorer(loss).rebuild({node}, [&](const std::vector<NodeId>& lost) -> Result<void> {
             MemberChange change{MemberChange::Kind::replace, node, spec};
             bool settled = false;
             Result<void> changed = opener_.prepare_directory(node, spec);
+            if (changed) changed = check_room(node, bytes);
             if (changed) changed = change_table(change, settled, lost);
             if (!changed) opener_.find_directory(node);
             ring_.slot(node).report()->on_directory_change(opener_.directory_of(node));
@@ -156,6 +161,15 @@ private:
         if (!detail::is_nan(capacity) && capacity >= 1e-9 && capacity <= 1e9) return {};
         return failure(Errc::invalid_argument, "set capacity", "the capacity must be between 1e-9 and 1e9");
     }
+    // Keeps a working replica from being given up for a disk that is clearly too small. `bytes` includes garbage.
+    Result<void> check_room(NodeId node, std::uint64_t bytes) const {
+        const auto files = opener_.files_of(node);
+        if (!files || (*files)->free_bytes(opener_.directory_of(node)) >= bytes / 2) return {};
+        return failure(Errc::full, "replace node",
+                       opener_.directory_of(node) + " has no room for about " + std::to_string((bytes >> 20) + 1) +
+                           " MiB: use a larger disk, or stop() the node to try anyway");
+    }
+
     // Every node except `dead` must be running, because each has to store the new member table.
     Result<void> check_running(NodeId dead) const {
         const char* const text = " is down: start() it first, or, if it is lost, replace(), rebuild() or remove() it";

@@ -75,7 +75,7 @@ public:
         coordinator_.learn_from(message);
         if (message.is_busy && !coordinator_.suspects(message.from)) return count(message.from, true); // a write waits
         if (message.error != Errc::full) return count(message.from, !message.error || has_fallback());
-        refusal_ = name_of(message.from) + " has no room: " + std::string(message.payload);
+        refusal_ = name_of(message.from) + " has no room: erase some data (" + std::string(message.payload) + ")";
         count(message.from, false);
     }
 
