@@ -196,6 +196,27 @@ TEST_CASE_TEMPLATE("a full node makes room with the erases that it has missed", 
     CHECK(one.store->cluster().differences().value() == 0);
 }
 
+TEST_CASE("a follower without room for an undo log catches up although the third disk is out") {
+    SmallRing<Mirrored> two;
+    two.add_rows(220);
+    two.store->cluster().stop(NodeId{2}).value();
+    int erased = 0;
+    SUBCASE("it has missed overwrites") {
+        for (int n = 0; n < two.rows; ++n) two.overwrite(n).value();
+    }
+    SUBCASE("it has missed erases and inserts") {
+        while (erased < 200) two.store->erase(key(erased++)).value();
+        two.add_rows(200);
+    }
+    two.store->cluster().stop(NodeId{0}).value();
+    two.store->cluster().start(NodeId{2}).value();
+    two.check_rows(erased);
+    two.add_rows(10);
+    two.store->cluster().start(NodeId{0}).value();
+    two.check_heals();
+    CHECK(two.store->cluster().differences().value() == 0);
+}
+
 TEST_CASE("reads do not force puts into the reserves") {
     SmallRing<Mirrored> full;
     full.add_rows(10);

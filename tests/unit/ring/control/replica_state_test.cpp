@@ -38,6 +38,15 @@ TEST_CASE("a proof closes only its own set, and only the gaps from before it beg
     CHECK_FALSE(state.has_all(Writes::promised));
 }
 
+TEST_CASE("a running node that has had to give up its undo log is torn until it has caught up") {
+    ReplicaState state = started(Start::created);
+    state.on_counters({.forced_tears = 1});
+    CHECK_FALSE(state.has_all(Writes::whole_commits));
+    state.on_caught_up(Writes::whole_commits, ReplicaState(state));
+    state.on_counters({.forced_tears = 1});
+    CHECK(state.has_all(Writes::whole_commits));
+}
+
 TEST_CASE("a node that has been down, is torn, or copies from such a node is not current") {
     for (const Start how : {Start::later, Start::restored, Start::resumed}) {
         ReplicaState state = started(Start::created), receiver = state;

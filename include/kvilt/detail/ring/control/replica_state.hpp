@@ -31,6 +31,7 @@ struct NodeCounters {
     std::uint64_t failed_writes = 0, corruption_errors = 0, superseded_writes = 0;
     std::uint64_t hints = 0, hint_bytes = 0, dropped_hints = 0;
     std::uint64_t device_errors = 0;
+    std::uint64_t forced_tears = 0; // undo logs given up although no majority was known to be ahead
 
     std::uint64_t damage_errors() const noexcept { return corruption_errors + device_errors; }
 };
@@ -84,7 +85,7 @@ public:
         if (how != Start::resumed) counters_ = handled_ = {}, retry_ = {};
         if (how == Start::created || how == Start::restored) damage_.reset();
         if (how != Start::with_ring) how == Start::created ? writes_.close_all_gaps() : on_missed_write();
-        if (is_torn) writes_.open_gaps({Writes::whole_commits, Writes::reachable, Writes::promised});
+        if (is_torn) on_torn();
     }
     void on_stop(std::uint64_t now_us) noexcept {
         KVILT_ASSERT(phase_ == NodePhase::running);
@@ -121,8 +122,10 @@ public:
 
     void on_counters(const NodeCounters& now) noexcept {
         KVILT_ASSERT(now.failed_writes >= counters_.failed_writes);
+        if (now.forced_tears != counters_.forced_tears) on_torn();
         if (std::exchange(counters_, now).failed_writes != now.failed_writes) on_missed_write();
     }
+    void on_torn() noexcept { writes_.open_gaps({Writes::whole_commits, Writes::reachable, Writes::promised}); }
     void on_missed_write() noexcept {
         on_missed_before_open();
         writes_.open_gaps({Writes::since_open, Writes::unsynced});

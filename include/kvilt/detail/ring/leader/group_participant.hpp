@@ -349,9 +349,9 @@ public:
     // ---- catch-up: follower side
 
     // Applies the chunk unless it is outdated, and sets `request` to what the node needs next, if anything.
-    // is_committed(sequence) says whether the leader's writes up to there are known to be safe without this node.
+    // On a full disk, may_be_torn(first missing sequence number) says whether the node may give up its undo log.
     Result<GroupStatus> take(const Leader& leader, const CatchUpChunk& chunk, std::string& request,
-                             detail::FunctionRef<bool(std::uint64_t)> is_committed) {
+                             detail::FunctionRef<bool(std::uint64_t)> may_be_torn) {
         const std::lock_guard lock(mutex_);
         KVILT_TRY_ASSIGN(accepted, accept_leader(leader));
         if (!accepted || leading_term() != 0) return make_status(false);
@@ -360,7 +360,7 @@ public:
         if (is_current && chunk.step == CatchUpChunk::Step::offer)
             KVILT_TRY(accept_offer(leader, chunk));
         else if (is_current && (chunk.token != 0 || !state_.incomplete()))
-            KVILT_TRY(apply_chunk(chunk, is_committed));
+            KVILT_TRY(apply_chunk(chunk, may_be_torn));
         if (session_) request = session_->request().encode();
         return make_status(is_current);
     }
@@ -600,7 +600,7 @@ private:
     }
 
     // The session is out of its place meanwhile, so that any error or exception ends it.
-    Result<void> apply_chunk(const CatchUpChunk& chunk, detail::FunctionRef<bool(std::uint64_t)> is_committed) {
+    Result<void> apply_chunk(const CatchUpChunk& chunk, detail::FunctionRef<bool(std::uint64_t)> may_be_torn) {
         std::unique_ptr<Session> session = std::move(session_);
         if (chunk.token == 0) session = make_session(state_.position(), false);
         if (chunk.token == 0) KVILT_TRY(log_.truncate_if_due());
@@ -609,9 +609,8 @@ private:
         const Result<bool> is_finished = session->apply(chunk);
         if (is_finished.value_or(false)) return set_waiting_pins(), Result<void>();
         if (!is_finished.ok()) {
-            // Without its undo log the node is torn, so it must not be needed for an election.
-            const bool may_be_torn = state_.reload_after_failure() && is_committed(state_.position().sequence + 1);
-            if (is_finished.error() != Errc::full || session->frees_space() || !may_be_torn)
+            if (!state_.reload_after_failure() || is_finished.error() != Errc::full || session->frees_space() ||
+                !may_be_torn(state_.position().sequence + 1))
                 return std::unexpected(is_finished.error());
             session = make_session(session->common(), true);
         }

@@ -75,6 +75,7 @@ public:
     std::uint64_t superseded_writes() const noexcept { return 0; } // a leader's writes never arrive late
     std::uint64_t corruption_errors() const noexcept { return base_.corruption_errors(); }
     std::uint64_t device_errors() const noexcept { return base_.device_errors(); }
+    std::uint64_t forced_tears() const noexcept { return forced_tears_.load(); }
     std::uint64_t failed_writes() const noexcept { return base_.failed_writes(); }
     bool can_write() const noexcept { return base_.can_write(); }
     std::uint64_t leading_term(ShardId shard) {
@@ -385,17 +386,25 @@ private:
     Result<void> apply_catch_up(Group& group, const Message& request, Message& reply, ReplySink& sink) {
         const auto chunk = CatchUpChunk::decode(request.payload);
         if (!chunk) return failure(Errc::corruption, "catch up", "the catch-up data is malformed");
-        const auto is_committed = [&](std::uint64_t sequence) {
+        KVILT_TRY_ASSIGN(before, group.status());
+        const bool exceeds_reserve =
+            request.uses_reserve || before.incomplete || chunk->step == CatchUpChunk::Step::page;
+        // A torn node cannot lead. That is harmless if a majority is ahead of it, and otherwise the last resort.
+        const auto may_be_torn = [&](std::uint64_t sequence) {
             if (!Coordinator::Replication::provides.has(Capability::reads_see_writes))
                 return true; // the leader suffices
             const auto* const leases = coordinator_.leases();
-            return leases && leases->covers(coordinator_.placement().group_of(request.shard), request.term, sequence);
+            if (leases && leases->covers(coordinator_.placement().group_of(request.shard), request.term, sequence))
+                return true;
+            if (!exceeds_reserve || can_replace_leader(request)) return false;
+            forced_tears_.fetch_add(1);
+            return true;
         };
         std::optional<engine::ReserveScope> reserve; // any number of pages may follow
         if (request.uses_reserve && chunk->step == CatchUpChunk::Step::page)
             reserve.emplace(engine::ReserveScope::like_erases);
         std::string wanted;
-        const auto taken = group.take(leader_of(request), *chunk, wanted, is_committed);
+        const auto taken = group.take(leader_of(request), *chunk, wanted, may_be_torn);
         group.note_outcome(request, taken);
         KVILT_TRY_ASSIGN(status, taken);
         reply.payload = wanted;
@@ -406,12 +415,22 @@ private:
         return {};
     }
 
+    // Returns whether enough followers work to elect one of them, which would undo the writes that they cannot store.
+    bool can_replace_leader(const Message& request) const {
+        std::size_t followers = 1;
+        for (const NodeId node : coordinator_.placement().replicas(request.shard))
+            followers += node != request.leader && node != coordinator_.self() && coordinator_.alive(node) &&
+                         (!coordinator_.suspects(node) || coordinator_.may_be_full(node));
+        return followers >= Coordinator::Replication::majority;
+    }
+
     RequestHandler<P, Members> base_;
     NodeMetadata& metadata_;
     ReplicaStore<P>& replica_store_;
     Coordinator& coordinator_;
     Members& members_;
     GroupSettings settings_;
+    typename P::Threads::template Atomic<std::uint64_t> forced_tears_{0};
     PlacementVersion joined_version_ = 0;
     std::vector<std::unique_ptr<Group>> groups_{}; // null for groups that this node is not in
 };

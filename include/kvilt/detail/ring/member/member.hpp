@@ -137,13 +137,16 @@ public:
     ReplicaStore<P>& replica_store() noexcept { return replica_store_; }
     Hints<P>& hints() noexcept { return hints_; }
     NodeCounters counters() const noexcept override {
+        std::uint64_t forced_tears = 0;
+        if constexpr (Ring::has_leader) forced_tears = request_handler_.forced_tears();
         return {request_handler_.failed_writes(),
                 request_handler_.corruption_errors(),
                 request_handler_.superseded_writes(),
                 hints_.count(),
                 hints_.bytes(),
                 hints_.dropped(),
-                request_handler_.device_errors()};
+                request_handler_.device_errors(),
+                forced_tears};
     }
     bool can_write() const noexcept override { return request_handler_.can_write(); }
     bool has_long_stamps() const noexcept override { return hints_.has_long_stamps(); }
