@@ -217,6 +217,18 @@ TEST_CASE("a follower without room for an undo log catches up although the third
     CHECK(two.store->cluster().differences().value() == 0);
 }
 
+TEST_CASE("a full follower that lags a little stands in for a failed disk") {
+    SmallRing<Mirrored> full;
+    full.add_rows(100);
+    full.take_free_space(2);
+    while (full.store->cluster().health().empty()) full.add_rows(1);
+    full.add_rows(2);
+    REQUIRE(full.store->cluster().repair().error() == Errc::full);
+    full.store->cluster().stop(NodeId{1}).value();
+    full.store->erase(key(0)).value();
+    full.check_rows(1);
+}
+
 TEST_CASE("reads do not force puts into the reserves") {
     SmallRing<Mirrored> full;
     full.add_rows(10);

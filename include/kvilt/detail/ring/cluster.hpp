@@ -628,8 +628,20 @@ private:
 
     [[KVILT_NOINLINE]] Result<void> check_room(Coordinator& coordinator, ShardId shard, ConsistencyLevel level,
                                                const RoomNeed& need) const {
-        RoomCheck<Coordinator> check(coordinator, shard, level, need);
-        return nodes_.run(check, ClientRequest::Kind::write);
+        const auto check = [&]() -> Result<void> {
+            RoomCheck<Coordinator> operation(coordinator, shard, level, need);
+            return nodes_.run(operation, ClientRequest::Kind::write);
+        };
+        Result<void> checked = check();
+        if constexpr (Ring::has_leader) {
+            // The quorum may need a full follower that lags. A read lets it catch up with the help of its reserve.
+            const auto is_out = [&](NodeId node) { return coordinator.is_out(node); };
+            if (!checked && checked.error() == Errc::full && std::ranges::any_of(placement().replicas(shard), is_out)) {
+                LeaderBarrier<Coordinator> barrier(coordinator, shard);
+                if (nodes_.run(barrier, ClientRequest::Kind::read)) return check();
+            }
+        }
+        return checked;
     }
 
     [[KVILT_NOINLINE]] bool must_prune_at(Bytes key) const {

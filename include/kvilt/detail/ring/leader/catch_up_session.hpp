@@ -52,6 +52,10 @@ public:
     bool frees_space() const noexcept { return frees_space_; }
     bool has_skipped_values() const noexcept { return no_room_.has_value(); } // if so, the session never ends
     const Error& no_room() const noexcept { return *no_room_; }
+    // Whether a new session may find room for the values that this one has skipped.
+    bool should_restart() const noexcept {
+        return no_room_ && (!group_.store.engine().device_full() || (may_use_reserve() && !has_tried_reserve_));
+    }
 
     // Continues an interrupted session if rule 4 allows it. Call it first.
     Result<void> resume(const TermHistory& leaders_history, Position leaders_position) {
@@ -111,6 +115,8 @@ public:
 private:
     static constexpr std::size_t long_run_keys = 64, deferred_runs_max = 64, page_erases_max = 8'192;
 
+    static bool may_use_reserve() noexcept { return engine::ReserveScope::current() != engine::ReserveScope::none; }
+
     // A node that had no writes needs no undo records, and a torn one has lost them.
     bool needs_undo() const noexcept { return state_.fallback() && state_.fallback()->position != Position(); }
 
@@ -152,6 +158,7 @@ private:
             if (auto written = write_cells(records, false); !written) {
                 if (!frees_space_ || written.error() != Errc::full) return written;
                 no_room_ = written.error();
+                has_tried_reserve_ = may_use_reserve();
                 KVILT_TRY(state_.reload_after_failure());
             }
         if (no_room_) KVILT_TRY(drop_larger_values());
@@ -267,7 +274,7 @@ private:
     std::size_t bytes_ = 0;                                       // of both
     RangeSet deferred_{};                                         // see rule 2
     std::optional<Error> no_room_{};
-    bool frees_space_, drops_log_ = false, has_written_ = false;
+    bool frees_space_, drops_log_ = false, has_written_ = false, has_tried_reserve_ = false;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

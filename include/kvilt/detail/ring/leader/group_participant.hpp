@@ -588,7 +588,7 @@ private:
     // A node must not roll back writes of the leader's own term, which it may have acknowledged since the offer was
     // made.
     Result<void> accept_offer(const Leader& leader, const CatchUpChunk& offer) {
-        if (session_ && (!session_->has_skipped_values() || replica_store_.engine().device_full())) return {};
+        if (session_ && !session_->should_restart()) return {};
         TermHistory theirs;
         if (!theirs.decode(offer.history))
             return failure(Errc::corruption, "catch up", "the term history is malformed");

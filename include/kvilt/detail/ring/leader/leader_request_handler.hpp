@@ -419,8 +419,7 @@ private:
     bool can_replace_leader(const Message& request) const {
         std::size_t followers = 1;
         for (const NodeId node : coordinator_.placement().replicas(request.shard))
-            followers += node != request.leader && node != coordinator_.self() && coordinator_.alive(node) &&
-                         (!coordinator_.suspects(node) || coordinator_.may_be_full(node));
+            followers += node != request.leader && node != coordinator_.self() && !coordinator_.is_out(node);
         return followers >= Coordinator::Replication::majority;
     }
 

@@ -109,6 +109,8 @@ public:
     bool may_be_full(NodeId node) const {
         return links_.failure_detector && links_.failure_detector->may_be_full(node);
     }
+    // Whether the node is down, or suspect for another reason than a full disk.
+    bool is_out(NodeId node) const { return !alive(node) || (suspects(node) && !may_be_full(node)); }
     void note_storage_failure() const {
         if (links_.failure_detector != nullptr) links_.failure_detector->note_storage_failure(self_);
     }
