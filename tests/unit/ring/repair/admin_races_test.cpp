@@ -162,6 +162,22 @@ TEST_CASE("a read moves on if its leader goes down while a follower is catching 
         [](Leaders&, const auto& found) { CHECK(found.value() == "value"); });
 }
 
+TEST_CASE("a queue that one large write has filled still takes a limited number of reads") {
+    struct Blocked final : Endpoint {
+        void receive(const Message&, ReplySink&) override { is_released.wait(false); }
+        std::atomic<bool> is_released{false};
+    } node;
+    detail::ring::NodeQueue queue(node, 1);
+    const auto push = [&](MessageKind kind) { return queue.push({.kind = kind}, nullptr, [] { return false; }); };
+    CHECK(push(MessageKind::write));
+    CHECK_FALSE(push(MessageKind::write));
+    int reads = 0;
+    while (reads < 10'000 && push(MessageKind::read)) ++reads;
+    CHECK((reads > 100 && reads < 10'000));
+    node.is_released.store(true);
+    node.is_released.notify_all();
+}
+
 TEST_CASE("a queue refuses the updates that it drops, but not the one that it is executing") {
     struct Blocked final : Endpoint {
         void receive(const Message& request, ReplySink& sink) override {

@@ -5,7 +5,8 @@
 //    the writes before it, and a follower receives its leader's writes in order.
 // 2. A write passes the turn on when it starts waiting for its sync, and a read when it begins. Writes therefore share
 //    their syncs (group commit), and reads wait for the device concurrently.
-// 3. The size of the queued and running requests exceeds `bytes_max` only if there is just one.
+// 3. The size of the queued and running requests exceeds `bytes_max` only if there is just one. Reads cannot wait for
+//    room, so a limited number of them enter a full queue without being counted.
 // 4. Every request ends in exactly one call of Mailbox::deliver().
 #pragma once
 
@@ -67,9 +68,13 @@ public:
     // Copies the request into the queue. `mailbox` may be null. Returns false if there is no room and the caller has
     // stopped waiting, or if no thread can be started.
     bool push(const Message& request, const std::shared_ptr<Mailbox>& mailbox, KeepWaiting keep_waiting) {
-        const std::size_t cost = request.bytes() + overhead_bytes;
+        std::size_t cost = request.bytes() + overhead_bytes;
         std::unique_lock lock(mutex_);
         while (bytes() != 0 && bytes() + cost > bytes_max_) {
+            if (only_reads(request.kind) && extra_reads_ < extra_reads_max) {
+                cost = 0;
+                break;
+            }
             if (!keep_waiting()) return false;
             wait_until(finished_, lock, steady_us() + poll_us);
         }
@@ -78,6 +83,7 @@ public:
         if (request.kind == MessageKind::update && !request.dry_run && request.leader == no_node)
             last_update_ = last_number_;
         if (mailbox != nullptr) mailbox->expect();
+        extra_reads_ += cost == 0;
         bytes_.fetch_add(cost, std::memory_order_relaxed);
         unapplied_.fetch_add(1);
         if (jobs_.size() == 1 && !turn_is_taken_) wake_thread();
@@ -100,7 +106,7 @@ public:
             const Job& job = jobs_.front();
             any_write = any_write || !only_reads(job.request->message().kind);
             if (job.mailbox != nullptr) job.mailbox->deliver(refusal_of(job));
-            bytes_.fetch_sub(job.cost, std::memory_order_relaxed);
+            release(job);
             unapplied_.fetch_sub(1);
         }
         finished_.notify_all();
@@ -110,7 +116,7 @@ public:
     }
 
 private:
-    static constexpr std::size_t threads_max = 32;
+    static constexpr std::size_t threads_max = 32, extra_reads_max = 512;
     static constexpr std::size_t overhead_bytes = 1'536; // the copy of a message, and its share of a mailbox
     static constexpr std::uint64_t poll_us = 5'000;
 
@@ -154,6 +160,10 @@ private:
         if (!running_.empty()) return running_.front();
         return jobs_.empty() ? ~std::uint64_t{0} : jobs_.front().number;
     }
+    void release(const Job& job) noexcept {
+        extra_reads_ -= job.cost == 0;
+        bytes_.fetch_sub(job.cost, std::memory_order_relaxed);
+    }
     void end_turn() noexcept {
         turn_is_taken_ = false;
         unapplied_.fetch_sub(1);
@@ -182,7 +192,7 @@ private:
             lock.lock();
             if (execution.has_turn) end_turn();
             std::erase(running_, job.number);
-            bytes_.fetch_sub(job.cost, std::memory_order_relaxed);
+            release(job);
             finished_.notify_all();
             if (job.mailbox != nullptr) job.mailbox->deliver(std::move(execution.answer));
         }
@@ -209,6 +219,7 @@ private:
     std::vector<std::uint64_t> running_{}; // the numbers of the jobs that have started, in ascending order
     std::uint64_t last_number_ = 0;
     std::uint64_t last_update_ = 0;
+    std::size_t extra_reads_ = 0; // see rule 3
     bool turn_is_taken_ = false;
     bool stopping_ = false;
     ElasticThreads threads_{};
