@@ -212,6 +212,10 @@ public:
     Liveness liveness(NodeId node) const override {
         return node.number < slots_.size() ? slots_[node.number]->liveness() : Liveness::alive;
     }
+    bool is_slow(NodeId node) const override {
+        const IsolatedNode* const isolated = node.number < slots_.size() ? slots_[node.number]->isolated() : nullptr;
+        return isolated != nullptr && isolated->is_slow();
+    }
     bool may_be_full(NodeId node) const override {
         if (node.number >= slots_.size()) return false;
         const auto replica = slots_[node.number]->enter();

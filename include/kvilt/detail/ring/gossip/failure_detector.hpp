@@ -16,6 +16,8 @@ public:
     virtual void note_storage_failure(NodeId) const {}
     // Whether the node is short of space, so that it may reject a write.
     virtual bool may_be_full(NodeId) const { return false; }
+    // Whether the node's disk is slow or hangs.
+    virtual bool is_slow(NodeId) const { return false; }
 
 protected:
     ~FailureDetector() = default;

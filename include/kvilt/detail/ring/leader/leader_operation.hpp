@@ -139,7 +139,9 @@ protected:
                            [&](NodeId replica) { return is_healthy(replica) && can_answer(replica); });
     }
     bool gives_up_on(const SentRequest& sent) const final {
-        return (is_election_message(sent) || sent.purpose == Purpose::request) && avoids(sent.node);
+        // A leader that is merely full will answer, and so spares a write an unknown outcome.
+        const bool is_in_vain = sent.purpose == Purpose::request && this->coordinator().is_out(sent.node);
+        return (is_election_message(sent) || is_in_vain) && avoids(sent.node);
     }
 
     void suspect_leader(const Leader& leader) { this->coordinator().leader_cache().suspect_leader(group_, leader); }

@@ -110,7 +110,9 @@ public:
         return links_.failure_detector && links_.failure_detector->may_be_full(node);
     }
     // Whether the node is down, or suspect for another reason than a full disk.
-    bool is_out(NodeId node) const { return !alive(node) || (suspects(node) && !may_be_full(node)); }
+    bool is_out(NodeId node) const {
+        return !alive(node) || (suspects(node) && (!may_be_full(node) || links_.failure_detector->is_slow(node)));
+    }
     void note_storage_failure() const {
         if (links_.failure_detector != nullptr) links_.failure_detector->note_storage_failure(self_);
     }
