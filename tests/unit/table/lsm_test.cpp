@@ -591,6 +591,20 @@ TEST_CASE("checkpoints fall back to synced copies on a file system without hard 
     CHECK((*opened)->verify(*(*opened)->current()).ok());
 }
 
+TEST_CASE("a survey does not read a large value again for each sample") {
+    TablesFixture<table::Lsm<compaction::Leveled, reads::Cached>> fixture;
+    const std::string value(1_MiB, 'v');
+    for (int version = 0; version < 2; ++version) {
+        Source source({Record{"key", ++fixture.sequence, {.kind = RecordKind::put, .value = value}}});
+        fixture.apply(fixture.tables->flush(source, fixture.snapshots).value());
+    }
+    const std::uint64_t before = fixture.world.calls();
+    auto& reclaimer = fixture.tables->reclaimer();
+    reclaimer.survey(fixture.tables->sampled({}, nullptr), {});
+    CHECK(fixture.world.calls() - before < 32);
+    CHECK(reclaimer.garbage(fixture.tables->current()->files()).overwritten_bytes > 900_KiB);
+}
+
 TEST_CASE("readers find every key during concurrent flushes and compactions") {
     using Tables = table::Lsm<>::Tables<threads::Many>;
     constexpr std::uint64_t keys = 200;

@@ -153,9 +153,16 @@ public:
         return bytes;
     }
 
+    struct HeldBlock {
+        const TableReader* reader = nullptr;
+        std::size_t number = 0;
+        Pin pin{};
+        std::optional<BlockView> view{};
+    };
+
     // Reads the block at `position`, which runs from 0 to 1 over the bytes of all blocks, and changes `position` to the
-    // same place within that block. Bypasses the block cache.
-    Result<BlockView> block_at(double& position, Pin& pin) const {
+    // same place within that block. Bypasses the block cache, and reads nothing if `held` already has the block.
+    Result<BlockView> block_at(double& position, HeldBlock& held) const {
         KVILT_TRY(load());
         const IndexView& index = parts_.index;
         const double offset = position * static_cast<double>(index.end(index.blocks() - 1));
@@ -163,7 +170,12 @@ public:
         const std::size_t block = first_index(index.blocks() - 1, [&](std::size_t n) { return end_of(n) > offset; });
         const auto begin = static_cast<double>(index.handle(block).offset);
         position = std::min((offset - begin) / (end_of(block) - begin), 1.0);
-        return blocks_.verify(parts_, block, pin);
+        if (held.reader == this && held.number == block) return *held.view;
+        held.reader = nullptr;
+        KVILT_TRY_ASSIGN(view, blocks_.verify(parts_, block, held.pin));
+        held.reader = this;
+        held.number = block;
+        return held.view.emplace(view);
     }
 
     const TableFile& file() const noexcept { return file_; }

@@ -29,8 +29,7 @@ public:
     }
 
     [[KVILT_COLD]] std::optional<Entry> read_at(std::size_t file, double position, std::string& key) const override {
-        typename Reader::Pin pin;
-        const auto block = open_files_[file].reader->block_at(position, pin);
+        const auto block = open_files_[file].reader->block_at(position, last_block_);
         if (!block) return std::nullopt;
         // The first pass measures the block, and the second finds the record at `position` within it.
         std::optional<Entry> found;
@@ -49,9 +48,14 @@ public:
     }
 
     [[KVILT_COLD]] Result<bool> find(std::size_t file, Bytes key, Sequence at, Entry& entry) const override {
+        if (last_hit_ && last_hit_->file == file && last_hit_->at == at && last_hit_->key == key)
+            return entry = last_hit_->entry, true;
         typename Reader::Found found;
         auto hit = open_files_[file].reader->find(key, hash_key(key), at, found);
-        if (hit.ok() && *hit) entry = entry_of(found.record);
+        if (hit.ok() && *hit) {
+            entry = entry_of(found.record);
+            last_hit_ = Hit{file, std::string(key), at, entry};
+        }
         return hit;
     }
 
@@ -61,6 +65,13 @@ public:
     bool single_version(std::size_t file) const override { return open_files_[file].reader->single_version(); }
 
 private:
+    struct Hit {
+        std::size_t file;
+        std::string key;
+        Sequence at;
+        Entry entry;
+    };
+
     static std::size_t size_of(const Record& record) noexcept {
         return sizeof(Sequence) + record.key.size() + record.cell.stamp.size() + record.cell.value.size();
     }
@@ -73,6 +84,9 @@ private:
 
     const OpenFile<Reader>* open_files_;
     kvilt::detail::DeadlineFormat format_ = kvilt::detail::DeadlineFormat::none;
+    // Many samples in a row may fall on one large value.
+    mutable typename Reader::HeldBlock last_block_{};
+    mutable std::optional<Hit> last_hit_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::table::detail
