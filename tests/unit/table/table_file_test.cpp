@@ -551,3 +551,15 @@ TEST_CASE("an obsolete file is deleted when its last reader finishes") {
 }
 
 #undef COMPOSITIONS
+
+TEST_CASE("a small write buffer never leaves only a part of the first block in the file") {
+    Fixture fixture;
+    auto builder = detail::sstable::TableBuilder<filter::None, compression::None>::create(fixture.context, 12).value();
+    builder.limit_buffer(16_KiB);
+    const std::string value(40_KiB, 'v');
+    for (const Bytes key : {"a", "b", "c"}) {
+        builder.add({.key = key, .cell = {.value = value}}).value();
+        CHECK((fixture.bytes().empty() || fixture.bytes().size() > value.size()));
+    }
+    CHECK(!fixture.bytes().empty());
+}

@@ -46,6 +46,8 @@ public:
     KVILT_DECL Result<void> end_direct_io();
 
     Result<void> append(Bytes bytes) {
+        // After a crash, is_table() recognizes the file by the end of its first block, or by a chunk of the full size.
+        if (bytes.size() > chunk_bytes_ && this->bytes() == 0) limit_buffer(std::bit_ceil(bytes.size()));
         while (!bytes.empty()) {
             const std::size_t count = std::min(bytes.size(), chunk_bytes_ - waiting_);
             make_room(waiting_ + count);
