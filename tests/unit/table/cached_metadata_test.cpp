@@ -148,3 +148,12 @@ TEST_CASE("a paged filter becomes resident while other threads read it") {
         CHECK(table.filter_resident());
     }
 }
+
+TEST_CASE("the blocks of a deleted SSTable leave the cache") {
+    EvenKeys<PagedBloom> table(2'000, 100'000);
+    CHECK(table.find(0).value());
+    CHECK(table.find(3'998).value());
+    CHECK(table.cache->stats().bytes > table.cache->stats().metadata_bytes);
+    std::exchange(table.reader, nullptr)->mark_obsolete();
+    CHECK(table.cache->stats().bytes == 0);
+}

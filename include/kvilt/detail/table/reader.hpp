@@ -31,6 +31,7 @@ class TableReader {
 public:
     using Cache = typename Reads::template Cache<Threads>;
     using Pin = typename Blocks::Pin; // keeps a block in memory; empty for Mapped
+    static constexpr bool mapped = Reads::mapped;
     static constexpr bool stable_values = Blocks::stable_values;
     static constexpr bool checked_once = Blocks::checked_once; // whether a block is verified only on its first read
 
@@ -51,7 +52,10 @@ public:
     TableReader(const TableReader&) = delete;
     TableReader& operator=(const TableReader&) = delete;
     ~TableReader() {
-        if (obsolete_.load(std::memory_order_acquire)) remove_table(context_, file_.number);
+        if (!obsolete_.load(std::memory_order_acquire)) return;
+        remove_table(context_, file_.number);
+        if constexpr (!mapped)
+            if (loaded_.load(std::memory_order_acquire)) blocks_.cache().erase(file_.number, parts_.index.blocks());
     }
 
     // Loads and verifies the properties, index and filter on first use. find() and cursors call this automatically and

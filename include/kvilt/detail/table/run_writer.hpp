@@ -187,7 +187,9 @@ private:
         if (!builder_) {
             KVILT_TRY_ASSIGN(builder, directory_->create());
             builder_.emplace(std::move(builder));
-            builder_->limit_buffer(buffer_bytes_max_);
+            // A small run has only one file, and huge pages are of no use to a file that is not mapped.
+            const bool saves_memory = !Reader::mapped && is_first_file_;
+            builder_->limit_buffer(saves_memory ? std::min(buffer_bytes_max_, 256_KiB) : buffer_bytes_max_);
             builder_->reuse(std::move(filter_));
             if (!std::exchange(is_first_file_, false) && direct_ != nullptr) builder_->use_direct_io(*direct_);
         }

@@ -165,6 +165,16 @@ public:
         return pin;
     }
 
+    // Evicts the first `blocks` blocks of a deleted file. They would otherwise fill the cache of even a small store.
+    void erase(std::uint64_t file, std::size_t blocks) noexcept {
+        for (Key key{file, 0}; key.block < blocks; ++key.block) {
+            const std::uint64_t hash = hash_of(key);
+            Shard& shard = shard_of(hash);
+            const std::lock_guard lock(shard.mutex);
+            if (Block* const block = shard.find(key, hash, Lines())) shard.remove(block);
+        }
+    }
+
     // Makes a mandatory reservation.
     Reservation reserve(std::size_t bytes) noexcept {
         reserved_.fetch_add(bytes, std::memory_order_relaxed);
