@@ -93,9 +93,9 @@ std::size_t first_difference(ArtNode<Threads>& node, Bytes key, std::size_t from
     return first_difference(key, any_record(node)->key().substr(0, node.depth), from);
 }
 
-// Caches the full path of one node for the writer. A node stores only the end of its path, so if all keys share a long
-// prefix, the top node holds only part of that prefix. Without this cache, every put would have to descend to a record
-// to read the rest.
+// Caches the full paths of some nodes for the writer. A node stores only the end of its path, so if all keys share a
+// long prefix, the top node holds only part of that prefix. Without this cache, every put would have to descend to a
+// record to read the rest. A commit often alternates between prefixes, such as those of rows, an index and a key log.
 template <ThreadsTag Threads>
 class ArtPathCache {
 public:
@@ -105,23 +105,41 @@ public:
         const std::size_t depth = node.depth;
         if (depth > bytes_max) [[unlikely]]
             return detail::first_difference(node, key, from);
-        if (node_ != &node) [[unlikely]] {
-            std::memcpy(path_.data(), any_record(node)->key().data(), depth);
-            node_ = &node;
-        }
-        return detail::first_difference(key, {path_.data(), depth}, from);
+        const Path* path = paths_;
+        if (path->node != &node) path = &find_or_load(node);
+        return detail::first_difference(key, {path->bytes, depth}, from);
     }
     // Must be called before a node is freed, because another node may reuse its address.
     void invalidate(const ArtNode<Threads>& node) noexcept {
-        if (node_ == &node) node_ = nullptr;
+        for (Path& path : paths_)
+            if (path.node == &node) path.node = nullptr;
     }
-    void invalidate() noexcept { node_ = nullptr; }
+    void invalidate() noexcept {
+        for (Path& path : paths_) path.node = nullptr;
+    }
 
 private:
     static constexpr std::size_t bytes_max = 64;
+    static constexpr std::size_t paths_max = 4;
 
-    const ArtNode<Threads>* node_ = nullptr;
-    std::array<char, bytes_max> path_{};
+    struct Path {
+        const ArtNode<Threads>* node = nullptr;
+        char bytes[bytes_max] = {};
+    };
+
+    // A new path takes the first place, where it is cheapest to find. The previous one replaces the oldest.
+    const Path& find_or_load(ArtNode<Threads>& node) noexcept {
+        for (const Path& path : paths_)
+            if (path.node == &node) return path;
+        replaced_ = replaced_ + 1 < paths_max ? replaced_ + 1 : 1;
+        paths_[replaced_] = paths_[0];
+        std::memcpy(paths_[0].bytes, any_record(node)->key().data(), node.depth);
+        paths_[0].node = &node;
+        return paths_[0];
+    }
+
+    Path paths_[paths_max] = {};
+    std::size_t replaced_ = 0;
 };
 
 } // namespace kvilt::inline KVILT_ABI::memtable::detail

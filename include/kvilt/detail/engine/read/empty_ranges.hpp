@@ -31,6 +31,7 @@ public:
     // Called by the writer before it publishes a put to `key`. If there is no memory to split a range, all ranges are
     // dropped.
     void note_put(Bytes key) noexcept {
+        if (!key.empty() && static_cast<std::uint8_t>(key[0]) < first_byte_.load(std::memory_order_relaxed)) return;
         const detail::MutexLock lock(mutex_);
         if (++puts_ % ranges_max == 0) drop_unused();
         KVILT_TRY_BLOCK {
@@ -212,6 +213,7 @@ private:
     }
 
     [[KVILT_NOINLINE]] void insert(std::string from, End end) KVILT_REQUIRES(mutex_) {
+        first_byte_.store(0, std::memory_order_relaxed); // an exception may skip update_any()
         ranges_.emplace(std::move(from), std::move(end));
     }
 
@@ -254,14 +256,19 @@ private:
 
     void update_any() noexcept KVILT_REQUIRES(mutex_) {
         any_.store(!ranges_.empty() || watches_ != nullptr, std::memory_order_relaxed);
+        const char first = ranges_.empty() || watches_ != nullptr ? '\0' : ranges_.begin()->first[0];
+        first_byte_.store(static_cast<std::uint8_t>(first), std::memory_order_relaxed);
     }
 
     const Readers& snapshots_;
     detail::CheckedMutex<typename Threads::Mutex> mutex_{};
     typename Threads::template Atomic<bool> any_{false};
+    // No range or watch has a key that starts with a lower byte. A ring node always has a range, for the truncated part
+    // of its key log, and its data sorts before that.
+    typename Threads::template Atomic<std::uint8_t> first_byte_{0};
     Ranges ranges_ KVILT_GUARDED_BY(mutex_){};
     Watch* watches_ KVILT_GUARDED_BY(mutex_) = nullptr; // head of a linked list
-    std::uint64_t puts_ KVILT_GUARDED_BY(mutex_) = 0;   // the number of calls of note_put()
+    std::uint64_t puts_ KVILT_GUARDED_BY(mutex_) = 0;   // the number of searches by note_put()
     std::uint64_t last_skip_at_ KVILT_GUARDED_BY(mutex_) = 0;
     std::optional<std::string> last_erased_ KVILT_GUARDED_BY(mutex_){};
     std::size_t erased_ = 0; // accessed only by the writer

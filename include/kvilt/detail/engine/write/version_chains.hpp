@@ -36,8 +36,10 @@ public:
         // it.
         if constexpr (!P::tables)
             if (state_.copies.bytes() == 0 && left_in_log_ == 0) return newest.set_older(nullptr);
-        const std::size_t snapshots = state_.snapshots.count();
+        if (P::tables && newest.older() == nullptr) return;
         const Sequence oldest = state_.snapshots.oldest();
+        if (P::tables && oldest >= newest.sequence()) return newest.set_older(nullptr); // saves the lock in count()
+        const std::size_t snapshots = state_.snapshots.count();
         LogRecord* newer = &newest;
         for (std::size_t left = mix(++prune_calls_) % (snapshots + 8) < 8 ? ~std::size_t{0} : 8; left > 0; --left) {
             LogRecord* const version = newer->older();
