@@ -1,4 +1,4 @@
-// Remembers what a transaction has read from a remote store, so that reading a key again costs no round trip.
+// Remembers what a transaction has read from a remote or replicated store, where reading a key again is expensive.
 #pragma once
 
 #include <kvilt/detail/backend/operations.hpp>
@@ -50,7 +50,29 @@ private:
     std::size_t bytes_ = 0;
 };
 
-// Takes the place of a ReadCache in a local store.
+// The last small entry that a transaction has read from its snapshot. An update compares the key with that very value.
+class LastRead {
+public:
+    void assign(Bytes key, Bytes value, Deadline deadline) noexcept {
+        if (key.size() + value.size() > sizeof bytes_) return;
+        key_bytes_ = key.copy(bytes_, key.size());
+        value_bytes_ = value.copy(bytes_ + key_bytes_, value.size());
+        deadline_ = deadline;
+    }
+
+    // Returns nothing unless the snapshot is known to have this entry.
+    std::optional<Deadline> deadline_of(Bytes key, std::optional<Bytes> value) const noexcept {
+        if (key != Bytes(bytes_, key_bytes_) || value != Bytes(bytes_ + key_bytes_, value_bytes_)) return std::nullopt;
+        return deadline_;
+    }
+
+private:
+    std::optional<Deadline> deadline_{};
+    std::size_t key_bytes_ = 0, value_bytes_ = 0;
+    char bytes_[512] = {};
+};
+
+// Takes the place of both in a local store.
 struct NoReadCache {};
 
 } // namespace kvilt::inline KVILT_ABI::detail

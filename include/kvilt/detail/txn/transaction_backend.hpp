@@ -42,6 +42,8 @@ class TransactionBackend {
     static constexpr bool sharded = Provides<Base, Capability::sharded>;
     static constexpr bool ordered = Provides<Base, Capability::ordered_keys>;
     static constexpr bool remote = Provides<Base, Trait::remote>;
+    static constexpr bool replicated = Provides<Base, Capability::replicated> && !remote;
+    using Cache = std::conditional_t<remote, ReadCache<Base>, std::conditional_t<replicated, LastRead, NoReadCache>>;
 
 public:
     // A read point consists of the transaction's snapshot, which never changes, and the writes that the transaction had
@@ -100,6 +102,12 @@ public:
         if (options.sync) KVILT_TRY(sync_at_commit());
         KVILT_TRY(check_sizes(key.size(), desired.value_or(Bytes()).size()));
         KVILT_TRY_ASSIGN(deadline, deadline_in(options));
+        if constexpr (replicated)
+            if (const auto known = cache_.deadline_of(key, condition.value);
+                known && writes_.find(key, writes_.last()) == nullptr) {
+                writes_.write(key, desired, deadline.value_or(*known));
+                return true;
+            }
         Comparison found{condition.value};
         KVILT_TRY(found.read(*this, key));
         if (found.equal) writes_.write(key, desired, deadline.value_or(found.deadline));
@@ -156,6 +164,8 @@ public:
         reads_.add(key);
         const auto note_and_use = [&](const Record& record) {
             if constexpr (expires) read_until_ = std::min(read_until_, DeadlineStamp::read(record.cell));
+            if constexpr (replicated)
+                cache_.assign(key, record.cell.value, expires ? DeadlineStamp::read(record.cell) : no_deadline);
             use(record);
         };
         if constexpr (remote)
@@ -294,7 +304,7 @@ private:
     mutable typename Base::Committer commit_;
     mutable engine::ReadSet reads_{};
     mutable WriteSet writes_{};
-    [[KVILT_NO_UNIQUE_ADDRESS]] mutable std::conditional_t<remote, ReadCache<Base>, NoReadCache> cache_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable Cache cache_{};
     Batch schema_checks_{};                     // holds only schema checks, never records
     mutable Deadline read_until_ = no_deadline; // the earliest deadline of any value that was read
     SequenceMode sequence_mode_ = SequenceMode::undecided;

@@ -24,6 +24,8 @@ public:
         size_ = at + count;
     }
     [[KVILT_ALWAYS_INLINE]] void push_back(char byte) { append(&byte, 1); }
+    void clear() noexcept { size_ = 0; }
+    std::size_t size() const noexcept { return size_; }
 
     operator Bytes() const noexcept { return {data_, size_}; } // NOLINT: intentionally implicit
 

@@ -83,6 +83,7 @@ private:
     static constexpr std::uint64_t linger_us = 1'000'000;
     static constexpr unsigned misses_max = 8;
     static constexpr unsigned misses_until_retry = 512;
+    static constexpr unsigned retries = 3; // enough for both threads to get one
 
     // Spinning is futile if writes are rare or the other thread has no core. It is then suspended for a while.
     bool spin_until_posted_is(bool wanted) noexcept {
@@ -95,7 +96,7 @@ private:
                 return true;
             }
         }
-        misses_.store((misses + 1) % misses_until_retry, std::memory_order_relaxed);
+        misses_.store(misses < misses_until_retry ? misses + 1 : misses_max - retries, std::memory_order_relaxed);
         return false;
     }
 

@@ -451,7 +451,7 @@ private:
     struct Write {
         Position at;
         EngineBatch records{};
-        std::string keys{};
+        SmallBuffer<256> keys{};
         std::size_t key_bytes = 0, value_bytes = 0;
         bool has_puts = false, erases = false;
     };
@@ -466,13 +466,11 @@ private:
     Result<void> write_commit(Position at, ShardId shard, Bytes writes) {
         Write commit{at};
         commit.records.reserve(2 * writes.size() + 256);
-        commit.keys.reserve(std::min<std::size_t>(writes.size(), 1_KiB));
-        std::string stamp;
         Result<void> added;
         const bool is_valid = for_each_write(writes, [&](const LogRecord& one) {
             const StoredKey key = replica_store_.stored(shard, one.key());
             if (one.kind() != RecordKind::range_tombstone)
-                add_cell(commit, key, C::make(at, one.kind(), one.value(), stamp, DeadlineStamp::read(one.cell())));
+                add_cell(commit, key, C::make(at, one.kind(), one.value(), stamp_, DeadlineStamp::read(one.cell())));
             else if (added)
                 added = add_range_erase(commit, key, replica_store_.stored_end(shard, one.value()));
         });
@@ -647,6 +645,7 @@ private:
     GroupState<P> state_;
     KeyLog<P> log_;
     std::vector<WaitingPin> waiting_pins_{};
+    std::string stamp_{}; // scratch space for write_commit()
     Position synced_{};
     Position offered_{}; // the latest write that this node has been asked to append
     std::uint32_t failures_at_election_ = 0;

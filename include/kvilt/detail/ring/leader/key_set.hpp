@@ -32,7 +32,7 @@ private:
 };
 
 // A *key list* is a sequence of: length-prefixed key | length-prefixed end of a range, empty for a single key.
-inline void append_to_key_list(std::string& list, Bytes key, Bytes end = {}) {
+inline void append_to_key_list(auto& list, Bytes key, Bytes end = {}) {
     coding::append_length_prefixed(list, key);
     coding::append_length_prefixed(list, end);
 }
