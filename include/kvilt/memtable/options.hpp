@@ -18,7 +18,8 @@ struct Options {
     /// open. With memtable::Cache, this is the capacity of the cache. Other stores ignore it.
     ///
     /// In a ring with a WAL, the default is only an upper limit. The nodes share 48 MiB, with at least 8 MiB each, and
-    /// a memtable grows to a quarter of the size of its node's SSTables.
+    /// a memtable grows to a quarter of the size of its node's SSTables. Until it grows, the nodes stagger their
+    /// flushes, so some come early.
     std::size_t bytes_max = 64_MiB;
 
     /// The number of distinct keys at which the memtable is flushed, or 0 for no limit. A higher limit means fewer,

@@ -95,6 +95,16 @@ struct NodeDevice {
     std::atomic<std::size_t> released_bytes{0}; // as in ShardGroup
 };
 
+// An engine's part in a limit on the active memtables of several engines; see ring::MemtableBudget.
+class MemtableShare {
+public:
+    // Records the size of the active memtable, and returns whether it should be frozen early.
+    virtual bool report(std::size_t bytes) noexcept = 0;
+
+protected:
+    ~MemtableShare() = default;
+};
+
 template <class P>
 struct EngineOptions : OpenOptions {
     typename P::MemTable::Options memtable{};
@@ -110,6 +120,7 @@ struct EngineOptions : OpenOptions {
     std::size_t shards = 1;                    // the number of engines that share the disk
     std::size_t engines = 1;                   // the number of engines that share the memory
     std::size_t work_bytes_max = 0;            // the WorkMemory of the whole store; set by fit_defaults_to_memory()
+    std::shared_ptr<MemtableShare> memtable_share{}; // applies while the limit is `memtable_bytes_min`
 };
 
 template <class P>

@@ -410,10 +410,32 @@ TEST_CASE("a mirror's backup also has the members that hold no replica") {
     check_restored(f.world, "1");
 }
 
-TEST_CASE("the nodes of a small mirror do not fill a whole default memtable each") {
+TEST_CASE("the nodes of a small mirror have small memtables, and take turns at flushing them") {
     Inside f;
-    for (int n = 0; n < 320; ++n) f.store.put("key", std::string(64_KiB, 'v')).value();
+    bool was_alone = false;
+    for (int n = 0; n < 320; ++n) {
+        f.store.put("key", std::string(64_KiB, 'v')).value();
+        const Stats stats = f.store.stats();
+        was_alone |= stats.flushes + stats.frozen_memtables == 1;
+    }
+    CHECK(was_alone);
+    CHECK(f.store.stats().flushes <= 4);
     CHECK(f.store.stats().memory_bytes() < 80_MiB);
+}
+
+TEST_CASE("a conditional write in a transaction keeps the TTL that it has read, and sees the transaction's writes") {
+    Fixture f;
+    f.db.put("a", "1", {.expires_in = 1h}).value();
+    transact(f.db, [](auto& t) {
+        CHECK(t.get("a").value() == "1");
+        CHECK(!t.compare_and_set("b", "1", "2").value());
+        CHECK(!t.compare_and_set("a", "0", "2").value());
+        CHECK(t.compare_and_set("a", "1", "2").value());
+        CHECK(!t.compare_and_set("a", "1", "3").value());
+    }).value();
+    CHECK(f.db.get("a").value() == "2");
+    f.world.clock().advance(2h);
+    CHECK(!f.db.get("a").value());
 }
 
 // Returns the number of nodes whose WAL files contain `text`.

@@ -300,6 +300,7 @@ public:
         next->active->older = state_.active;
         state_.active = next->active;
         ++next->frozen;
+        if (MemtableShare* const share = state_.options.memtable_share.get()) share->report(0);
         state_.publish_view(std::move(next));
         state_.work_pending.store(true, std::memory_order_relaxed);
         return {};
@@ -418,7 +419,7 @@ private:
             if (!grows && space.is_short() && state_.log->room() >= body_bytes && space.admits_erase()) return true;
             if (full && !may_freeze()) return space.handle_full_memtables(wal, usage(), body_bytes, grows);
             state_.free_ready();
-            if (full) KVILT_TRY(freeze());
+            if (full || exceeds_share()) KVILT_TRY(freeze());
             return space.start_segment(wal, usage(), body_bytes, grows);
         } else {
             if (full && !may_freeze()) return false;
@@ -427,6 +428,14 @@ private:
             KVILT_TRY(add_segment(body_bytes));
             return true;
         }
+    }
+
+    // An early flush only saves memory, so it is skipped if the disk is behind or short of space.
+    bool exceeds_share() KVILT_REQUIRES(writer_lock) {
+        MemtableShare* const share = state_.options.memtable_share.get();
+        return share != nullptr && memtable_bytes_max() == state_.options.memtable_bytes_min &&
+               share->report(state_.active->log_bytes + state_.active->index.bytes_used()) &&
+               state_.current_view().frozen == 0 && !device_full();
     }
 
     bool too_many_entries() const KVILT_REQUIRES(writer_lock) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/detail/ring/node/node_engine.hpp>
+#include <kvilt/detail/ring/open/memtable_budget.hpp>
 #include <kvilt/detail/salvage/shard_reader.hpp>
 
 #include <map>
@@ -69,6 +70,7 @@ public:
         options.read_only = options.read_only || mode == OpenMode::read;
         options.error_if_exists = false; // applies to the ring as a whole
         if (P::on_disk && !options.read_only) options.node_device = join_device(*environment.files, directory);
+        if (options.node_device != nullptr) options.memtable_share = memtables_.join(options.memtable_bytes_min);
         Result<std::unique_ptr<engine::Engine<P>>> opened = nullptr;
         if constexpr (P::on_disk) opened = engine::Engine<P>::open(std::move(options), directory, environment);
         if constexpr (!P::on_disk) opened = engine::Engine<P>::open(std::move(options));
@@ -90,6 +92,7 @@ public:
 
 private:
     engine::EngineOptions<P> options_;
+    MemtableBudget memtables_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring
