@@ -1,5 +1,7 @@
 // Tests that a ring handles full disks as a single store does.
 
+#include <kvilt/map.hpp>
+
 #include "../../from_environment.hpp"
 #include "../../rings.hpp"
 #include "../../small_disk.hpp"
@@ -141,6 +143,20 @@ TEST_CASE_TEMPLATE("hints for a full node block no purge", Store, ReadmeRing, Ri
     one.worlds[2].set_capacity(disk_bytes);
     one.check_heals();
     CHECK(one.store->cluster().differences().value() == 0);
+}
+
+TEST_CASE_TEMPLATE("clear() makes room in a full ring", Store, Mirrored, DynamoDb, ReadmeRing) {
+    using Rows = Map<int, std::string>;
+    SmallRing<Store> full;
+    auto rows = Rows::open(*full.store, "rows").value();
+    for (int n = 0; n < 130; ++n) rows.put(n, full.row(n)).value();
+    for (std::size_t disk = 0; disk < 3; ++disk) full.take_free_space(disk);
+    full.fill();
+    rows.clear().value();
+    CHECK_FALSE(rows.get(0).value());
+    full.add_rows(30);
+    full.check_rows();
+    full.check_heals();
 }
 
 TEST_CASE_TEMPLATE("one full disk of three stops no write", Store, Mirrored, ReadmeRing) {

@@ -95,6 +95,17 @@ TEST_CASE("a ring's backup written by 0.14.0 opens with the options of the origi
     CHECK_FALSE(world.files().exists("/tmp/golden").value());
 }
 
+TEST_CASE("a mirror's backup written by 0.29.0 restores every replica from one") {
+    MemoryWorld world;
+    load(world, "mirror_backups", KVILT_GOLDEN_DIR "/v29");
+    CHECK(Backups("mirror_backups", world.environment()).restore("restored").value().lost_nodes.empty());
+    auto store = presets::Mirrored::open("restored", {}, world.environment()).value();
+    CHECK(store.cluster().differences().value() == 0);
+    store.cluster().stop(NodeId{0}).value();
+    check_contents(store);
+    store.put("new", "value").value();
+}
+
 struct Order {
     int customer = 0;
     int number = 0;

@@ -402,6 +402,32 @@ TEST_CASE("a follower that lags within the term, or is incomplete, does not beco
     check_restored(f.world, "2");
 }
 
+TEST_CASE("a backup omits a write that arrives while it starts, and is never committed") {
+    Inside f;
+    std::optional<detail::ring::OwnedMessage> update;
+    f.links.after = [&](const Message& request) {
+        if (request.kind != MessageKind::update) return;
+        if (!update) return void(update.emplace(request));
+        f.cut_off(NodeId{1});
+        f.cut_off(NodeId{2});
+    };
+    f.write_all("lost").value();
+    REQUIRE(error_of(f.write_all("1")) == Errc::outcome_unknown); // so the backup's snapshot has to commit it
+    f.ring().network().heal_all();
+    f.links.after = [&](const Message& request) {
+        if (request.kind != MessageKind::apply_catch_up || !update) return;
+        using Chunk = detail::ring::CatchUpChunk;
+        if (Chunk::decode(request.payload)->step != Chunk::Step::last) return;
+        detail::ring::IgnoredReplies ignored;
+        f.ring().node_slot(NodeId{0}).receive(update->message(), ignored);
+        f.cut_off(NodeId{0});
+        update.reset();
+    };
+    CHECK(back_up(f) == "1");
+    CHECK(f.read_all() == "1111");
+    check_restored(f.world, "1");
+}
+
 TEST_CASE("a mirror's backup also has the members that hold no replica") {
     Inside f;
     f.store.cluster().join().value();
