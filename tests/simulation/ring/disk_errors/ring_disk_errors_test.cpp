@@ -44,7 +44,7 @@ template <class Conflict, class Replication, auto promise>
 void expect_safe_churn() {
     using Ring = churn::Of<Conflict, Replication>;
     const auto make = [](std::uint64_t seed) { return added_to(churn::with_faults<Ring>(seed)); };
-    ring::expect_no_violation<Ring>({make, sound<promise>, 30});
+    expect_sound_storms<Ring, promise>(make, 30);
 }
 
 TEST_CASE("disk errors: membership changes") {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <kvilt/core/duration.hpp>
+#include <kvilt/detail/ring/operations/room_check.hpp>
 #include <kvilt/testing/detail/checkers/sibling_operations.hpp>
 #include <kvilt/testing/detail/ring/ring_node.hpp>
 #include <kvilt/testing/detail/ring/sites.hpp>
@@ -200,7 +201,19 @@ private:
                                          .context = call->context,
                                          .level = call->level,
                                          .deadline = call->deadline};
-        via.launch(std::make_unique<typename Ring::Write>(coordinator, request), Timeouts{},
+        using RoomCheck = ring::RoomCheck<typename Ring::Coordinator>;
+        const ring::RoomNeed need(request);
+        const ShardId shard = via.placement().shard_of(call->key);
+        if (!RoomCheck::is_needed(coordinator, shard, need)) return start_write(via, call, request);
+        via.launch(std::make_unique<RoomCheck>(coordinator, shard, call->level, need), Timeouts{},
+                   [this, &via, call, request](RoomCheck* check) {
+                       if (check != nullptr && check->result()) return start_write(via, call, request);
+                       finish(call, Operation::Outcome::failed, check);
+                   });
+    }
+
+    void start_write(Node& via, const Shared& call, const ring::WriteRequest& request) {
+        via.launch(std::make_unique<typename Ring::Write>(via.member().coordinator(), request), Timeouts{},
                    [this, call](typename Ring::Write* write) { finish_write(call, write); });
     }
 

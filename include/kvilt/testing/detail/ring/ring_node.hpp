@@ -61,13 +61,14 @@ public:
         SlowDisks slow_disks;
         SlowDiskCounts& slow_disk_counts;
         std::function<bool(NodeId)> is_suspect; // see RingNode::is_suspect()
+        std::function<bool(NodeId)> is_full;    // likewise
         std::function<void(NodeId)> power_lost; // called after the node has crashed
         const ring::TtlState* ttl_state;
     };
 
     RingNode(NodeId self, const Context& context)
         : self_(self), context_(context), placement_(context.placement), clock_(context.network.links().queue()),
-          detector_(context.network.links(), context.is_suspect, mix(context.seed, 0xde7)),
+          detector_(context.network.links(), context.is_suspect, context.is_full, mix(context.seed, 0xde7)),
           random_(mix(context.seed, 0x5b5)),
           disk_(*this, {self, context.network, context.slow_disk_counts, context.slow_disks, Ring::has_leader,
                         mix(context.seed, 0xd15c)}),
@@ -93,11 +94,15 @@ public:
     // ---- disk errors, which affect a node only once it has started and has its data
 
     bool has_disk_errors() const noexcept { return errors_.any(); }
+    bool is_full() const noexcept { return serving_ && member_->engine().device_full(); }
     // When its last fault ends, the node resumes, as maintenance makes it do in a store.
     Result<void> change_disk_errors(const FaultStep& step) {
         errors_.apply(step);
         if (!serving_) return {};
         errors_.inject_into(*world_);
+        // Few runs write enough to notice a full disk by themselves.
+        if (step.starts && step.fault.kind == Fault::Kind::full_disk && step.fault.amount % 3 != 0)
+            (void)member_->engine().make_room(1_MiB, true);
         return errors_.any() ? Result<void>() : member_->engine().resume();
     }
 

@@ -51,18 +51,20 @@ struct RingState {
         const NodeId added{static_cast<std::uint32_t>(nodes.size())};
         lost.push_back(false);
         retired.push_back(false);
-        const typename Node::Context context{.setting = options.setting,
-                                             .placement = placement,
-                                             .network = network,
-                                             .shared_clock = stamp_clock ? &*stamp_clock : nullptr,
-                                             .lag_observer = options.background_catch_up ? &lag_observer : nullptr,
-                                             .seed = mix(options.seed, added.number),
-                                             .reads_during_sync = options.reads_during_sync,
-                                             .slow_disks = options.slow_disks,
-                                             .slow_disk_counts = counts.slow_disks,
-                                             .is_suspect = [this](NodeId of) { return is_suspect(of); },
-                                             .power_lost = [this](NodeId of) { power_lost(nodes[of.number]); },
-                                             .ttl_state = &ttl_state};
+        const typename Node::Context context{
+            .setting = options.setting,
+            .placement = placement,
+            .network = network,
+            .shared_clock = stamp_clock ? &*stamp_clock : nullptr,
+            .lag_observer = options.background_catch_up ? &lag_observer : nullptr,
+            .seed = mix(options.seed, added.number),
+            .reads_during_sync = options.reads_during_sync,
+            .slow_disks = options.slow_disks,
+            .slow_disk_counts = counts.slow_disks,
+            .is_suspect = [this](NodeId of) { return is_suspect(of); },
+            .is_full = [this](NodeId of) { return of.number < nodes.size() && nodes[of.number].is_full(); },
+            .power_lost = [this](NodeId of) { power_lost(nodes[of.number]); },
+            .ttl_state = &ttl_state};
         return nodes.emplace_back(added, context);
     }
 

@@ -17,8 +17,9 @@ namespace kvilt::inline KVILT_ABI::testing::sim::detail {
 // Not thread-safe.
 class SimulatedFailureDetector final : public ring::FailureDetector {
 public:
-    SimulatedFailureDetector(const Network& links, std::function<bool(NodeId)> is_suspect, std::uint64_t seed)
-        : links_(links), is_suspect_(std::move(is_suspect)), random_(seed) {}
+    SimulatedFailureDetector(const Network& links, std::function<bool(NodeId)> is_suspect,
+                             std::function<bool(NodeId)> is_full, std::uint64_t seed)
+        : links_(links), is_suspect_(std::move(is_suspect)), is_full_(std::move(is_full)), random_(seed) {}
 
     // `other` must stay alive until stop_faults() is called.
     void use(const ring::FailureDetector& other) noexcept { other_ = &other; }
@@ -36,10 +37,11 @@ public:
         if (links_.down(node)) return Liveness::dead;
         return is_suspect_(node) ? Liveness::suspect : Liveness::alive;
     }
+    bool may_be_full(NodeId node) const override { return is_full_(node); }
 
 private:
     const Network& links_;
-    std::function<bool(NodeId)> is_suspect_;
+    std::function<bool(NodeId)> is_suspect_, is_full_;
     mutable DeterministicRandom random_;
     const ring::FailureDetector* other_ = nullptr;
     bool mistaken_ = false;
