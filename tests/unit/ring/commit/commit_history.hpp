@@ -21,7 +21,7 @@ using namespace kvilt::testing;
 
 struct Counts {
     std::uint64_t commits = 0, conflicts = 0, unknown = 0, power_losses = 0, moves = 0, rebuilds = 0, rollbacks = 0,
-                  expiries = 0, full = 0;
+                  expiries = 0, full = 0, clock_steps = 0, truncations = 0, resume_points = 0;
 };
 
 template <class S>
@@ -85,9 +85,12 @@ private:
     auto admin() { return store_->cluster(); }
     auto& ring() { return detail::BackendAccess::backend(*store_); }
 
-    void open() {
+    void open(bool isolates_a_node = false) {
         store_.emplace(S::open("ring", options_, world_->environment()).value());
-        rows_.emplace(Rows::open(*store_, "rows").value());
+        if (isolates_a_node) isolate(any_node()); // the others must have every synced commit
+        auto rows = Rows::open(*store_, "rows");
+        ring().network().heal_all();
+        rows_.emplace(rows.ok() ? std::move(*rows) : Rows::open(*store_, "rows").value());
         shard_ = find_shard();
         links_.install(ring());
     }
@@ -158,6 +161,7 @@ private:
     void commit(Client& client) {
         const bool sync = below(4) == 0;
         note_outcome(client.trace, client.transaction.commit({.sync = sync}), sync);
+        if (sync && below(12) == 0) lose_power(/*sets_clock_back=*/false);
     }
 
     void note_outcome(const Trace& trace, const Result<void>& outcome, bool sync) {
@@ -262,7 +266,10 @@ private:
         if (replica && !has_bad_disk_ && below(2) == 0) (void)replica->storage().compact();
     }
 
-    void set_clock_back() { world_->clock().set_wall_time(world_->clock().wall_time() - 2 * ttl); }
+    void set_clock_back() {
+        ++counts_.clock_steps;
+        world_->clock().set_wall_time(world_->clock().wall_time() - 2 * ttl);
+    }
 
     void disturb() {
         if (uses_ttls_ && below(6) == 0) return below(4) == 0 ? set_clock_back() : expire();
@@ -338,7 +345,7 @@ private:
         world_ = std::move(next);
         model_.lose_unsynced();
         if (sets_clock_back) set_clock_back();
-        open();
+        open(below(2) == 0);
     }
 
     // Transactions stay open meanwhile, and the move itself may be interrupted.
@@ -370,7 +377,27 @@ private:
         if (message.kind == MessageKind::begin_term) note_rollback(message);
         if (message.kind == MessageKind::append_write && std::erase(fills_next_, message.to) != 0)
             notice_full_disk(message.to);
+        if (message.kind == MessageKind::append_write) log_floor_ = record_of(message, detail::ring::log_record);
+        if (message.kind == MessageKind::apply_catch_up) note_resume_point(message);
         plant(bug_, request);
+    }
+
+    // Reads a record of the receiver about the group.
+    std::string record_of(const Message& request, std::string (*name)(detail::ring::GroupId)) {
+        auto* const member = ring().node_slot(request.to).member();
+        return member ? member->metadata().read_text(name(ring().placement().group_of(request.shard))).value_or("")
+                      : "";
+    }
+
+    void note_resume_point(const Message& apply) {
+        using namespace detail::ring;
+        if (CatchUpChunk::decode(apply.payload).value().step != CatchUpChunk::Step::offer) return;
+        std::string point = record_of(apply, resume_record);
+        if (point.size() <= Position::bytes) return;
+        ++counts_.resume_points;
+        if (plant_in_resume_point(bug_, point))
+            (void)ring().node_slot(apply.to).member()->metadata().write_own(
+                resume_record(ring().placement().group_of(apply.shard)), point);
     }
 
     void note_rollback(const Message& begin_term) {
@@ -384,6 +411,8 @@ private:
 
     // Cuts off the leader, or sometimes the receiver, between two messages of a request.
     void after_delivery(const Message& request) {
+        if (request.kind == MessageKind::append_write && !log_floor_.empty())
+            counts_.truncations += record_of(request, detail::ring::log_record) != log_floor_;
         if (bug_ == Bug::lease_before_majority && request.kind == MessageKind::update)
             ring().front_coordinator().leases()->confirm(ring().placement().group_of(request.shard), request.term, ~0U);
         const bool is_page =
@@ -404,6 +433,7 @@ private:
     std::optional<Rows> rows_{};
     std::array<Client, 3> clients_{};
     std::vector<NodeId> fills_next_{};
+    std::string log_floor_{}; // of the follower that is appending a write
     Model model_{};
     Bug bug_;
     Counts& counts_;

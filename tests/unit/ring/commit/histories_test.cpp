@@ -26,9 +26,12 @@ void run_histories(std::uint64_t usual) {
     MESSAGE(histories << " histories: " << counts.commits << " commits, " << counts.conflicts << " conflicts, "
                       << counts.unknown << " unknown outcomes, " << counts.full << " refusals for space, "
                       << counts.power_losses << " power losses, " << counts.moves << " moves, " << counts.rebuilds
-                      << " replaced disks, " << counts.expiries << " expiries, " << counts.rollbacks
-                      << " catch-ups rolled back");
-    if (histories >= 50) CHECK(counts.commits * counts.conflicts * counts.unknown * counts.moves != 0);
+                      << " replaced disks, " << counts.expiries << " expiries, " << counts.clock_steps
+                      << " clock steps, " << counts.truncations << " log truncations, " << counts.resume_points
+                      << " catch-ups with a resume point, " << counts.rollbacks << " catch-ups rolled back");
+    for (const std::uint64_t count : {counts.commits, counts.conflicts, counts.unknown, counts.moves, counts.full,
+                                      counts.expiries, counts.clock_steps, counts.truncations, counts.resume_points})
+        if (histories >= 50) CHECK(count != 0);
 }
 
 TEST_CASE("histories on Mirrored have no anomaly") { run_histories<presets::Mirrored>(100); }
@@ -43,11 +46,8 @@ TEST_CASE("histories within a partition of the preset DynamoDb have no anomaly")
     run_histories<presets::DynamoDb>(2);
 }
 
-TEST_CASE("the histories find planted bugs in the commit protocol") {
-    using enum Bug;
-    for (const Bug bug : {reads_not_validated, ranges_not_validated, values_not_compared, follower_stores_a_part,
-                          sync_not_forwarded, diverged_writes_kept, log_entry_skipped, received_keys_not_logged,
-                          copy_keeps_log, clock_not_saved, undo_log_lost, lease_before_majority}) {
+void expect_found(std::initializer_list<Bug> bugs) {
+    for (const Bug bug : bugs) {
         Counts counts;
         std::string violation;
         std::uint64_t seed = 0;
@@ -55,6 +55,17 @@ TEST_CASE("the histories find planted bugs in the commit protocol") {
         MESSAGE("bug " << static_cast<int>(bug) << ", seed " << seed << ": " << violation);
         CHECK(violation != "");
     }
+}
+
+TEST_CASE("the histories find planted bugs in the commit protocol") {
+    using enum Bug;
+    expect_found({reads_not_validated, ranges_not_validated, values_not_compared, follower_stores_a_part,
+                  sync_not_forwarded, diverged_writes_kept, log_entry_skipped, received_keys_not_logged,
+                  clock_not_saved, resumes_without_wanted_keys, undo_log_lost, lease_before_majority});
+}
+
+TEST_CASE("hundreds of histories find the rare planted bugs" * doctest::skip(crash_every() > 1)) {
+    expect_found({Bug::resumes_after_undone_write, Bug::copy_keeps_log});
 }
 
 } // namespace

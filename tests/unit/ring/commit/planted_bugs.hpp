@@ -20,6 +20,8 @@ enum class Bug : std::uint8_t {
     received_keys_not_logged,
     copy_keeps_log,
     clock_not_saved,
+    resumes_without_wanted_keys,
+    resumes_after_undone_write,
     undo_log_lost,         // planted by History
     lease_before_majority, // likewise
 };
@@ -49,6 +51,19 @@ inline void plant_in_catch_up(Bug bug, kvilt::detail::ring::OwnedMessage& reques
         if (bug == Bug::copy_keeps_log) chunk.starts_copy = false;
         request.set_payload(chunk.encode());
     }
+}
+
+// Returns whether it has changed the record from which a follower would resume its catch-up.
+inline bool plant_in_resume_point(Bug bug, std::string& point) {
+    using namespace kvilt::detail::ring;
+    if (bug == Bug::resumes_after_undone_write) return point.replace(0, Position::bytes, Position().encode()), true;
+    if (bug != Bug::resumes_without_wanted_keys) return false;
+    kvilt::detail::coding::Reader reader(kvilt::Bytes(point).substr(Position::bytes + sizeof(kvilt::NodeId)));
+    (void)reader.length_prefixed();
+    auto request = CatchUpRequest::decode(reader.rest()).value();
+    request.wanted = {};
+    point = point.substr(0, point.size() - reader.rest().size()) + request.encode();
+    return true;
 }
 
 inline void plant(Bug bug, kvilt::detail::ring::OwnedMessage& request) {
