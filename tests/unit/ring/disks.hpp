@@ -9,7 +9,10 @@ namespace ring {
 class Disks final : public FileSystem {
 public:
     explicit Disks(std::span<MemoryWorld> disks, bool reports_space = false)
-        : disks_(disks), reports_space_(reports_space) {}
+        : Disks([disks](char name) -> MemoryWorld& { return disks[static_cast<std::size_t>(name - '0')]; },
+                reports_space) {}
+    Disks(std::function<MemoryWorld&(char)> disks, bool reports_space)
+        : disks_(std::move(disks)), reports_space_(reports_space) {}
 
     Result<std::unique_ptr<File>> open(const std::string& path, OpenMode mode) override {
         return of(path).open(path, mode);
@@ -37,9 +40,9 @@ public:
     }
 
 private:
-    FileSystem& of(const std::string& path) const { return disks_[static_cast<std::size_t>(path[0] - '0')].files(); }
+    FileSystem& of(const std::string& path) const { return disks_(path[0]).files(); }
 
-    std::span<MemoryWorld> disks_;
+    std::function<MemoryWorld&(char)> disks_;
     bool reports_space_;
 };
 

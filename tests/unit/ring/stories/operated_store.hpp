@@ -18,7 +18,10 @@ public:
         for (const std::string& value : fetched.values) siblings += value;
         return siblings;
     }
-    Result<WriteSummary> put(const std::string& key, const std::string& value, bool sync) override {
+    Result<WriteSummary> put(const std::string& key, const std::string& value, bool sync,
+                             [[maybe_unused]] Duration ttl) override {
+        if constexpr (Store::template has<Capability::expires>)
+            if (ttl != forever) return store_.put(key, value, {.expires_in = ttl, .sync = sync});
         return store_.put(key, value, {.sync = sync});
     }
     Result<WriteSummary> erase(const std::string& key) override { return store_.erase(key, {.sync = true}); }
@@ -46,6 +49,11 @@ public:
         if constexpr (members_can_change) return store_.cluster().replace(node, spec);
         return failure(Errc::invalid_argument, "replace", "the members are fixed");
     }
+    Result<MoveReport> leave([[maybe_unused]] NodeId node) override {
+        if constexpr (members_can_change) return store_.cluster().leave(node);
+        return failure(Errc::invalid_argument, "leave", "the members are fixed");
+    }
+    kvilt::detail::ring::RingCore& core() override { return kvilt::detail::BackendAccess::backend(store_).nodes(); }
 
 private:
     static constexpr bool members_can_change =
@@ -56,11 +64,17 @@ private:
 
 // The files are small, because the stories read all of them after each step.
 template <class Store>
-Result<std::unique_ptr<OperatedRing>> open_ring(const NodeList& nodes, const Environment& environment) {
+Result<std::unique_ptr<OperatedRing>> open_ring(const Setup& setup, const Environment& environment) {
     typename Store::Options options;
-    options.partition.nodes = nodes;
+    options.partition.nodes = setup.nodes;
+    if (setup.retains_little) {
+        if constexpr (kvilt::detail::BackendIn<Store>::Ring::has_leader)
+            options.replication.log_bytes_min = options.replication.catch_up_page_bytes = 300;
+        else
+            options.replication.hint_bytes_max = 0;
+    }
     options.log.segment_bytes_min = 8_KiB;
-    options.log.spare_bytes_max = 0;
+    if (!setup.has_reserve) options.log.spare_bytes_max = 0;
     if constexpr (Store::template has<Capability::sstables>) options.table.block_bytes = 512;
     KVILT_TRY_ASSIGN(store, Store::open("/ring", options, environment));
     return std::make_unique<OperatedStore<Store>>(std::move(store));

@@ -1,9 +1,9 @@
-"""Shows that model_check_test.cpp finds bugs in the ring's control plane. The target `planted_bugs` runs it.
+"""Shows that the tests in this folder find bugs in the ring. The target `planted_bugs` runs it.
 
-    planted_bugs.py COMPILER MODEL_CHECK_SOURCE OBJECT_OR_LIBRARY...
+    planted_bugs.py COMPILER SOURCE_OBJECT_OR_LIBRARY...
 
-It plants all bugs in a copy of the headers, each behind a switch, and compiles the control plane once from that copy.
-The linker prefers those definitions, because they come first.
+It plants all bugs in a copy of the headers, each behind a switch, and compiles the tests and the control plane once
+from that copy. The linker prefers those definitions, because they come first.
 """
 import os
 import pathlib
@@ -15,7 +15,7 @@ import tempfile
 INCLUDE = pathlib.Path(__file__).resolve().parents[4] / "include"
 
 # The bug, its file, a text that occurs there once, and its replacement. @ is that text, and BUG the switch.
-BUGS = [
+CONTROL_BUGS = [
     ("A rebuild tolerates the loss of a whole write quorum", "restore/restore_plan.ipp",
      "missing < facts_.promised_copies", "@ + BUG"),
     ("A node that was down still counts as having every promised write", "control/replica_state.hpp",
@@ -29,6 +29,25 @@ BUGS = [
     ("An old copy of a disk passes as current", "open/ring_identity.hpp",
      "Result<void> check_current(NodeId node) const {", "@ if (BUG) return {};"),
 ]
+RECOVERY_BUGS = [
+    ("Marks outlast the overflow of the change log", "node/change_log.hpp",
+     "(const PeerMark&) { return true", "@ && !BUG"),
+    ("A restart forgets that overflow", "node/change_log.hpp", "mark.position >= unlogged", "BUG || @"),
+    ("Truncation erases the entries that an absent node needs", "node/change_log.hpp",
+     "marks_.empty() ? metadata_.writes()", "BUG || @"),
+    ("Entries cancel out although their cells differ", "repair/change_comparison.hpp",
+     "other->second == digest", "(BUG || @)"),
+    ("Half a purge is not undone", "repair/change_comparison.hpp", "digest == ChangeLog::purged", "!BUG && @"),
+    ("Marks match whatever their tokens", "repair/change_comparison.hpp", "theirs.token == ours.token", "(BUG || @)"),
+    ("A node keeps its marks when it receives shards", "node/node_members.hpp",
+     "KVILT_TRY(replica_store_.change_log().clear());", "if (!BUG) @"),
+    ("Writes skip the check for room", "operations/room_check.hpp", "if (!plan_) return", "if (BUG || !plan_) return"),
+    ("That check refuses erases like puts", "operations/room_check.hpp", "need.grows ?", "BUG || @"),
+    ("A quorum does not finish an admitted write in the reserves", "quorum/write_operation.hpp",
+     "full_.empty() ||", "BUG || @"),
+    ("Nor do followers", "leader/follower_catch_up.hpp", "= follower.uses_reserve", "@ && !BUG"),
+]
+BUGS = CONTROL_BUGS + RECOVERY_BUGS
 
 
 def plant(directory):
@@ -43,9 +62,9 @@ def plant(directory):
         copy.write_text(source.replace(text, replacement.replace("BUG", switch).replace("@", text)))
 
 
-def first_violation(program, bug):
-    run = subprocess.run([program, "--source-file=*model_check*", "--abort-after=1"], capture_output=True, text=True,
-                         env={"KVILT_DEPTH": "2", **os.environ, "KVILT_BUG": str(bug)})
+def first_violation(program, test, bug):
+    run = subprocess.run([program, f"--source-file=*{test}*", "--abort-after=1"], capture_output=True, text=True,
+                         env={"KVILT_DEPTH": "2", "KVILT_OUTAGES": "200", **os.environ, "KVILT_BUG": str(bug)})
     return run.returncode != 0 and re.search("ERROR: (.*)", run.stdout)[1]
 
 
@@ -56,9 +75,10 @@ def main(compiler, *inputs):
         subprocess.run([compiler, "-std=c++23", "-DKVILT_SEPARATE_COMPILATION", "-DKVILT_ENABLE_ASSERTS",
                         f"-I{directory}", f"-I{INCLUDE}", INCLUDE / "kvilt/src/ring_control.cpp", *inputs,
                         "-o", program], check=True)
-        if violation := first_violation(program, 0):
+        if violation := first_violation(program, "_test", 0):
             sys.exit(f"The check fails without any bug: {violation}")
-        violations = [first_violation(program, number) for number in range(1, len(BUGS) + 1)]
+        violations = [first_violation(program, "model_check" if bug in CONTROL_BUGS else "outages", number)
+                      for number, bug in enumerate(BUGS, 1)]
     for bug, violation in zip(BUGS, violations):
         print(f"{bug[0]}\n    {violation or 'NOT FOUND'}")
     return 0 if all(violations) else 1

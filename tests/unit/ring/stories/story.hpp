@@ -45,7 +45,7 @@ public:
     Story(const Subject& subject, std::size_t nodes, std::uint64_t seed) : subject_(subject), random_(seed) {
         enter(std::make_unique<MemoryWorld>(MemoryWorld::Options{.seed = seed, .file_bytes_max = 64_MiB}));
         for (std::size_t node = 0; node < nodes; ++node) specs_.push_back(add_bay());
-        ring_ = subject_.open(NodeList(specs_), world_->environment()).value();
+        ring_ = subject_.open({NodeList(specs_)}, world_->environment()).value();
         while (keys_ < fixed_keys) write(keys_++, 1, true);
         play({Action::maintain});
     }
@@ -238,7 +238,7 @@ private:
             std::erase_if(promises_, [](const auto& entry) { return !entry.second.is_synced; });
         }
         ring_.reset();
-        auto opened = subject_.open(NodeList(specs_), world_->environment());
+        auto opened = subject_.open({NodeList(specs_)}, world_->environment());
         if (note(opened)) ring_ = std::move(*opened);
     }
 
@@ -316,7 +316,7 @@ private:
         if (foreign_.empty()) {
             MemoryWorld elsewhere({.seed = random_.next()});
             for (const Bay& each : bays_) elsewhere.files().create_directory(each.path).value();
-            subject_.open(NodeList(specs_), elsewhere.environment()).value()->close().value();
+            subject_.open({NodeList(specs_)}, elsewhere.environment()).value()->close().value();
             for (const NodeSpec& spec : specs_) foreign_.push_back(read_files(elsewhere, spec.directory));
         }
         return foreign_[bay % foreign_.size()];
