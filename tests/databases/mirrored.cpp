@@ -7,7 +7,8 @@ namespace databases {
 
 using namespace kvilt;
 
-Result<Database> open_mirrored(const std::string& directory, const DatabaseOptions& options) {
+Result<Database> open_mirrored(const std::string& directory, const DatabaseOptions& options,
+                               std::size_t log_bytes_min) {
     if (options.compression || options.change_feed || options.history_bytes_max || options.metrics || options.on_event)
         return failure(Errc::invalid_option, "open mirror", "it has no compression, change feed, metrics or events");
     presets::Mirrored::Options chosen{.memtable = {.bytes_max = options.memtable_bytes_max},
@@ -16,6 +17,8 @@ Result<Database> open_mirrored(const std::string& directory, const DatabaseOptio
                                                               {.directory = directory + "/disk1"},
                                                               {.directory = directory + "/disk2"}}},
                                       .memory_bytes_max = options.memory_bytes_max};
+    chosen.replication.log_bytes_min = log_bytes_min;
+    chosen.replication.catch_up_page_bytes = log_bytes_min / 4;
     if (options.sync_interval.count() != 0) {
         chosen.log.sync = Sync::interval;
         chosen.log.sync_interval = options.sync_interval;

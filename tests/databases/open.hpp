@@ -18,7 +18,9 @@ kvilt::Result<kvilt::Database> open_shards(const std::string& directory, const k
 
 // Opens a presets::Mirrored in `directory`/ring, with its nodes in `directory`/disk0 to disk2. Options that a mirror
 // lacks (compression, the change feed, metrics and events) are refused with Errc::invalid_option.
-kvilt::Result<kvilt::Database> open_mirrored(const std::string& directory, const kvilt::DatabaseOptions& options = {});
+// `log_bytes_min` sizes the key logs, and the pages of a catch-up in proportion.
+kvilt::Result<kvilt::Database> open_mirrored(const std::string& directory, const kvilt::DatabaseOptions& options = {},
+                                             std::size_t log_bytes_min = 1 << 20);
 
 // The ring inside a database that open_mirrored() returned. Throws for any other database.
 std::unique_ptr<RingAdmin> admin_of_mirrored(kvilt::Database& db);

@@ -29,7 +29,7 @@ public:
 #ifdef KVILT_TEST_POSTGRES
         if (runs_on(StoreKind::postgres)) return databases::open_postgres(postgres_).value();
 #endif
-        if (runs_on(StoreKind::mirrored)) return databases::open_mirrored(path, options).value();
+        if (runs_on(StoreKind::mirrored)) return databases::open_mirrored(path, options, key_log_bytes_).value();
         return Database::open(path, options).value();
     }
 
@@ -70,13 +70,15 @@ private:
         options.memtable_bytes_max = random.pick({64U, 64U, 256U, 1024U, 65'536U}) << 10;
         options.memory_bytes_max = random.pick({0U, 0U, 16U, 64U}) << 20;
         options.cache_bytes_max = random.pick({64U, 1024U, 65'536U}) << 10;
+        if (runs_on(StoreKind::mirrored)) key_log_bytes_ = random.pick({4U, 32U, 1024U}) << 10;
         if (runs_on(StoreKind::disk)) choose_disk_options();
         std::snprintf(shared.options, sizeof shared.options,
                       "sync_every_write=%d sync_ms=%u memtable=%zu memory=%zu cache=%zu compression=%d feed=%d "
-                      "history=%zu metrics=%d bulk_loads=%d",
+                      "history=%zu metrics=%d bulk_loads=%d key_log=%zu",
                       options.sync_every_write, sync_ms, options.memtable_bytes_max, options.memory_bytes_max,
                       options.cache_bytes_max, options.compression ? static_cast<int>(*options.compression) : -1,
-                      options.change_feed, options.history_bytes_max.value_or(0), options.metrics, bulk_loads);
+                      options.change_feed, options.history_bytes_max.value_or(0), options.metrics, bulk_loads,
+                      key_log_bytes_);
     }
 
     void choose_disk_options() {
@@ -110,6 +112,7 @@ private:
     }
 
     kvilt::remote::postgres::Options postgres_;
+    std::size_t key_log_bytes_ = 0;
     std::mutex counters_mutex_;
 };
 
