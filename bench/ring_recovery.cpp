@@ -9,6 +9,7 @@
 #include <csignal>
 #include <filesystem>
 #include <fstream>
+#include <map>
 #include <random>
 #include <sys/wait.h>
 #include <thread>
@@ -21,6 +22,11 @@ namespace fs = std::filesystem;
 namespace {
 
 constexpr std::size_t row_bytes = 1'000;
+
+// Prepares the files of a DynamoDb, which would sync each put.
+using UnsyncedDynamoDb =
+    Store<memtable::Art<threads::Many>, log::Written, table::Lsm<compaction::Leveled, filter::Bloom<10>, reads::Cached>,
+          partition::Slots<>, unsafe::volatile_replicas<replication::LeaderFollower<3>>, conflict::Overwrite>;
 
 // The rings map no SSTables, so this counts all that the process has read from them.
 double read_mb() {
@@ -37,36 +43,61 @@ double files_mb(const fs::path& directory, std::string_view prefix) {
     return bytes / 1e6;
 }
 
+// The new disk merges what it has received, and the sources of a join reclaim the space of the shards that have left.
+// An SSTable that disappears from the new disk has been read once.
+void wait_for_compactions(const fs::path& new_disk) {
+    std::map<fs::path, std::uintmax_t> tables;
+    for (const auto& file : fs::directory_iterator(new_disk))
+        if (std::error_code gone; file.path().filename().string().starts_with("table-"))
+            if (const auto bytes = file.file_size(gone); !gone) tables[file.path()] = bytes;
+    const double before = read_mb();
+    for (double last = -1; read_mb() - last > 1; std::this_thread::sleep_for(5s)) last = read_mb();
+    double merged = 0;
+    for (const auto& [path, bytes] : tables) merged += fs::exists(path) ? 0 : static_cast<double>(bytes) / 1e6;
+    const double total = read_mb() - before;
+    std::printf("    afterwards, compactions read %.0f MB, up to %.0f of them on the new disk\n", total,
+                std::min(merged, total));
+}
+
 template <class Ring>
 class Trial {
 public:
     Trial(std::size_t megabytes, std::string directory)
         : rows_(megabytes * 1'000'000 / row_bytes), directory_(std::move(directory)) {}
 
+    void prepare() {
+        fill(/*is_bulk=*/true);
+        ring_->compact().value();
+        ring_->close().value();
+    }
+
     void recover() {
         if (::fork() == 0) {
-            fill();
-            ring_->compact().value();
+            using Loader = std::conditional_t<std::is_same_v<Ring, presets::DynamoDb>, UnsyncedDynamoDb, Ring>;
+            Trial<Loader>(rows_ * row_bytes / 1'000'000, directory_).prepare();
+            open();
+            overwrite_megabyte();
             const std::jthread killer([] { std::this_thread::sleep_for(200ms), ::raise(SIGKILL); });
             for (;;) put(random_() % rows_).value();
         }
         ::wait(nullptr);
+        random_.seed(1); // the rows of the killed process are still in the memtables
         reopen("kill");
         ring_->cluster().stop(NodeId{2}).value();
-        for (std::size_t n = 0; n < 1'000'000 / row_bytes; ++n) put(random_() % rows_).value();
+        overwrite_megabyte();
         ring_->close().value();
         reopen("1 MB missed");
         const double rate = top_rate();
         ring_->cluster().stop(NodeId{1}).value();
         fs::remove_all(disk(1));
-        copy("new disk", 1, rate / 4, [&] { ring_->cluster().replace(NodeId{1}, {.directory = disk(3)}).value(); });
-        if (Ring::template has<Capability::sharded>)
-            copy("join", 0.75, rate / 4, [&] { ring_->cluster().join({.directory = disk(4)}).value(); });
-        std::printf("%ju keys differ\n", std::uintmax_t{ring_->cluster().differences().value()});
+        copy("new disk", disk(3), 1, rate / 4,
+             [&] { ring_->cluster().replace(NodeId{1}, {.directory = disk(3)}).value(); });
+        if (Ring::template has<Capability::sharded>) copy("join", disk(4), 0.75, rate / 4, [&] { join(disk(4)); });
+        check_new_disks();
     }
 
     void overwrite() {
-        fill();
+        fill(/*is_bulk=*/false);
         const bench::Stopwatch watch;
         const std::uintmax_t puts = 10 * fs::space(disk(0)).capacity / row_bytes;
         std::uintmax_t failed = 0;
@@ -80,25 +111,58 @@ public:
 private:
     std::string disk(int number) const { return directory_ + "/disk" + std::to_string(number); }
 
-    // A new ring would compare and scrub everything after a minute, which is no part of a recovery.
-    void open() {
+    // A new ring would compare and scrub everything after a minute, which is no part of a recovery. `is_bulk` only
+    // shortens the preparation: all measurements use the default options.
+    void open(bool is_bulk = false) {
         typename Ring::Options options;
+        if (is_bulk) options.memtable.bytes_max = 512_MiB;
+        options.replication.slow_disks.write_on_calling_thread = is_bulk;
         options.partition.nodes = {{.directory = disk(0)}, {.directory = disk(1)}, {.directory = disk(2)}};
         options.replication.maintenance.options = {.anti_entropy_interval = never, .scrub_interval = never};
         ring_.emplace(Ring::open(directory_ + "/ring", options).value());
     }
 
+    static std::string key_of(std::uint64_t row) { return std::to_string(1'000'000'000 + row); }
+
     Result<WriteSummary> put(std::uint64_t row, bool is_new = false) {
-        const std::string key = std::to_string(1'000'000'000 + row);
+        const std::string key = key_of(row);
         typename Ring::PutOptions options;
         if constexpr (std::is_same_v<Ring, documented::ReadmeRing>)
             if (!is_new) options.context = ring_->fetch(key).value().context;
-        return ring_->put(key, std::string(row_bytes - key.size(), is_new ? 'a' : 'b'), options);
+        return ring_->put(key, std::string(row_bytes - key.size(), static_cast<char>(random_())), options);
     }
 
-    void fill() {
-        open();
+    void fill(bool is_bulk) {
+        open(is_bulk);
         for (std::uint64_t row = 0; row < rows_; ++row) put(row, true).value();
+    }
+
+    void overwrite_megabyte() {
+        for (std::size_t n = 0; n < 1'000'000 / row_bytes; ++n) put(random_() % rows_).value();
+    }
+
+    void join(const std::string& directory) {
+        int batches = 0;
+        const auto show = [&](const MoveReport& report) {
+            if (++batches % 20 == 0) std::printf("    %ju shards remain\n", std::uintmax_t{report.remaining});
+        };
+        new_nodes_.push_back(ring_->cluster().join({.directory = directory}, show).value().node);
+    }
+
+    // Reads a sample of the rows from the new disks alone, before a restart can repair them, and then from the others.
+    void check_new_disks() {
+        const auto read_without = [&](const std::vector<NodeId>& nodes) {
+            for (const NodeId node : nodes) ring_->cluster().stop(node).value();
+            std::vector<std::optional<std::string>> values;
+            for (std::uint64_t row = 0; row < rows_; row += rows_ / 5'000 + 1)
+                values.push_back(ring_->get(key_of(row), {.level = ConsistencyLevel::one}).value());
+            for (const NodeId node : nodes) ring_->cluster().start(node).value();
+            return values;
+        };
+        const auto copied = read_without({NodeId{0}, NodeId{2}}), original = read_without(new_nodes_);
+        std::size_t differing = 0;
+        for (std::size_t n = 0; n < copied.size(); ++n) differing += !copied[n] || copied[n] != original[n];
+        std::printf("%zu of %zu sampled rows differ on the new disks\n", differing, copied.size());
     }
 
     void wait_until_healthy() {
@@ -122,6 +186,7 @@ private:
 
     // Also notes what the clients' puts read by themselves.
     double top_rate() {
+        overwrite_megabyte(); // loads the indexes and filters, which later puts do not read
         const double before = read_mb();
         double puts = 0;
         const bench::Stopwatch watch;
@@ -130,7 +195,8 @@ private:
         return puts / watch.seconds();
     }
 
-    void copy(const char* event, double share, double rate, const std::function<void()>& change) {
+    void copy(const char* event, const std::string& directory, double share, double rate,
+              const std::function<void()>& change) {
         const double before = read_mb();
         const bench::Stopwatch watch;
         double puts = 0, failed = 0, slowest = 0;
@@ -156,12 +222,14 @@ private:
                     "puts/s, %.0f failed, slowest %.2f s\n",
                     event, watch.seconds(), read_mb() - before, delivered, puts * mb_per_put_, puts / watch.seconds(),
                     rate, failed, slowest);
+        wait_for_compactions(directory);
     }
 
     std::uint64_t rows_;
     std::string directory_;
     std::optional<Ring> ring_{};
     std::mt19937_64 random_{};
+    std::vector<NodeId> new_nodes_{NodeId{1}};
     double mb_per_put_ = 0;
 };
 
