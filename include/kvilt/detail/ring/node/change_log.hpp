@@ -55,8 +55,11 @@ public:
         put(is_full ? StoredKey::own("unlogged") : StoredKey::change(position), {.value = entry_});
     }
 
-    // Reads a few megabytes of the entries after `position` and up to `end`, and advances `position`.
+    // Reads the next entries after `position` and up to `end`, and advances `position`. A node that has caught up has
+    // its entries in another order than its peers, and they cancel out only within one call. So this reads as much as
+    // the log retains, up to a limit on memory.
     Result<Digests> read(Sequence& position, Sequence end) const {
+        const std::uint64_t read_bytes = std::clamp<std::uint64_t>(2 * retained_bytes_max_.load(), 4_MiB, 32_MiB);
         Digests digests;
         std::size_t bytes = 0;
         if (position >= end) return digests;
@@ -123,7 +126,7 @@ public:
     }
 
 private:
-    static constexpr std::size_t entry_bytes = 40, read_bytes = 4_MiB; // the former without the key
+    static constexpr std::size_t entry_bytes = 40; // without the key
 
     static Range entries(Sequence after, Sequence last = ~Sequence{0} - 1) {
         return {std::string(StoredKey::change(after + 1)), std::string(StoredKey::change(last + 1))};
