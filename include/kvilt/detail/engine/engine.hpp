@@ -322,6 +322,14 @@ public:
         return expiry_.reclaim();
     }
 
+    // Marks the start and the end of the copy that fills a new ring node: see FillCompaction.
+    void set_filling([[maybe_unused]] bool is_filling) {
+        if constexpr (has_fill_compaction<P>) {
+            if (is_filling) return maintenance_.maintainer().fill().begin();
+            if (maintenance_.maintainer().fill().end()) maintenance_.wake();
+        }
+    }
+
     // Moves a snapshot to the latest commit, but keeps its time.
     void advance_snapshot(ReadPoint& at) const
         requires P::is_replica

@@ -301,6 +301,13 @@ public:
         return job;
     }
 
+    [[KVILT_NOINLINE]] std::unique_ptr<Job> job_for(const Version& version, const std::optional<CompactionPlan>& plan,
+                                                    const Snapshots& snapshots, const RangeTombstonesPtr& erased) {
+        if (!plan) return nullptr;
+        last_full_compaction_ = {};
+        return std::make_unique<Job>(directory_, version, *plan, file_bytes_max_, snapshots, erased);
+    }
+
     // For open(), which can afford to rewrite more for each file that it saves.
     [[KVILT_COLD]] std::unique_ptr<Job> plan_small_files(const Snapshots& snapshots, const RangeTombstonesPtr& erased) {
         return job_for(*current_, current_->picker(limits_).pick_small_files(file_bytes_max_ / 4, 1_MiB), snapshots,
@@ -534,13 +541,6 @@ private:
                                    " overlap, but the manifest lists them in the same sorted run");
         }
         return {};
-    }
-
-    [[KVILT_NOINLINE]] std::unique_ptr<Job> job_for(const Version& version, const std::optional<CompactionPlan>& plan,
-                                                    const Snapshots& snapshots, const RangeTombstonesPtr& erased) {
-        if (!plan) return nullptr;
-        last_full_compaction_ = {};
-        return std::make_unique<Job>(directory_, version, *plan, file_bytes_max_, snapshots, erased);
     }
 
     // Returns the number of files if the current Version does not have this one.

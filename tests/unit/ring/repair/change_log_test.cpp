@@ -22,6 +22,8 @@ struct ArchiveRing {
     void open() {
         auto options = small<Careful>(3);
         options.replication.hint_bytes_max = 0;
+        if (memtable_bytes != 0)
+            options.memtable.bytes_max = options.table.file_bytes_max = options.table.level_bytes_base = memtable_bytes;
         store.emplace(Careful::open("ring", options, world->environment()).value());
         read_bytes = 0;
         world->on_call([this](const Call& call) {
@@ -51,6 +53,7 @@ struct ArchiveRing {
         return *detail::BackendAccess::backend(*store).node_slot(NodeId{node}).replica();
     }
 
+    std::size_t memtable_bytes = 0; // 0 for the default
     std::uint64_t read_bytes = 0;
     std::unique_ptr<MemoryWorld> world{new MemoryWorld({.file_bytes_max = 128_MiB})};
     std::optional<Careful> store{};
@@ -134,6 +137,46 @@ TEST_CASE_FIXTURE(ArchiveRing, "a new disk is filled from one replica of each sh
     SUBCASE("by replace()") { store->cluster().replace(NodeId{2}, {.directory = "new"}).value(); }
     SUBCASE("by join()") { store->cluster().join({}).value(); }
     check_heals(2 * archive_bytes);
+}
+
+TEST_CASE_FIXTURE(ArchiveRing, "a new node merges what it receives once") {
+    memtable_bytes = 128_KiB;
+    lose_power();
+    detail::ring::NodeEngine& node = replica(0).storage();
+    const auto receive = [&](int runs, std::size_t run_bytes) {
+        node.set_filling(true);
+        for (int run = 0; run < runs; ++run) {
+            for (const char* const end : {"a", "z"}) node.put(end + key(run), std::string(run_bytes / 2, 'v')).value();
+            node.flush().value();
+            world->run_pending();
+        }
+    };
+    const auto runs = [&] { return replica(0).storage().stats().runs; };
+    SUBCASE("when the copy ends") {
+        receive(20, 20'000);
+        CHECK(runs() >= 20);
+        node.set_filling(false);
+    }
+    SUBCASE("after a restart, which does not wait for it") {
+        receive(20, 2_MiB);
+        lose_power();
+        CHECK(runs() >= 20);
+        replica(0).storage().put("b", std::string(64_KiB, 'v')).value(); // wakes the worker
+    }
+    world->run_pending();
+    CHECK(runs() <= 2);
+}
+
+TEST_CASE_FIXTURE(ArchiveRing, "a node returns to the usual compactions after its copy") {
+    memtable_bytes = 128_KiB;
+    lose_power();
+    NodeId node{2};
+    SUBCASE("by replace()") { store->cluster().replace(node, {.directory = "new"}).value(); }
+    SUBCASE("by join()") { node = store->cluster().join({}).value().node; }
+    REQUIRE(replica(node.number).storage().stats().compaction_debt_bytes != 0);
+    world->run_pending();
+    CHECK(replica(node.number).storage().stats().compaction_debt_bytes == 0);
+    check_heals();
 }
 
 TEST_CASE_FIXTURE(ArchiveRing, "health() shows how far a rebuild has come") {

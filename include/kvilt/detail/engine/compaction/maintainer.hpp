@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/engine/compaction/erased_ranges.hpp>
+#include <kvilt/detail/engine/compaction/fill_compaction.hpp>
 #include <kvilt/detail/engine/compaction/flush_source.hpp>
 #include <kvilt/detail/engine/compaction/unflushed_writes.hpp>
 #include <kvilt/detail/engine/compaction/write_activity.hpp>
@@ -29,6 +30,13 @@ public:
     explicit Maintainer(State<P>& state) : state_(state) {}
 
     bool flush_due() const { return frozen_count() != 0; }
+
+    auto& fill() noexcept { return fill_; }
+    // The bytes that are overdue for compaction. Any thread may call this.
+    std::uint64_t debt_bytes(const typename TablesOf<P>::type::Version& version) const {
+        if constexpr (has_fill_compaction<P>) return fill_.debt_bytes(version);
+        return state_.tables->debt_bytes(version);
+    }
 
     // The share of the oldest frozen memtable that has been flushed, from 0 to 1. Any thread may call this.
     double flush_progress() const noexcept { return static_cast<double>(flushed_permille_.load()) / 1000; }
@@ -330,6 +338,8 @@ public:
     // An unfinished job continues as regular maintenance.
     Result<void> compact_overdue(bool is_wasteful) KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
         constexpr std::size_t small_bytes = 32 << 20;
+        if constexpr (has_fill_compaction<P>)
+            if (compaction_overdue() && fill_.resume(state_)) return {};
         if (table_bytes() > small_bytes && !is_wasteful && !compaction_overdue() &&
             erased_ranges_.droppable_bytes() < table_bytes() / 8)
             return merge_small_files();
@@ -477,6 +487,8 @@ private:
                 job_ = state_.tables->plan_reclamation(snapshots, terms, erased);
                 if (job_ && job_->proves_room()) space_merge_started_ = true;
             } else {
+                if constexpr (has_fill_compaction<P>)
+                    if (!everything && fill_.plan(state_, job_, snapshots, erased)) continue;
                 job_ = state_.tables->plan(current(), snapshots, everything, erased);
                 if (job_ && merges_without_room_ != 0 && !everything) fit_job_to_disk();
             }
@@ -542,7 +554,7 @@ private:
     // writes.
     [[KVILT_COLD]] std::unexpected<Error> compaction_failed(Error error) KVILT_REQUIRES(maintainer_lock) {
         constexpr std::uint64_t debt_memtables_max = 16;
-        const std::uint64_t debt = state_.tables->debt_bytes(current()) / state_.options.memtable.bytes_max;
+        const std::uint64_t debt = debt_bytes(current()) / state_.options.memtable.bytes_max;
         if (error == Errc::full) ++merges_without_room_;
         const bool passes = error == Errc::full || os::is_out_of_descriptors(error.os_code);
         if (!passes && debt >= debt_memtables_max) state_.health.note_damage(error);
@@ -796,6 +808,7 @@ private:
     }
 
     State<P>& state_;
+    [[KVILT_NO_UNIQUE_ADDRESS]] std::conditional_t<has_fill_compaction<P>, FillCompaction<P>, NoFillCompaction> fill_{};
     ErasedRanges<P> erased_ranges_{state_};
     std::unique_ptr<typename Tables::template Flush<FlushSource<P>>> flush_ KVILT_GUARDED_BY(maintainer_lock){};
     MemTableInstance<P>* flushing_ KVILT_GUARDED_BY(maintainer_lock) = nullptr; // the memtable that flush_ writes

@@ -359,7 +359,7 @@ private:
     std::uint64_t debt_bytes() const {
         if constexpr (P::tables) {
             const typename Epochs<typename P::Threads>::Pin pin(state_.epochs);
-            return state_.tables->debt_bytes(*state_.current_view().tables);
+            return maintainer_.debt_bytes(*state_.current_view().tables);
         } else
             return 0;
     }

@@ -187,6 +187,7 @@ private:
         }
         KVILT_TRY(opener_.prepare_directory(node, spec));
         auto replica = lifecycle_.create_empty(node);
+        if (replica) (*replica)->storage().set_filling(true); // until the last batch
         Result<void> begun = replica ? lifecycle_.start_new(node, std::move(*replica), ReplicaState::Start::created)
                                      : std::unexpected(replica.error());
         if (!begun) (void)opener_.remove_files(node); // so that the directory can be used again
@@ -278,6 +279,7 @@ private:
         const bool can_wait =
             ring_.traits().has_tables && changed && received && !settled && members_are_changing(ring_);
         const Result<void> erased = ring_.each([&](NodeId, Replica& replica) {
+            if (!can_wait) replica.storage().set_filling(false);
             const auto done = can_wait && !replica.storage().device_full() ? Result<void>() : replica.erase_given_up();
             return done || done.error() != Errc::full ? done : Result<void>();
         });

@@ -49,6 +49,7 @@ public:
     virtual const engine::StoreDirectory* disk() const noexcept = 0; // null in memory
     virtual bool opened_as_expiring_lww() const noexcept = 0;
     virtual Result<void> mark_as_expiring_lww() = 0;
+    virtual void set_filling(bool is_filling) = 0;
 };
 
 template <class P>
@@ -125,6 +126,7 @@ public:
     }
     bool opened_as_expiring_lww() const noexcept override { return engine_->opened_as_expiring_lww(); }
     Result<void> mark_as_expiring_lww() override { return engine_->mark_as_expiring_lww(); }
+    void set_filling(bool is_filling) override { engine_->set_filling(is_filling); }
 
 private:
     std::unique_ptr<engine::Engine<P>> engine_;

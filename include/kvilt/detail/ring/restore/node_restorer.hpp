@@ -366,6 +366,7 @@ private:
     Result<void> fill(NodeId node, const RestorePlan& plan, NodeEngine* predecessor) {
         ring_.slot(node).report()->on_copy_begun(expected_bytes(plan));
         KVILT_TRY_ASSIGN(replica, lifecycle_.create_empty(node));
+        replica->storage().set_filling(true);
         Refill steps(*replica, plan, ring_.traits().has_leader);
         {
             const RequestGate::Closed closed(ring_.gate()); // the fence would fail requests in flight
@@ -383,6 +384,7 @@ private:
             KVILT_TRY(operation ? repairer_.advance(**operation, work, {node}) : std::unexpected(operation.error()));
         report_.cells += work.cells;
         report_.bytes += work.bytes;
+        replica->storage().set_filling(false);
         if (sources_agree) agreement.record_copy(node, *replica, plan.sources);
         return lifecycle_.start_new(node, std::move(replica), ReplicaState::Start::restored);
     }
