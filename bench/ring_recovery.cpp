@@ -177,11 +177,13 @@ private:
         put(random_() % rows_).value();
         const double first = watch.seconds();
         wait_until_healthy();
-        const double healthy = watch.seconds();
+        const double healthy = watch.seconds(), recovered = read_mb();
+        // Three seconds after any open(), each engine samples its SSTables for garbage, which loads their indexes.
         std::this_thread::sleep_for(2s);
         std::printf(
-            "%s: open() read %.1f MB with %.1f MB of WAL, then %.1f MB; first put %.3f s, healthy after %.2f s\n",
-            event, opened - before, wal_mb, read_mb() - opened, first, healthy);
+            "%s: open() read %.1f MB with %.1f MB of WAL, then %.1f MB; first put %.3f s, healthy after %.2f s; "
+            "%.1f MB in the next 2 s\n",
+            event, opened - before, wal_mb, recovered - opened, first, healthy, read_mb() - recovered);
     }
 
     // Also notes what the clients' puts read by themselves.
