@@ -145,6 +145,19 @@ TEST_CASE_TEMPLATE("hints for a full node block no purge", Store, ReadmeRing, Ri
     CHECK(one.store->cluster().differences().value() == 0);
 }
 
+TEST_CASE("a ring with last-write-wins opens on full disks after its first TTL") {
+    SmallRing<Careful> full;
+    full.add_rows(10);
+    for (std::size_t disk = 0; disk < 3; ++disk) full.take_free_space(disk);
+    full.fill();
+    full.store->erase("absent").value();
+    (void)full.store->put("brief", "v", {.expires_in = 1h});
+    full.store.reset();
+    for (std::size_t disk = 0; disk < 3; ++disk) full.take_free_space(disk);
+    full.open();
+    full.check_rows();
+}
+
 TEST_CASE_TEMPLATE("clear() makes room in a full ring", Store, Mirrored, DynamoDb, ReadmeRing) {
     using Rows = Map<int, std::string>;
     SmallRing<Store> full;

@@ -646,7 +646,7 @@ public:
             KVILT_TRY(state_->health.check_writable());
             const detail::MutexLock lock(state_->maintainer);
             ManifestState next = state_->manifest().state();
-            if (engine::mark_expiring_lww(next.formats)) return state_->manifest().rewrite(std::move(next));
+            if (engine::mark_expiring_lww(next.formats)) return state_->rewrite_manifest(next);
         }
         return {};
     }

@@ -267,6 +267,18 @@ struct State {
     [[KVILT_ALWAYS_INLINE]] Manifest& manifest() KVILT_REQUIRES(maintainer_lock) { return *disk.manifest; }
     [[KVILT_ALWAYS_INLINE]] const Manifest& manifest() const KVILT_REQUIRES(maintainer_lock) { return *disk.manifest; }
 
+    // Borrows the reserve if the disk is full. The caller must not hold the writer lock.
+    Result<void> rewrite_manifest(const ManifestState& next) KVILT_REQUIRES(maintainer_lock) {
+        auto written = manifest().rewrite(next);
+        if constexpr (P::durable)
+            if (!written && written.error() == Errc::full) {
+                const detail::MutexLock writing(writer);
+                ReservedSpace::remove_spares(*log);
+                written = reserved_space.rewrite_manifest(next, disk);
+            }
+        return written;
+    }
+
     // Puts the store into read-only mode if its files have been deleted.
     Result<void> check_present() {
         if constexpr (P::on_disk)

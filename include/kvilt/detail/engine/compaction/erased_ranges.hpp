@@ -24,14 +24,7 @@ Result<void> begin_range_tombstones(State<P>& state) {
     if (state.may_erase_ranges.load()) return {};
     ManifestState next = state.manifest().state();
     next.formats.emplace_back(range_tombstone_format, "1");
-    auto written = state.manifest().rewrite(next);
-    if constexpr (P::durable)
-        if (!written && written.error() == Errc::full) {
-            const detail::MutexLock writing(state.writer);
-            ReservedSpace::remove_spares(*state.log);
-            written = state.reserved_space.rewrite_manifest(next, state.disk);
-        }
-    KVILT_TRY(written);
+    KVILT_TRY(state.rewrite_manifest(next));
     state.options.formats.emplace_back(range_tombstone_format, "1");
     state.may_erase_ranges.store(true);
     return {};
