@@ -21,8 +21,10 @@ TEST_CASE("maintenance alone heals outages, overflowing logs and full disks") {
     OutageStory::Counts counts;
     for (std::uint64_t seed = first; seed < first + stories; ++seed) {
         const Subject& subject = rings[seed % std::size(rings)];
-        if (const std::string violation = OutageStory(subject, seed, counts).run(); !violation.empty())
-            FAIL_CHECK("KVILT_SEED=" << seed << ", " << std::string(subject.name) << ": " << violation);
+        const std::string violation = OutageStory(subject, seed, counts).run();
+        if (violation.empty()) continue;
+        FAIL_CHECK("KVILT_SEED=" << seed << ", " << std::string(subject.name) << ": " << violation);
+        if (doctest::getContextOptions()->abort_after != 0) return;
     }
     std::string events;
     for (const auto& [event, count] : counts) events += ", " + event + " " + std::to_string(count);
