@@ -101,8 +101,8 @@ enum class MessageKind : std::uint8_t {
     adopt_members,
     /// Makes the state of the TTL clock in `payload` durable, unless the receiver has a later one. Only with leaders.
     save_clock,
-    /// Asks the receiver to make room for a write of `page_bytes` bytes and of the kind `write_kind`. It stores
-    /// nothing.
+    /// Asks the receiver to make room for a write to `key` of `page_bytes` bytes and of the kind `write_kind`. It
+    /// stores nothing.
     make_room,
 };
 

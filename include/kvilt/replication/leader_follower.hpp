@@ -48,7 +48,7 @@ struct LeaderFollower {
         /// The minimum size of each node's log of changed keys, in bytes. The log also keeps 1/128 of the size of the
         /// node's data if that is more, and grows to twice as much before it is truncated. A follower that has missed
         /// more than the log holds gets a full copy. Without SSTables, the log is in memory and the minimum is divided
-        /// by 64.
+        /// by 64. A small disk that is full keeps less.
         std::size_t log_bytes_min = 1_MiB;
 
         /// The size of each page of a catch-up, in bytes. Must be at least 1. Larger pages need fewer round trips, but

@@ -68,12 +68,15 @@ struct SmallRing {
     void check_rows(int from = 0) {
         for (int n = from; n < rows; ++n) REQUIRE((store->get(key(n)).value() == row(n)));
     }
-    void check_heals() {
+    void maintain() {
         for (int round = 0; round < 4; ++round) {
             worlds[4].clock().advance(1min);
             while (store->cluster().maintain({.anti_entropy_interval = never}).more) {
             }
         }
+    }
+    void check_heals() {
+        maintain();
         for (const HealthProblem& problem : store->cluster().health()) FAIL_CHECK(problem.text);
     }
 };
@@ -103,7 +106,7 @@ TEST_CASE_TEMPLATE("a full ring reads and erases, and then resumes by itself", S
 }
 
 TEST_CASE_TEMPLATE("restarts do not use up the reserves of disks that have no room for a flush", Store, Mirrored,
-                   DynamoDb, ReadmeRing) {
+                   DynamoDb, ReadmeRing, Riak) {
     SmallRing<Store> full;
     for (std::size_t disk = 0; disk < 3; ++disk) full.worlds[disk].set_capacity(64_MiB);
     full.open();
@@ -120,7 +123,7 @@ TEST_CASE_TEMPLATE("restarts do not use up the reserves of disks that have no ro
         for (int n = 0; n < 10; ++n) REQUIRE(full.store->get(key(n)).value());
     }
     full.worlds[4].clock().advance(2h);
-    if (!std::same_as<Store, ReadmeRing>) CHECK_FALSE(full.store->get("brief").value());
+    if (Store::template has<Capability::leader>) CHECK_FALSE(full.store->get("brief").value());
     for (std::size_t disk = 0; disk < 3; ++disk) full.worlds[disk].set_capacity(64_MiB);
     full.check_heals();
     full.check_rows();
@@ -170,6 +173,23 @@ TEST_CASE_TEMPLATE("clear() makes room in a full ring", Store, Mirrored, DynamoD
     full.add_rows(30);
     full.check_rows();
     full.check_heals();
+}
+
+TEST_CASE_TEMPLATE("erasing tiny values makes room on full disks", Store, Mirrored, ReadmeRing) {
+    const auto long_key = [](int n) { return key(n) + std::string(2'000, 'k'); };
+    SmallRing<Store> full;
+    int rows = 0, erased = 0;
+    while (full.store->put(long_key(rows), "v")) ++rows;
+    SUBCASE("with all nodes") {}
+    SUBCASE("after erases with a node down") {
+        full.store->cluster().stop(NodeId{2}).value();
+        while (erased < rows && full.store->erase(long_key(erased))) ++erased;
+        (void)full.store->cluster().start(NodeId{2});
+        full.maintain();
+    }
+    for (; erased < rows; ++erased) full.store->erase(long_key(erased)).value();
+    full.check_heals();
+    for (int n = 0; n < rows * 3 / 4; ++n) full.store->put(long_key(rows + n), "v").value();
 }
 
 TEST_CASE_TEMPLATE("one full disk of three stops no write", Store, Mirrored, ReadmeRing) {

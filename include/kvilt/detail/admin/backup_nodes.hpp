@@ -156,13 +156,11 @@ private:
         for (const NodeId node : nodes_) latest_clock = std::max(latest_clock, clock_of(node));
         cluster_.nodes().drain();
         std::vector<Position> positions;
-        std::vector<std::uint64_t> clocks;
         const auto read_positions = [&] {
             for (const NodeId node : nodes_) {
                 const auto* const group = cluster_.node_slot(node).member()->serving_group(0);
                 positions.push_back(group != nullptr && clock_of(node) >= latest_clock ? group->stored_position()
                                                                                        : Position());
-                clocks.push_back(cluster_.node_slot(node).member()->metadata().clock_version());
             }
         };
         pinned.engines = engine::pin_live_files(engines_, read_positions);

@@ -330,6 +330,12 @@ public:
             return operation.written();
         };
         auto written = request_through(via, call, write_once);
+        if constexpr (ReplicaStore<P>::logs_changes)
+            for (bool may_help = request.kind != RecordKind::put;
+                 may_help && !written && written.error() == Errc::full;) {
+                may_help = control_->purge_for_room();
+                written = request_through(via, call, write_once);
+            }
         if constexpr (Prunes<C>) {
             if (must_prune)
                 (void)control_->prune();

@@ -70,7 +70,7 @@ public:
 
     // Call before a write. The log keeps between one and two times its budget.
     [[KVILT_ALWAYS_INLINE]] Result<void> truncate_if_due() {
-        const bool is_due = bytes_ > 2 * (store_.engine().device_full() ? bytes_min_ / groups_ : budget_);
+        const bool is_due = bytes_ > 2 * (store_.engine().device_full() ? minimum() : budget_);
         return is_due ? truncate() : Result<void>();
     }
 
@@ -104,12 +104,19 @@ public:
         bytes_ = 0;
         return {};
     }
-    bool exceeds_minimum() const noexcept { return bytes_ > 2 * bytes_min_ / groups_; }
+    bool exceeds_minimum() const noexcept { return bytes_ > 2 * minimum(); }
 
 private:
     static constexpr std::size_t record_bytes = 32;
     // Whoever has missed more keys than this share of the data gets a copy, which then costs less than the lookups.
     static constexpr std::size_t data_share = 128;
+
+    // On a full disk of a few megabytes, even `bytes_min_` is too much. The size of the memtable follows the disk's.
+    std::size_t minimum() const noexcept {
+        auto& engine = store_.engine();
+        const bool gives_way = P::tables && engine.device_full();
+        return (gives_way ? std::min(bytes_min_, engine.writer().memtable_bytes_max() / 4) : bytes_min_) / groups_;
+    }
 
     Range range(Bytes from, std::uint64_t last) const {
         return {std::string(Bytes(StoredKey::key_log(group_, from))),
@@ -119,7 +126,7 @@ private:
     // Assumes that the entries have similar sizes. Later truncations correct the error.
     [[KVILT_NOINLINE]] Result<void> truncate() {
         const bool is_full = store_.engine().device_full();
-        if (bytes_ <= 2 * (budget_ = bytes_min_ / groups_)) return {};
+        if (bytes_ <= 2 * (budget_ = minimum())) return {};
         if (detail::NoWait::is_active()) return detail::would_wait();
         if (!is_full) {
             std::uint64_t data_bytes = 0;

@@ -36,6 +36,8 @@ public:
     // For writes that produce a long vector clock. Only one call in 1,024 runs a purge, because the clock may be
     // impossible to shorten.
     KVILT_DECL bool prune();
+    // For an erase that has found no room. Purges a batch of tombstones, and returns whether there were any.
+    KVILT_DECL bool purge_for_room();
     // Gives each chosen node all writes for it that the other chosen nodes hold. Requires operator_mutex().
     KVILT_DECL Result<void> reconcile(detail::FunctionRef<bool(NodeId)> is_chosen);
     // Calls act() for each running node, and returns the first error. A node with a quarantined disk counts as down.

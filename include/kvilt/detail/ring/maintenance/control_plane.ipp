@@ -207,6 +207,20 @@ KVILT_DECL void ControlPlane::before_write(Deadline deadline) {
     parts_->lifecycle.clock_keeper().before_write(deadline);
 }
 
+// Waits for a purge by maintenance, but not for a long admin call.
+KVILT_DECL bool ControlPlane::purge_for_room() {
+    if (const RequestGate::Pass pass(ring_->gate()); !ring_->down_nodes().empty()) return false;
+    const std::uint64_t until_us = steady_us() + 30 * second_us;
+    std::unique_lock lock(ring_->operator_mutex(), std::defer_lock);
+    while (!lock.try_lock() && steady_us() < until_us) std::this_thread::sleep_for(1ms);
+    if (!lock) return false;
+    const auto short_timeout = ring_->scoped_timeout();
+    std::uint64_t bytes = 0;
+    const Result<std::uint64_t> purged = parts_->repairer.purge_indexed(bytes);
+    ring_->upkeep().has_tombstones.store(true); // the caller's
+    return purged.value_or(0) != 0;
+}
+
 KVILT_DECL bool ControlPlane::prune() {
     if (parts_->prunings.fetch_add(1) % 1'024 != 0) return false;
     // The lock's holder may be waiting for this thread to leave a node.

@@ -300,7 +300,10 @@ private:
         const std::uint64_t key_bytes = (report_.bytes - bytes_before) / (1 + 3 * ring_.placement().copies());
         wants_purge_ = purged.value_or(0) != 0 && key_bytes >= ReplicaRepairer::purge_batch_bytes;
         purge_us_ = now_us() - begin_us;
-        next_purge_us_ = wants_purge_ ? 0 : now_us() + std::max(10 * purge_us_, 5 * second_us);
+        next_purge_us_ = wants_purge_ ? 0
+                                      : now_us() + (purged.value_or(0) != 0 && is_any_full()
+                                                        ? second_us
+                                                        : std::max(10 * purge_us_, 5 * second_us));
         ring_.upkeep().skipped_tombstones.store(0);
         return true;
     }
@@ -315,8 +318,10 @@ private:
 
     // Erasing a small value frees nothing until its tombstone is purged. An earlier process may have left some.
     bool needs_space_of_tombstones() const {
-        return (!has_purged_ || ring_.upkeep().has_tombstones.load()) &&
-               std::ranges::any_of(ring_.members(), [this](NodeId node) { return ring_.may_be_full(node); });
+        return (!has_purged_ || ring_.upkeep().has_tombstones.load()) && is_any_full();
+    }
+    bool is_any_full() const {
+        return std::ranges::any_of(ring_.members(), [this](NodeId node) { return ring_.may_be_full(node); });
     }
 
     // A queue would otherwise step over all of its erased entries for each pop, until the next anti-entropy round. A

@@ -9,7 +9,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // The space that a write takes on each replica.
 struct RoomNeed {
-    explicit RoomNeed(const WriteRequest& request) {
+    explicit RoomNeed(const WriteRequest& request) : written_key(request.key) {
         if (request.commit != nullptr)
             for_each_write(request.commit->records,
                            [this](const LogRecord& one) { add(one.kind(), one.key(), one.value()); });
@@ -22,6 +22,7 @@ struct RoomNeed {
     // Whether the smallest reserve may be unable to complete the write.
     bool is_large() const noexcept { return bytes > 32_KiB; }
 
+    Bytes written_key;
     std::size_t bytes = 512; // a generous estimate, which includes the stamps and the replica's own records
     bool grows = false, drops = false;
 
@@ -53,7 +54,8 @@ public:
                    .shard = shard,
                    .page_bytes = static_cast<std::uint32_t>(std::min<std::size_t>(need.bytes, 1_GiB)),
                    .write_kind = need.grows ? RecordKind::put : RecordKind::tombstone,
-                   .uses_reserve = need.uses_reserve()} {}
+                   .uses_reserve = need.uses_reserve(),
+                   .key = need.written_key} {}
 
     void start() override {
         if (!plan_) return finish();
