@@ -354,6 +354,20 @@ TEST_CASE("a full node keeps the hints that have counted toward a quorum") {
     for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.hints_dropped == 0);
 }
 
+TEST_CASE_TEMPLATE("no intact node is given up while another is half rebuilt", Store, Mirrored, ReadmeRing) {
+    SmallRing<Store> one;
+    one.add_rows(60);
+    one.worlds[2].set_capacity(384_KiB);
+    REQUIRE(one.store->cluster().rebuild(NodeId{2}).error() == Errc::full);
+    CHECK(one.store->cluster().rebuild(NodeId{1}).error() == Errc::unavailable);
+    one.store->cluster().stop(NodeId{1}).value();
+    CHECK(one.store->cluster().rebuild(NodeId{1}).error() == Errc::unavailable);
+    one.worlds[2].set_capacity(disk_bytes);
+    one.open();
+    one.check_heals();
+    one.check_rows();
+}
+
 TEST_CASE_TEMPLATE("replace() says so if the new disk is too small", Store, Mirrored, ReadmeRing) {
     SmallRing<Store> full;
     full.fill();

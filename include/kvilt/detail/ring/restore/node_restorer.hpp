@@ -305,10 +305,16 @@ private:
         KVILT_TRY_ASSIGN(reopened, reopen_if_intact(node));
         const bool can_hand_over = !has_leader && (reopened != nullptr || ring_.is_running(node));
         KVILT_TRY_ASSIGN(hoped, plan_refill(node, keeps_files, can_hand_over));
-        if (has_leader && ring_.is_running(node) && can_write(node) && !hoped.lost.empty() && loss_ == DataLoss::refuse)
+        // A restart forgets that the remaining replicas have everything, so an interrupted copy would need consent.
+        const bool has_good_copy =
+            ring_.is_running(node)
+                ? can_write(node) && (has_leader || ring_.slot(node).read_state().files() == NodeFiles::intact)
+                : reopened != nullptr;
+        if (has_good_copy && !hoped.lost.empty() && loss_ == DataLoss::refuse)
             return failure(Errc::unavailable, "rebuild node",
-                           name_of(node) + " is running and may hold data that no other node has: rebuild " +
-                               name_of(hoped.lost.front()) + " first");
+                           name_of(node) +
+                               " may hold data that no other node has: " + (reopened ? "start it, and " : "") +
+                               "rebuild " + name_of(hoped.lost.front()) + " first");
         // If one more failure would lose data, finishing quickly matters more than request latency.
         const bool sleeps = ring_.traits().has_threads && !has_leader && !hoped.is_urgent;
         throttle_.begin(sleeps ? &ring_.clock() : nullptr);
