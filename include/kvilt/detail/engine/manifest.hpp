@@ -169,8 +169,8 @@ private:
     // Turns `edit` into a frame at `offset` followed by its duplicate, and returns the bytes of both.
     KVILT_DECL Bytes encode_frames(EditEncoder& edit, std::uint64_t identity, std::uint64_t offset) const;
 
-    // Whether old edits take a noticeable part of a small disk that has ample room for a new manifest.
-    KVILT_DECL bool crowds_disk() const;
+    // Whether old edits take a noticeable part of a small disk that has room for a new manifest.
+    KVILT_DECL bool crowds_disk(const ManifestState& next) const;
 
     KVILT_DECL bool is_only_manifest() const;
 

@@ -88,7 +88,7 @@ KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
     if (only_frees) encoded.add(edit.freed);
     ManifestState next = state_;
     next.apply(std::move(edit));
-    if (broken_ || offset_ >= rewrite_bytes || crowds_disk()) return rewrite(std::move(next));
+    if (broken_ || offset_ >= rewrite_bytes || crowds_disk(next)) return rewrite(std::move(next));
     if (!only_frees) encoded.add(next.log);
     if (auto synced = sync_kept(); !synced) {
         // A failed sync cannot be retried, so the next edit starts a new manifest.
@@ -139,10 +139,14 @@ KVILT_DECL bool Manifest::keep(const ManifestState& state) {
     return true;
 }
 
-KVILT_DECL bool Manifest::crowds_disk() const {
-    if (offset_ < 4 * first_edit_end_ + 64_KiB) return false;
+KVILT_DECL bool Manifest::crowds_disk(const ManifestState& next) const {
+    if (offset_ < first_edit_end_ + 64_KiB) return false;
     const std::uint64_t free = files_->free_bytes(directory_);
-    return offset_ > free / 32 && offset_ < free;
+    if (offset_ < std::min(4 * first_edit_end_ + 64_KiB, first_edit_end_ + free / 4) || offset_ <= free / 32)
+        return false;
+    EditEncoder encoded;
+    next.encode(encoded);
+    return encode_frames(encoded, next.identity, FileHeader::bytes).size() / 4 * 5 + 32_KiB < free;
 }
 
 KVILT_DECL bool Manifest::is_only_manifest() const {
