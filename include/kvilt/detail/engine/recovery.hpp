@@ -83,7 +83,7 @@ public:
         KVILT_TRY(open_tables());
         state_->publish_first_view();
         scan_.tolerates_full_disk = may_defer() && state_->options.shards == 1;
-        if constexpr (P::is_replica && P::tables && P::durable) KVILT_TRY(drop_superseded_segments());
+        if constexpr (P::is_replica && P::durable) KVILT_TRY(drop_superseded_segments());
         KVILT_TRY(replay());
         if constexpr (P::tables) // version 0.1.0 gave an SSTable its final name before the manifest listed it
             if (disk().manifest->has_duplicate_frames())
@@ -180,18 +180,18 @@ private:
     Result<void> drop_superseded_segments() {
         if (state_->options.read_only || disk().free_bytes().value_or(1_MiB) >= 1_MiB || scan_.segments.empty())
             return {};
-        std::map<Bytes, SegmentNumber> newest;
+        std::map<Bytes, std::pair<Sequence, SegmentNumber>> newest;
         std::set<SegmentNumber> needed{scan_.segments.back().number};
         KVILT_TRY(visit([&](const Frame& frame) -> Result<void> {
             frame.for_each([&](LogRecord& record) {
                 if (record.kind() == RecordKind::range_tombstone)
                     needed.insert(frame.position.number);
-                else
-                    newest[record.key()] = frame.position.number;
+                else if (auto& known = newest[record.key()]; known.first <= record.sequence())
+                    known = {record.sequence(), frame.position.number};
             });
             return {};
         }));
-        for (const auto& [key, number] : newest) needed.insert(number);
+        for (const auto& [key, version] : newest) needed.insert(version.second);
         std::erase_if(scan_.segments, [&](const SealedSegment& segment) { return !needed.contains(segment.number); });
         return {};
     }

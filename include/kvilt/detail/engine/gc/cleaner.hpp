@@ -270,7 +270,7 @@ private:
         if (!claim_share_of_reserve() ||
             !state_.reserved_space.template reserve<P::keeps_history>(whole, state_.disk, *state_.log)) {
             device_full_ = true;
-            return !grows;
+            return !grows && admits_erase(body_bytes);
         }
         device_full_ = false;
         reserve_bytes_ = whole;
@@ -287,7 +287,23 @@ private:
     // a segment of its own, so that the cleaner can avoid copying it (see stays_in_place()). On a full device, the
     // active segment accepts only frames that do not grow the data.
     bool fits(std::size_t body_bytes, bool grows = true) const noexcept KVILT_REQUIRES(writer_lock) {
-        return (body_bytes <= frame_bytes_max_ || (device_full_ && !grows)) && state_.log->room() >= body_bytes;
+        return (body_bytes <= frame_bytes_max_ || (device_full_ && !grows && admits_erase(body_bytes))) &&
+               state_.log->room() >= body_bytes;
+    }
+
+    // The part of a ring node's reserve that a new segment must leave: see invariant 8 of SpaceManager.
+    std::size_t kept_bytes(ReservedSpaceUse use) const noexcept {
+        if (state_.options.node_device == nullptr) return 0;
+        if (use == ReservedSpaceUse::copies) return 32_KiB;
+        return ReserveScope::current() == ReserveScope::whole ? 8_KiB : 64_KiB;
+    }
+    // Keeps erases out of the segments that a node has started for its metadata.
+    bool admits_erase(std::size_t body_bytes) const noexcept KVILT_REQUIRES(writer_lock) {
+        if constexpr (!P::durable)
+            return true;
+        else
+            return ReserveScope::current() == ReserveScope::whole || state_.log->room() >= body_bytes + 8_KiB ||
+                   state_.reserved_space.bytes() >= kept_bytes(ReservedSpaceUse::erases);
     }
 
 public:
@@ -353,7 +369,7 @@ private:
         if (begun || begun.error() != Errc::full) return begun;
         device_full_ = true;
         announce_released(left);
-        state_.reserved_space.shrink(left, state_.disk, *state_.log);
+        state_.reserved_space.shrink(std::max(left, kept_bytes(use)), state_.disk, *state_.log);
         begun = begin_segment(body_bytes, sizes_.segment_bytes());
         if (begun || begun.error() != Errc::full) return begun;
         begun = begin_segment(body_bytes, sizes_.reserve_bytes() / 8);
@@ -383,8 +399,10 @@ private:
         if (state_.options.node_device == nullptr || sizes_.reserve_bytes() == 0) return false;
         ReservedSpace& reserve = state_.reserved_space;
         reserve.refill(ReservedSpace::bytes_for_erases(state_.live_bytes), state_.disk);
-        const std::size_t step = round_up(body_bytes + 16_KiB, 4_KiB);
-        reserve.shrink(reserve.bytes() - std::min(reserve.bytes(), step), state_.disk, *state_.log);
+        const bool is_metadata = ReserveScope::current() == ReserveScope::whole;
+        const std::size_t step = round_up(body_bytes + (is_metadata ? 4_KiB : 16_KiB), 4_KiB);
+        if (reserve.bytes() >= kept_bytes(ReservedSpaceUse::erases) + step)
+            reserve.shrink(reserve.bytes() - step, state_.disk, *state_.log);
         device_full_ = true;
         return begin_segment(body_bytes, step).has_value();
     }

@@ -345,18 +345,16 @@ public:
     // Like prepare(), for the metadata of a ring node. It also works while damaged files keep the engine from
     // reclaiming space, because the node must run in order to be repaired.
     Result<bool> prepare_metadata(std::size_t body_bytes) KVILT_REQUIRES(writer_lock) {
+        const ReserveScope reserve;
         if constexpr (P::tables && P::durable) {
-            const ReserveScope reserve;
             if (!state_.health.healthy() && state_.options.node_device != nullptr && state_.health.check_no_failure()) {
                 if (state_.log->room() >= body_bytes) return true;
                 if (State<P>::must_not_wait()) return false;
                 Wal wal(*this);
                 if (state_.space.start_segment_despite_damage(wal, body_bytes)) return true;
             }
-            return prepare(body_bytes, false);
-        } else {
-            return prepare(body_bytes, false);
         }
+        return prepare(body_bytes, false);
     }
 
     SpaceManager::Usage usage() const KVILT_REQUIRES(writer_lock) {
