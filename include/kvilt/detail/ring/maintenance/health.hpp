@@ -233,9 +233,12 @@ private:
         for (const NodeId node : ring_.members())
             if (const auto replica = ring_.slot(node).enter(); replica && !replica->incoming_moves().empty())
                 note(Kind::node_incomplete, node,
-                     "has not received the data for " + count(replica->incoming_moves().size(), "shard") +
-                         " assigned to it, so reads have one replica fewer: call continue_moves(), which reports what "
-                         "is blocking the move, or stop() and remove() the node");
+                     is_changing_
+                         ? "is receiving its shards"
+                         : "has not received the data for " + count(replica->incoming_moves().size(), "shard") +
+                               " assigned to it, so reads have one replica fewer: call continue_moves(), which reports "
+                               "what "
+                               "is blocking the move, or stop() and remove() the node");
     }
 
     void check_links() {

@@ -214,9 +214,7 @@ private:
     void renew_marks() {
         if (!ring_.traits().logs_changes || now_us() < next_marks_us_) return;
         const std::lock_guard lock(ring_.operator_mutex());
-        for (const ReplicaSlot* const slot : ring_.all_slots())
-            if (slot->is_running() && !slot->is_congested() && slot->replica()->change_log().must_give_way())
-                (void)slot->replica()->change_log().clear();
+        repairer_.clear_change_logs();
         ReplicaAgreement agreement(*this);
         if (!(std::exchange(has_ended_round_, false) ? agreement.renew() : agreement.renew_if_due()))
             next_marks_us_ = now_us() + second_us;

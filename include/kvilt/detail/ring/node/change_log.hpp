@@ -112,7 +112,9 @@ public:
         measure();
         if (bytes_.load() <= retained_bytes_max_.load()) is_extended_.store(false);
         const Sequence needed = marks_.empty() ? metadata_.writes() : marks_.front().position;
-        if (size_of(entries(erased_, needed)) >= 512_KiB && metadata_.engine().erase(entries(erased_, needed)))
+        const engine::ReserveScope reserve;
+        if (size_of(entries(erased_, needed)) >= (marks_.empty() ? 16_KiB : 512_KiB) &&
+            metadata_.engine().erase(entries(erased_, needed)))
             erased_ = needed;
         return {};
     }

@@ -69,6 +69,8 @@ public:
                                                engine::SyncBy sync_by = engine::SyncBy::commit) {
         const std::uint64_t time = C::time(cell);
         KVILT_TRY(metadata_.reserve_time(time, time_step));
+        if (logs_changes && cell.value.empty()) [[unlikely]]
+            KVILT_TRY(admit_tombstone(shard, key));
         const std::size_t leaf = tree_.prefetch(shard, key);
         std::string scratch;
         const ReclaimEntries entries = entries_of(cell);
@@ -99,6 +101,23 @@ public:
             KVILT_TRY(sync_if_needed(sync));
         return written;
     }
+    // Erasing a tiny value takes more space than it frees, until its tombstone is purged. Errc::full: such erases are
+    // about to take the room that a flush and the rewrite of a file need, without which a purge would free nothing.
+    [[KVILT_NOINLINE]] Result<void> admit_tombstone([[maybe_unused]] ShardId shard, [[maybe_unused]] Bytes key) {
+        if constexpr (logs_changes) {
+            if (!engine_.device_full() || engine::ReserveScope::current() != engine::ReserveScope::none) return {};
+            bool grows = true;
+            (void)read_cold(shard, key, [&](const Cell& cell) {
+                grows = has_values(cell) && cell.value.size() < 2 * key.size() + 64;
+            });
+            if (grows && detail::NoWait::is_active()) return detail::would_wait();
+            if (!grows || !is_crowded() || engine_.make_room(key.size(), true) || !is_crowded()) return {};
+            change_log_.void_marks();
+            return failure(Errc::full, "erase", "its tombstones must be purged first, which needs all nodes");
+        }
+        return {};
+    }
+
     // Like write() without `sync`, but not inlined: for cells that repair or hinted handoff copies from another node.
     Result<bool> write_cold(ShardId shard, Bytes key, const Cell& cell, std::uint64_t fence_epoch,
                             engine::SyncBy sync_by) {
@@ -209,7 +228,10 @@ public:
     // Removes all data of a shard that this node does not replicate.
     Result<void> erase_shard(ShardId shard) {
         if constexpr (!has_leader) KVILT_TRY(erase_keys(purgeable_range(shard)));
-        const Result<void> erased = erase_keys(stored_range(shard));
+        const Range range = stored_range(shard);
+        const bool is_large =
+            metadata_.engine().approximate_size(range) >= 128_KiB; // erase_keys() would read much of it
+        const Result<void> erased = is_large ? metadata_.engine().erase(range) : erase_keys(range);
         tree_.mark_shard_dirty(shard);
         return erased;
     }
@@ -442,6 +464,17 @@ private:
             return updater_.update(stored_key, options, [] { return true; }, decide, sync_by, &is_in_doubt);
         else
             return updater_.update_cold(stored_key, options, decide, sync_by);
+    }
+
+    // If another program has already taken most of that room, there is nothing left to protect.
+    bool is_crowded() {
+        detail::UniqueLock lock(engine_.state().writer);
+        const auto usage = engine_.writer().usage();
+        lock.unlock();
+        const std::size_t needed = usage.largest_table_bytes / 2 * 3 + usage.unflushed_bytes + 64_KiB;
+        const std::size_t free = engine_.disk().free_bytes().value_or(0);
+        return free < needed && free >= needed / 4 &&
+               metadata_.engine().approximate_size(prefix(Bytes(&StoredKey::purgeable_space, 1))) >= needed / 16;
     }
 
     static bool has_values(const Cell& cell) { return C::values(cell) != 0; }

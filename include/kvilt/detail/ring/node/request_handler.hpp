@@ -100,27 +100,6 @@ public:
     std::uint64_t failed_writes() const noexcept { return failed_writes_.load(); }
 
 private:
-    // Erasing a tiny value takes more space than it frees, until its tombstone is purged. Such erases must leave half
-    // of
-    // the headroom, or no file could be rewritten after the purge.
-    Result<void> admit_tombstone([[maybe_unused]] const Message& request) {
-        if constexpr (ReplicaStore<P>::logs_changes) {
-            const NodeEngine& storage = metadata_.engine();
-            const auto is_crowded = [&] {
-                const std::size_t free = storage.disk()->free_bytes().value_or(0);
-                return free >= 64_KiB && storage.approximate_size(prefix(Bytes(&StoredKey::purgeable_space, 1))) > free;
-            };
-            if (!storage.device_full()) return {};
-            if (detail::NoWait::is_active()) return detail::would_wait();
-            std::size_t freed = 0;
-            (void)replica_store_.read_cold(request.shard, request.key,
-                                           [&](const Cell& cell) { freed = cell.value.size(); });
-            if (freed < request.key.size() + 32 && is_crowded() && !make_room(request.page_bytes, true) && is_crowded())
-                return failure(Errc::full, "erase", "its tombstones must be purged first, which needs all nodes");
-        }
-        return {};
-    }
-
     // Hints give way to user data. Only a healthy engine guarantees that the failed write has had no effect.
     [[KVILT_NOINLINE]] bool has_dropped_hints_after(const Error& error) {
         const auto& engine = replica_store_.engine();
@@ -160,7 +139,8 @@ private:
             return update(request, reply, sink);
         case MessageKind::make_room:
             KVILT_TRY(make_room(request.page_bytes, request.write_kind == RecordKind::put));
-            if (request.write_kind != RecordKind::put && !request.uses_reserve) KVILT_TRY(admit_tombstone(request));
+            if (request.write_kind != RecordKind::put)
+                KVILT_TRY(replica_store_.admit_tombstone(request.shard, request.key));
             return sink.reply(reply), Result<void>();
         case MessageKind::read_page:
             return page(request, reply, sink);
@@ -237,6 +217,8 @@ private:
             return still_receiving_error();
         if (lacks_ttl_marker()) [[unlikely]]
             KVILT_TRY(metadata_.set_ttl_marker());
+        if (request.write_kind != RecordKind::put)
+            KVILT_TRY(replica_store_.admit_tombstone(request.shard, request.key));
         if constexpr (C::needs_current_value && P::Threads::many && P::on_disk)
             if (request.dry_run) [[unlikely]] {
                 constexpr std::size_t new_stamp_bytes = 64;

@@ -140,6 +140,13 @@ public:
         return reconcile_all([this](NodeId a, NodeId b) { return ring_.known(a) && ring_.known(b); }, work);
     }
 
+    // Clears the change logs that are void, or in the way of user data.
+    void clear_change_logs() const {
+        for (const ReplicaSlot* const slot : ring_.all_slots())
+            if (slot->is_running() && !slot->is_congested() && slot->replica()->change_log().must_give_way())
+                (void)slot->replica()->change_log().clear();
+    }
+
     // For a full node without leaders, on which hints and anti-entropy stop at the first value. Copies those tombstones
     // of its peers that replace one of its values. Errors are left to the next call.
     void send_missed_erases(NodeId node) const {
@@ -149,8 +156,10 @@ public:
         const auto merge = [&](const Record& record) -> Result<void> {
             const Bytes key = StoredKey::key_of_data(record.key);
             const ShardId shard = ring_.placement().shard_of(key);
-            if (record.cell.value.empty() && ring_.placement().is_replica(shard, node))
-                KVILT_TRY(full.merge(shard, key, record.cell));
+            if (record.cell.value.empty() && ring_.placement().is_replica(shard, node)) {
+                KVILT_TRY_ASSIGN(is_new, full.merge(shard, key, record.cell));
+                if (is_new) ring_.upkeep().has_tombstones.store(true);
+            }
             return {};
         };
         for (const NodeId peer : ring_.members(node)) {
