@@ -181,10 +181,12 @@ TEST_CASE_TEMPLATE("erasing tiny values makes room on full disks", Store, Mirror
     int rows = 0, erased = 0;
     while (full.store->put(long_key(rows), "v")) ++rows;
     SUBCASE("with all nodes") {}
-    SUBCASE("after erases with a node down") {
-        full.store->cluster().stop(NodeId{2}).value();
-        while (erased < rows && full.store->erase(long_key(erased))) ++erased;
-        (void)full.store->cluster().start(NodeId{2});
+    SUBCASE("after erases during rolling outages") {
+        for (const NodeId node : {NodeId{2}, NodeId{0}}) {
+            full.store->cluster().stop(node).value();
+            while (erased < rows && full.store->erase(long_key(erased))) ++erased;
+            (void)full.store->cluster().start(node);
+        }
         full.maintain();
     }
     for (; erased < rows; ++erased) full.store->erase(long_key(erased)).value();

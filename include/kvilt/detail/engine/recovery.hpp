@@ -176,17 +176,19 @@ private:
     }
 
     // A ring node overwrites the same few records at every start. If its disk has no room for a flush, those starts
-    // would use up the reserve. So the segments whose records have all been overwritten become leftovers.
+    // would use up the reserve. So small segments whose records have all been overwritten become leftovers.
     Result<void> drop_superseded_segments() {
         if (state_->options.read_only || disk().free_bytes().value_or(1_MiB) >= 1_MiB || scan_.segments.empty())
             return {};
         std::map<Bytes, std::pair<Sequence, SegmentNumber>> newest;
         std::set<SegmentNumber> needed{scan_.segments.back().number};
+        for (const SealedSegment& segment : scan_.segments)
+            if (segment.end > 64_KiB) needed.insert(segment.number);
         KVILT_TRY(visit([&](const Frame& frame) -> Result<void> {
             frame.for_each([&](LogRecord& record) {
-                if (record.kind() == RecordKind::range_tombstone)
-                    needed.insert(frame.position.number);
-                else if (auto& known = newest[record.key()]; known.first <= record.sequence())
+                if (record.kind() == RecordKind::range_tombstone) return void(needed.insert(frame.position.number));
+                if (needed.contains(frame.position.number) && !newest.contains(record.key())) return;
+                if (auto& known = newest[record.key()]; known.first <= record.sequence())
                     known = {record.sequence(), frame.position.number};
             });
             return {};

@@ -253,7 +253,7 @@ private:
             }
             sizes_.update_freeing_lags(bytes);
         }
-        if (fits(body_bytes, grows)) return {};
+        if (fits(body_bytes, grows) && (!device_full_ || grows || admits_erase(body_bytes))) return {};
         if (State<P>::must_not_wait()) return detail::would_wait();
         if (grows) KVILT_TRY(check_budget());
         if constexpr (P::durable)
@@ -287,14 +287,14 @@ private:
     // a segment of its own, so that the cleaner can avoid copying it (see stays_in_place()). On a full device, the
     // active segment accepts only frames that do not grow the data.
     bool fits(std::size_t body_bytes, bool grows = true) const noexcept KVILT_REQUIRES(writer_lock) {
-        return (body_bytes <= frame_bytes_max_ || (device_full_ && !grows && admits_erase(body_bytes))) &&
-               state_.log->room() >= body_bytes;
+        return (body_bytes <= frame_bytes_max_ || (device_full_ && !grows)) && state_.log->room() >= body_bytes;
     }
 
     // The part of a ring node's reserve that a new segment must leave: see invariant 8 of SpaceManager.
-    std::size_t kept_bytes(ReservedSpaceUse use) const noexcept {
+    std::size_t kept_bytes(ReservedSpaceUse use) const noexcept KVILT_REQUIRES(writer_lock) {
         if (state_.options.node_device == nullptr) return 0;
-        if (use == ReservedSpaceUse::copies) return 32_KiB;
+        if (use == ReservedSpaceUse::copies) // erases leave them 9/16, and they need half
+            return reserve_bytes_ == 0 ? 32_KiB : reserve_bytes_ / 16;
         return ReserveScope::current() == ReserveScope::whole ? 8_KiB : 64_KiB;
     }
     // Keeps erases out of the segments that a node has started for its metadata.

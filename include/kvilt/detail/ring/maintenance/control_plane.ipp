@@ -216,8 +216,6 @@ KVILT_DECL bool ControlPlane::purge_for_room() {
     if (!lock) return false;
     const auto short_timeout = ring_->scoped_timeout();
     parts_->repairer.clear_change_logs();
-    for (const NodeId node : ring_->members())
-        if (ring_->is_running(node)) parts_->repairer.send_missed_erases(node);
     std::uint64_t bytes = 0;
     const Result<std::uint64_t> purged = parts_->repairer.purge_indexed(bytes);
     ring_->upkeep().has_tombstones.store(true); // the caller's

@@ -33,6 +33,7 @@ public:
         }
         auto joined = run({MemberChange::Kind::join, node, spec}, progress, {.node = node});
         const Lock lock{*this};
+        if (ring_.is_running(node)) ring_.slot(node).replica()->storage().set_filling(false);
         if (!placement().is_member(node)) retire(node, /*has_left=*/false); // the next join removes any leftovers
         (void)lifecycle_.share_generations(); // lets the ring detect a stale backup of the node
         return joined;

@@ -120,8 +120,7 @@ public:
     }
     // Stops logging until the next begin_marks().
     Result<void> clear() {
-        if (!is_on()) return {};
-        KVILT_TRY(drop_marks([](const PeerMark&) { return true; }));
+        if (is_on()) KVILT_TRY(drop_marks([](const PeerMark&) { return true; }));
         is_on_.store(false);
         is_void_.store(false);
         return {};

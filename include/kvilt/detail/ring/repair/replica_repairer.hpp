@@ -149,7 +149,11 @@ public:
 
     // For a full node without leaders, on which hints and anti-entropy stop at the first value. Copies those tombstones
     // of its peers that replace one of its values. Errors are left to the next call.
-    void send_missed_erases(NodeId node) const {
+    //
+    // `for_purge` instead copies a few of any tombstones that the node lacks, even if they free no space.
+    void send_missed_erases(NodeId node, bool for_purge = false) const {
+        const engine::ReserveScope reserve(for_purge ? engine::ReserveScope::like_erases : engine::ReserveScope::none);
+        std::size_t bytes = 0;
         const auto short_timeout = ring_.scoped_timeout();
         Replica& full = *ring_.slot(node).replica();
         if (!full.knows_members() || ring_.is_current(node, Writes::reachable)) return;
@@ -158,7 +162,7 @@ public:
             const ShardId shard = ring_.placement().shard_of(key);
             if (record.cell.value.empty() && ring_.placement().is_replica(shard, node)) {
                 KVILT_TRY_ASSIGN(is_new, full.merge(shard, key, record.cell));
-                if (is_new) ring_.upkeep().has_tombstones.store(true);
+                if (is_new) bytes += key.size() + 32, ring_.upkeep().has_tombstones.store(true);
             }
             return {};
         };
@@ -167,9 +171,10 @@ public:
             const NodeEngine& source = ring_.slot(peer).replica()->storage();
             (void)source.scan(prefix(Bytes(&StoredKey::purgeable_space, 1)), [&](const Record& entry) -> Result<void> {
                 const std::string stored = StoredKey::data_space + std::string(entry.key.substr(1));
+                if (for_purge && bytes >= 16_KiB) return std::unexpected(Error());
                 bool has_value = false;
                 KVILT_TRY(full.storage().view(stored, [&](Bytes value) { has_value = !value.empty(); }));
-                return has_value ? source.scan({stored, stored + '\0'}, merge) : Result<void>();
+                return has_value || for_purge ? source.scan({stored, stored + '\0'}, merge) : Result<void>();
             });
         }
     }
@@ -246,7 +251,15 @@ public:
     // Like purge(), for a batch of the keys in the nodes' indexes.
     static constexpr std::uint32_t purge_batch_bytes = 256_KiB;
     Result<std::uint64_t> purge_indexed(std::uint64_t& bytes) const {
-        return purge(bytes, 0, ~ShardId{0}, purge_batch_bytes);
+        Result<std::uint64_t> purged = purge(bytes, 0, ~ShardId{0}, purge_batch_bytes);
+        const auto full = nodes_where(ring_.members(), [this](NodeId node) { return ring_.may_be_full(node); });
+        if (!purged.ok() || full.empty()) return purged;
+        if (*purged == 0) { // full nodes may have refused the tombstones that the others need to purge
+            for (const NodeId node : full) send_missed_erases(node, /*for_purge=*/true);
+            if (ring_.upkeep().has_tombstones.load()) purged = purge(bytes, 0, ~ShardId{0}, purge_batch_bytes);
+        }
+        if (purged.value_or(0) != 0) ring_.upkeep().has_tombstones.store(true); // there may be more of those
+        return purged;
     }
 
 private:
