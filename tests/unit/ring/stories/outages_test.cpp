@@ -34,4 +34,9 @@ TEST_CASE("maintenance alone heals outages, overflowing logs and full disks") {
         if (stories >= 20) CHECK_MESSAGE(counts[event] != 0, std::string(event));
 }
 
+TEST_CASE("a later put does not hide a purge that one replica has lost") {
+    OutageStory::Counts counts;
+    CHECK(OutageStory({"Dynamo", open_ring<presets::Dynamo>}, 554, counts).run() == "");
+}
+
 } // namespace outages

@@ -27,8 +27,13 @@ struct PeerMark {
 // add() runs under the engine's writer lock. All other functions require the ring's operator_mutex().
 class ChangeLog {
 public:
-    using Digests = std::map<std::string, std::uint64_t>; // the latest for each key
-    static constexpr std::uint64_t purged = 0;            // in place of a digest
+    struct Change {
+        std::uint64_t digest = 0; // the latest
+        bool was_purged = false;
+        bool operator==(const Change&) const = default;
+    };
+    using Digests = std::map<std::string, Change>;
+    static constexpr std::uint64_t purged = 0; // in place of a digest
 
     explicit ChangeLog(NodeMetadata& metadata) : metadata_(metadata) {}
 
@@ -66,7 +71,9 @@ public:
         const auto scanned = metadata_.engine().scan(entries(position, end), [&](const Record& record) -> Result<void> {
             const Bytes entry = record.cell.value;
             if (entry.size() < 8) return failure(Errc::corruption, "read change log", "an entry is malformed");
-            digests[std::string(entry.substr(8))] = coding::load<std::uint64_t>(entry.data());
+            Change& change = digests[std::string(entry.substr(8))];
+            change.digest = coding::load<std::uint64_t>(entry.data());
+            change.was_purged |= change.digest == purged;
             position = StoredKey::number_of(record.key);
             return (bytes += entry.size() + entry_bytes) < read_bytes ? Result<void>() : std::unexpected(Error());
         });

@@ -74,14 +74,14 @@ private:
         earlier_ = totals();
         std::vector<RepairKey> sent_by[2];
         for (const std::size_t side : {0U, 1U})
-            for (const auto& [key, digest] : logs[side]) {
-                earlier_.bytes += side * (key.size() + sizeof digest);
+            for (const auto& [key, change] : logs[side]) {
+                earlier_.bytes += side * (key.size() + sizeof change.digest);
                 const auto other = logs[1 - side].find(key);
-                if (other != logs[1 - side].end() && other->second == digest) continue;
+                if (other != logs[1 - side].end() && other->second == change) continue;
                 const ShardId shard = ring_.placement().shard_of(key);
                 if (!ring_.placement().holds(shard, nodes_[0]) || !ring_.placement().holds(shard, nodes_[1])) continue;
                 sent_by[side].emplace_back(shard, key);
-                if (digest == ChangeLog::purged) sent_by[1 - side].emplace_back(shard, key); // undoes half a purge
+                if (change.was_purged) sent_by[1 - side].emplace_back(shard, key); // undoes half a purge
             }
         for (auto& keys : sent_by) std::sort(keys.begin(), keys.end()); // neighbours share a block
         exchange_ = replica(0).exchange_with(nodes_[1], std::move(sent_by[0]), std::move(sent_by[1]));
