@@ -191,7 +191,11 @@ TEST_CASE_TEMPLATE("erasing tiny values makes room on full disks", Store, Mirror
     }
     for (; erased < rows; ++erased) full.store->erase(long_key(erased)).value();
     full.check_heals();
-    for (int n = 0; n < rows * 2 / 3; ++n) full.store->put(long_key(rows + n), "v").value();
+    for (int n = 0; n < rows * 3 / 4; ++n) {
+        if (full.store->put(long_key(rows + n), "v")) continue;
+        full.maintain(); // the change log gives way
+        full.store->put(long_key(rows + n), "v").value();
+    }
 }
 
 TEST_CASE_TEMPLATE("one full disk of three stops no write", Store, Mirrored, ReadmeRing) {

@@ -113,9 +113,9 @@ private:
 
     // On a full disk of a few megabytes, even `bytes_min_` is too much. The size of the memtable follows the disk's.
     std::size_t minimum() const noexcept {
-        auto& engine = store_.engine();
-        const bool gives_way = P::tables && engine.device_full();
-        return (gives_way ? std::min(bytes_min_, engine.writer().memtable_bytes_max() / 4) : bytes_min_) / groups_;
+        const std::size_t memtable_bytes = store_.engine().writer().memtable_bytes_max();
+        const bool gives_way = P::tables && store_.engine().device_full() && memtable_bytes <= 512_KiB;
+        return (gives_way ? std::min(bytes_min_, memtable_bytes / 4) : bytes_min_) / groups_;
     }
 
     Range range(Bytes from, std::uint64_t last) const {
