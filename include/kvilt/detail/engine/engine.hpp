@@ -615,6 +615,19 @@ public:
     }
     bool rejects_puts() const noexcept { return writer_.rejects_puts(); }
     bool is_reclaiming() const noexcept { return maintenance_.is_reclaiming(); }
+    std::size_t memtable_bytes_max() const noexcept { return writer_.memtable_bytes_max(); }
+
+    // The free space that reclaiming needs, with a margin: for a flush, one rewritten SSTable and a new manifest.
+    std::size_t room_to_reclaim()
+        requires(P::is_replica && P::tables && P::durable)
+    {
+        const detail::MutexLock lock(state_->writer);
+        const auto usage = writer_.usage();
+        std::size_t bytes = usage.largest_table_bytes / 2 * 3 + usage.unflushed_bytes + 64_KiB;
+        for (const TableFile& file : state_->current_view().tables->files())
+            bytes += 2 * (file.key_first.size() + file.key_last.size());
+        return bytes;
+    }
 
     // Returns true if the WAL has more than two segments and their average size is at most `segment_bytes`.
     bool has_short_segments(std::size_t segment_bytes) const

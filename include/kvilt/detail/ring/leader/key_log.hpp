@@ -113,7 +113,7 @@ private:
 
     // On a full disk of a few megabytes, even `bytes_min_` is too much. The size of the memtable follows the disk's.
     std::size_t minimum() const noexcept {
-        const std::size_t memtable_bytes = store_.engine().writer().memtable_bytes_max();
+        const std::size_t memtable_bytes = store_.engine().memtable_bytes_max();
         const bool gives_way = P::tables && store_.engine().device_full() && memtable_bytes <= 512_KiB;
         return (gives_way ? std::min(bytes_min_, memtable_bytes / 4) : bytes_min_) / groups_;
     }

@@ -468,12 +468,7 @@ private:
 
     // If another program has already taken most of that room, there is nothing left to protect.
     bool is_crowded() {
-        detail::UniqueLock lock(engine_.state().writer);
-        const auto usage = engine_.writer().usage();
-        std::size_t needed = usage.largest_table_bytes / 2 * 3 + usage.unflushed_bytes + 64_KiB;
-        for (const TableFile& file : engine_.state().current_view().tables->files()) // for a new manifest
-            needed += 2 * (file.key_first.size() + file.key_last.size());
-        lock.unlock();
+        const std::size_t needed = engine_.room_to_reclaim();
         const std::size_t free = engine_.disk().free_bytes().value_or(0);
         return free < needed && free >= needed / 4 &&
                metadata_.engine().approximate_size(prefix(Bytes(&StoredKey::purgeable_space, 1))) >= needed / 16;
