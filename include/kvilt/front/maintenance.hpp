@@ -82,8 +82,8 @@ public:
     /// Estimates how many bytes the store's own keys in `range` take, with their values, without scanning them.
     ///
     /// The estimate covers the SSTables, after compression, and the memtables. Overwritten, erased and expired records
-    /// may count until they are compacted. On a ring, the replicas on all running nodes count. Maps and tables are not
-    /// included; they have their own approximate_size().
+    /// may count until they are compacted. On a ring, the replicas on all running nodes count, unless their files
+    /// cannot be read. Maps and tables are not included; they have their own approximate_size().
     ///
     /// The call reads the indexes of at most two SSTables per sorted run, reads data blocks only where the range spans
     /// no more than two of them, and samples the memtables. docs/guides/disk_space.md lists its cost and accuracy.

@@ -2,6 +2,7 @@
 
 #include <kvilt/backup.hpp>
 
+#include "../../databases/removable_files.hpp"
 #include "../../rings.hpp"
 #include "ring.hpp"
 
@@ -53,6 +54,50 @@ TEST_CASE_TEMPLATE("no request fails when one disk starts to return errors", Sto
             overwrite_all(store, 2);
             CHECK(store.cluster().nodes()[bad.number].liveness == Liveness::alive);
         }
+}
+
+TEST_CASE_TEMPLATE("an idle ring takes back a disk that was pulled and mounted again", Store, documented::ReadmeRing,
+                   presets::Mirrored, presets::DynamoDb) {
+    for (const bool flushes : {false, true}) // after a flush, the next write has to create a WAL segment
+        for (const int rounds_out : {0, 3}) {
+            CAPTURE(flushes);
+            CAPTURE(rounds_out);
+            MemoryWorld world;
+            databases::RemovableDisk disks[3]{};
+            databases::RemovableFiles files(disks, "ring/node-", world.files().open_directory(".").value());
+            Environment environment = world.environment();
+            environment.files = &files;
+            Store store = Store::open("ring", {.partition = {.nodes = {{}, {}, {}}}}, environment).value();
+            const auto maintain = [&](int rounds) {
+                for (; rounds > 0; --rounds, world.clock().advance(1min))
+                    store.cluster().maintain({.anti_entropy_interval = never, .scrub_interval = never});
+            };
+            overwrite_all(store, 0);
+            maintain(2);
+            if (flushes) store.flush().value();
+            disks[1].is_out = true;
+            maintain(rounds_out);
+            ++disks[1].mounts;
+            disks[1].is_out = false;
+            maintain(4);
+            for (const HealthProblem& problem : store.cluster().health()) FAIL_CHECK(problem.text);
+            store.cluster().stop(NodeId{0}).value();
+            overwrite_all(store, 1);
+        }
+}
+
+TEST_CASE("approximate_size() fails only if no disk can be read") {
+    for (const std::uint32_t bad_disks : {1U, 3U}) {
+        MemoryWorld world;
+        auto store = presets::Mirrored::open("ring", {}, world.environment()).value();
+        for (int n = 0; n < keys; ++n) store.put(key(n), std::string(5000, 'v')).value();
+        store.flush().value();
+        for (NodeId node{0}; node.number < bad_disks; ++node.number)
+            world.inject({.kind = CallKind::read, .for_ever = true, .path = directory(node)});
+        const Result<std::uint64_t> size = store.approximate_size(range(key(12), key(13)));
+        REQUIRE(size.ok() == (bad_disks == 1));
+        if (size.ok()) CHECK((*size + 2500) / 5000 == 2);
+    }
 }
 
 TEST_CASE("a replica does not overwrite a sibling that it has stamped but failed to store") {

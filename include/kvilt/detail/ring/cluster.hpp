@@ -415,14 +415,23 @@ public:
         else
             return compact();
     }
+    // A node whose disk fails is left out like one that is down, unless no node answers.
     Result<std::uint64_t> approximate_size(const Range& range) const {
-        std::uint64_t bytes = 0;
-        KVILT_TRY(control_->each_engine(in_each_shard(range, [&](Engine& engine, const Range& keys) -> Result<void> {
+        std::optional<std::uint64_t> bytes;
+        std::uint64_t on_node = 0;
+        const auto measure = in_each_shard(range, [&](Engine& engine, const Range& keys) -> Result<void> {
             KVILT_TRY_ASSIGN(in_shard, engine.approximate_size(keys));
-            bytes += in_shard;
+            on_node += in_shard;
             return {};
-        })));
-        return bytes;
+        });
+        const Result<void> measured = control_->each_engine([&](NodeEngine& engine) -> Result<void> {
+            on_node = 0;
+            KVILT_TRY(measure(engine));
+            bytes = bytes.value_or(0) + on_node;
+            return {};
+        });
+        if (!bytes) KVILT_TRY(measured);
+        return bytes.value_or(0);
     }
     Result<void> resume() { return with_ring_advice(control_->resume()); }
     Result<std::uint64_t> verify() const { return control_->verify(); }

@@ -6,6 +6,8 @@
 
 #include <kvilt/detail/ring/maintenance/member_changes.hpp>
 
+#include <set>
+
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
 inline constexpr std::uint64_t second_us = 1'000'000;
@@ -94,7 +96,8 @@ private:
         const auto replica = slot.enter();
         if (!replica) return (state.down_reason() || slot.down_us() >= drill_us) && ring_.check_none_congested();
         if (state.failed_writes() != 0) (void)replica->storage().check_present();
-        const bool is_healthy = replica->can_write() && !replica->storage().rejects_puts() && replica->knows_members();
+        const bool is_healthy = replica->can_write() && !replica->storage().rejects_puts() &&
+                                replica->knows_members() && !failed_probes_.contains({node, state.run()});
         if (is_healthy && has_failed_before(node) && !needs_scrub(node)) slot.report()->on_attempt({}, 0, 0);
         return !is_healthy && ring_.check_none_congested();
     }
@@ -103,10 +106,17 @@ private:
     // next sync. If its files still work elsewhere, it keeps serving, and health() reports it.
     void detect_deleted_files() {
         next_file_probe_us_ = ring_.now_us() + second_us;
-        for (const ReplicaSlot* const slot : ring_.all_slots())
-            if (const auto replica = slot->enter(); replica && !slot->is_congested())
-                if (NodeEngine& storage = replica->storage(); opener_.directories().is_displaced(storage.disk()))
-                    if (storage.check_present() && replica->metadata().write_text("probe", "1")) (void)storage.sync();
+        failed_probes_.clear();
+        for (const NodeId node : ring_.members()) {
+            const ReplicaSlot& slot = ring_.slot(node);
+            const auto replica = slot.enter();
+            if (!replica || slot.is_congested()) continue;
+            NodeEngine& storage = replica->storage();
+            if (!opener_.directories().is_displaced(storage.disk())) continue;
+            // A write that cannot create its WAL segment fails without making the engine read-only.
+            if (!storage.check_present() || !replica->metadata().write_text("probe", "1") || !storage.sync())
+                failed_probes_.emplace(node, slot.read_state().run());
+        }
     }
 
     // ---- Recovery of one node, under operator_mutex()
@@ -138,7 +148,10 @@ private:
         if (resumed && ring_.traits().is_on_disk) resumed = resume_engine(node);
         if (resumed) resumed = lifecycle_.share_members_if_needed();
         report_.started += resumed.has_value();
-        if (resumed) return {};
+        if (resumed) {
+            failed_probes_.erase({node, ring_.slot(node).read_state().run()});
+            return {};
+        }
         if (resumed.error() == Errc::corruption) ring_.slot(node).report()->on_error(resumed.error());
         if (!opener_.has_lost_files(node))
             return resumed.error() == Errc::corruption ? restore(node, /*is_lost=*/false) : resumed;
@@ -236,6 +249,7 @@ private:
     const MaintainOptions& options_; // both belong to the current call of maintain()
     MaintainReport& report_;
     std::uint64_t next_file_probe_us_ = 0;
+    std::set<std::pair<NodeId, std::uint64_t>> failed_probes_{}; // each node with its run
     std::map<NodeId, std::uint64_t> next_erases_us_{};
 };
 
