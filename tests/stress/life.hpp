@@ -1,6 +1,7 @@
 // The context of one life of the store, from open() to a kill or close(): its random options and its oracles.
 #pragma once
 
+#include <kvilt/env/system.hpp>
 #include <kvilt/monitoring/event.hpp>
 
 #include "../databases/open.hpp"
@@ -70,7 +71,7 @@ private:
         options.memtable_bytes_max = random.pick({64U, 64U, 256U, 1024U, 65'536U}) << 10;
         options.memory_bytes_max = random.pick({0U, 0U, 16U, 64U}) << 20;
         options.cache_bytes_max = random.pick({64U, 1024U, 65'536U}) << 10;
-        if (runs_on(StoreKind::mirrored)) key_log_bytes_ = random.pick({4U, 32U, 1024U}) << 10;
+        if (runs_on(StoreKind::mirrored)) choose_mirror_options();
         if (runs_on(StoreKind::disk)) choose_disk_options();
         std::snprintf(shared.options, sizeof shared.options,
                       "sync_every_write=%d sync_ms=%u memtable=%zu memory=%zu cache=%zu compression=%d feed=%d "
@@ -79,6 +80,12 @@ private:
                       options.cache_bytes_max, options.compression ? static_cast<int>(*options.compression) : -1,
                       options.change_feed, options.history_bytes_max.value_or(0), options.metrics, bulk_loads,
                       key_log_bytes_);
+    }
+
+    void choose_mirror_options() {
+        key_log_bytes_ = random.pick({4U, 32U, 1024U}) << 10;
+        environment_.files = &removable_files_;
+        options.environment = &environment_;
     }
 
     void choose_disk_options() {
@@ -112,6 +119,9 @@ private:
     }
 
     kvilt::remote::postgres::Options postgres_;
+    kvilt::Environment environment_ = kvilt::Environment::system();
+    databases::RemovableFiles removable_files_{shared.disks, "store/disk",
+                                               std::make_unique<kvilt::detail::SystemFileSystem>()};
     std::size_t key_log_bytes_ = 0;
     std::mutex counters_mutex_;
 };

@@ -1,4 +1,5 @@
-// Makes the maintenance and monitoring calls of a store on local disks. None of them may fail or change any data.
+// Makes the maintenance and monitoring calls of a store on local disks. None of them may change any data, or fail
+// for any reason but a pulled disk that verify() reports.
 #pragma once
 
 #include <kvilt/monitoring.hpp>
@@ -15,7 +16,10 @@ public:
         add("flush", 3, [this] { db_.flush().value(); });
         add("compact", 1, [this] { db_.compact().value(); });
         add("compact range", 2, [this] { db_.compact(keys_of(random_.below(workers))).value(); });
-        add("verify", 2, [this] { db_.verify().value(); });
+        add("verify", 2, [this] {
+            const auto verified = db_.verify();
+            if (verified.ok() || verified.error().subject != databases::Mount::pulled_disk) verified.value();
+        });
         add("statistics and metrics", 3, [this] {
             static_cast<void>(db_.stats());
             db_.approximate_size().value();

@@ -1,6 +1,7 @@
 // The state that outlives a kill: a file that the supervisor and every child map. It starts as all zeros.
 #pragma once
 
+#include "../databases/removable_files.hpp"
 #include "model.hpp"
 #include <atomic>
 #include <fcntl.h>
@@ -54,6 +55,7 @@ struct Shared {
 
     // From each child to the next.
     Journal journals[workers];
+    std::array<databases::RemovableDisk, 3> disks;
     std::atomic<unsigned> serial;
     std::atomic<SchemaStage> schema_stage;
     std::atomic<bool> replica_is_complete, feed_may_have_gap, is_rebuilding;
