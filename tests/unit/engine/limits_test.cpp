@@ -145,3 +145,17 @@ TEST_CASE("a closed store has no empty log files") {
     CHECK(bytes_of_logs(world.environment()) < busy);
     CHECK(bytes_of_logs(world.environment()) <= 1_MiB);
 }
+
+TEST_CASE("the edits of a large manifest do not fill a small disk") {
+    MemoryWorld world({.capacity_bytes = 1_MiB});
+    world.files().create_directory("store").value();
+    auto manifest = kvilt::detail::engine::Manifest::create(world.environment(), "store", {}).value();
+    const std::string long_key(1_KiB, 'k');
+    for (std::uint64_t number = 1; number <= 1'000; ++number) { // the live part is a fifth of the disk
+        kvilt::detail::engine::ManifestEdit edit;
+        edit.tables.added.push_back({.number = number, .run = number, .key_first = long_key, .key_last = long_key});
+        if (number > 50) edit.tables.removed.push_back(number - 50);
+        manifest.append(std::move(edit)).value();
+        REQUIRE(manifest.bytes() < 512_KiB);
+    }
+}
