@@ -229,7 +229,7 @@ public:
     /// @retval Errc::closed The store has been closed.
     Result<std::uint64_t> scrub() { return run(&Control::scrub); }
 
-    /// Compares the replicas without repairing them.
+    /// Compares the replicas without repairing them. A write in flight can count as a difference.
     ///
     /// @return The number of differing keys, summed over every pair of running nodes that can reach each other.
     /// @retval Errc::unavailable A node stopped responding.

@@ -284,6 +284,39 @@ TEST_CASE("a full follower that lags a little stands in for a failed disk") {
     full.check_rows(1);
 }
 
+TEST_CASE_TEMPLATE("requests during an outage do not jam a full node, however far it lags", Store, Mirrored, DynamoDb,
+                   ReadmeRing) {
+    for (int lag = 5; lag < 200; lag += lag * (crash_every() > 1 ? 20 : 1) / 4) {
+        CAPTURE(lag);
+        SmallRing<Store> one;
+        for (const std::size_t disk : {0U, 1U}) one.worlds[disk].set_capacity(64_MiB);
+        while (one.store->cluster().health().empty()) one.add_rows(1);
+        one.add_rows(lag);
+        one.store->cluster().stop(NodeId{0}).value();
+        for (int n = 0; n < 10; ++n) {
+            (void)one.store->get(key(n));
+            (void)one.store->put(key(n), one.row(n));
+            (void)one.store->erase(key(n));
+        }
+        CHECK(one.worlds[2].used_bytes() <= disk_bytes - 128_KiB); // room to rewrite an SSTable
+        one.open();
+        const int erased = one.rows - 10;
+        for (int n = 0; n < erased; ++n) one.store->erase(key(n)).value();
+        one.check_heals();
+        one.check_rows(erased);
+    }
+}
+
+TEST_CASE_TEMPLATE("a node joins although another one is full and lags", Store, DynamoDb, ReadmeRing) {
+    SmallRing<Store> full;
+    full.worlds[2].set_capacity(2_MiB);
+    full.fill();
+    full.store->cluster().join({.directory = "3"}).value();
+    full.maintain();
+    full.add_rows(10);
+    full.check_rows();
+}
+
 TEST_CASE("reads do not force puts into the reserves") {
     SmallRing<Mirrored> full;
     full.add_rows(10);

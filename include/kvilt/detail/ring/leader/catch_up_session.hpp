@@ -19,6 +19,8 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // 3. A key is in the key log before its cell changes, so the next session need not start a copy.
 // 4. Each page begins by recording the leader's position and the request that was open before it. A later session can
 //    resume there if its leader has that position, since no cell can then have come from an undone write.
+// 5. A node may lag by more than its disk holds. So a catch-up that may use the reserve still leaves the room that
+//    reclaiming space needs, unless it is short. The node could otherwise neither store erases nor restart.
 //
 // Not thread-safe.
 template <class P>
@@ -103,6 +105,7 @@ public:
         if (!chunk.logged.empty() && !drops_log_)
             logged_.emplace_back(std::min(log_.sequence_of(request_.log_from), chunk.to.sequence), chunk.logged);
         bytes_ += chunk.cells.size() + chunk.logged.size() / 2;
+        received_bytes_ += chunk.cells.size();
         const bool is_last = chunk.step == CatchUpChunk::Step::last;
         const bool keeps = is_last ? !state_.incomplete() || needs_undo()
                                    : !state_.incomplete() && bytes_ < buffered_pages * group_.page_bytes && !drops_log_;
@@ -116,6 +119,17 @@ private:
     static constexpr std::size_t long_run_keys = 64, deferred_runs_max = 64, page_erases_max = 8'192;
 
     static bool may_use_reserve() noexcept { return engine::ReserveScope::current() != engine::ReserveScope::none; }
+
+    // The part of the reserve that rule 5 grants to `records`, which take space in the WAL and in an SSTable.
+    engine::ReserveScope::Use reserve_for([[maybe_unused]] const EngineBatch& records) const {
+        if constexpr (P::tables && P::durable) {
+            auto& storage = group_.store.engine();
+            if (may_use_reserve() && received_bytes_ > 64_KiB &&
+                storage.disk().free_bytes().value_or(0) < storage.room_to_reclaim() + 2 * records.bytes().size())
+                return engine::ReserveScope::none;
+        }
+        return engine::ReserveScope::current();
+    }
 
     // A node that had no writes needs no undo records, and a torn one has lost them.
     bool needs_undo() const noexcept { return state_.fallback() && state_.fallback()->position != Position(); }
@@ -135,6 +149,7 @@ private:
         for (const auto& [key, entry] : patch_.cells)
             entry.is_absent() ? records.remove(key) : records.add(key, entry.cell());
         add_log_entries(records);
+        const engine::ReserveScope reserve(reserve_for(records));
         return state_.advance_to(records, to, false, history);
     }
 
@@ -254,6 +269,7 @@ private:
     }
 
     Result<void> flush(EngineBatch& records) {
+        const engine::ReserveScope reserve(reserve_for(records));
         if (records.count() != 0) KVILT_TRY(state_.advance_to(records, state_.position(), true));
         records = {};
         return {};
@@ -273,6 +289,7 @@ private:
     std::vector<std::pair<std::uint64_t, std::string>> logged_{}; // likewise, entries for the key log
     std::size_t bytes_ = 0;                                       // of both
     RangeSet deferred_{};                                         // see rule 2
+    std::uint64_t received_bytes_ = 0;                            // see rule 5
     std::optional<Error> no_room_{};
     bool frees_space_, drops_log_ = false, has_written_ = false, has_tried_reserve_ = false;
 };

@@ -34,7 +34,7 @@ public:
           compares_only_(compares_only), leg_{peer, coordinator.placement().common(coordinator.self(), peer)} {}
 
     // Compares only the listed shards, with one peer at a time. `moves_version` identifies the moves through which this
-    // node is receiving shards: see NodeMembers.
+    // node is receiving shards: see NodeMembers. Unless it is 0, the node sends no cells.
     RepairOperation(Coordinator& coordinator, ReplicaStore<P>& replica_store, ReplicaComparer<P>& comparer,
                     std::vector<RepairLeg> legs, std::uint64_t moves_version)
         : SequentialOperation<Coordinator>(coordinator, "receive shards"), replica_store_(replica_store),
@@ -182,10 +182,9 @@ private:
             differing.insert(repair_key);
         }
         differing_ += differing.size();
-        if (compares_only_) {
-            to_request_.clear();
-            to_send_.clear();
-        }
+        if (compares_only_) to_request_.clear();
+        // A move must not depend on the room of the other replicas, because it may be what gives them room.
+        if (compares_only_ || moves_version_ != 0) to_send_.clear();
         phase_ = Phase::exchange;
         return {};
     }
