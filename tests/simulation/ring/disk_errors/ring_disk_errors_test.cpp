@@ -64,6 +64,11 @@ TEST_CASE("a node whose sync of a vote fails does not go on to lead an earlier t
     CHECK(sound<ring::linearizable>(sim::RingChecker<Ring::Parts>().check(simulation)) == "");
 }
 
+TEST_CASE("a simulated leader stamps no write before the start of its term is durable") {
+    ring::Simulation<AsyncPair> simulation(storm<AsyncPair>(6791));
+    CHECK(sound<ring::converges>(sim::RingChecker<AsyncPair::Parts>().check(simulation)) == "");
+}
+
 TEST_CASE("replicas converge although a restarted coordinator repeats a timestamp") {
     ring::Simulation<Single> simulation(storm<Single>(6215));
     CHECK(sound<ring::converges>(sim::RingChecker<Single::Parts>().check(simulation)) == "");

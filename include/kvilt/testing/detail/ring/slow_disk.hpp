@@ -125,7 +125,7 @@ public:
             return is_hung_;
         }
         if (is_full()) return reject(request);
-        if (ring::only_reads(request.kind) || has_free_thread())
+        if (ring::only_reads(request.kind) || (has_free_thread() && !waits_for_term(request)))
             execute(request, now_us());
         else
             queue_.push_back({std::make_unique<OwnedMessage>(request), now_us()});
@@ -179,6 +179,12 @@ private:
     bool has_free_thread() const noexcept { return queue_.empty() && held_.size() < in_progress_max; }
     bool is_full() const noexcept { return queue_.size() + held_.size() >= context_.options.requests_max; }
 
+    // A node holds the group's lock while it syncs the start of its term. If it stamped a write meanwhile, a power loss
+    // could make it start that term again, and repeat the stamp.
+    bool waits_for_term(const Message& request) const noexcept {
+        return begins_term_ && request.kind == MessageKind::update;
+    }
+
     // Whether the reply makes no promise about durability.
     bool reads_memory(const Message& request) const noexcept {
         if (request.kind == MessageKind::digests || request.kind == MessageKind::keys) return true;
@@ -201,7 +207,6 @@ private:
         is_executing_ = true;
         owner_.execute(request, sink);
         is_executing_ = false;
-        // A node holds the group's lock while it syncs the start of its term, so not even a deferred update can pass.
         const bool is_independent = sink.kept != nullptr && sink.kept->message().sync_deferred && !begins_term_;
         if (!std::exchange(has_synced_, false) && (held_.empty() || is_independent))
             return complete({std::move(sink.kept), since_us});
@@ -233,8 +238,11 @@ private:
         for (const Waiting& reply : std::exchange(held_, {})) complete(reply);
         for (const auto& request : std::exchange(maintenance_, {}))
             owner_.execute(request->message(), context_.network.reply_sink());
-        for (; !queue_.empty() && held_.size() < in_progress_max; queue_.pop_front())
-            execute(queue_.front().message->message(), queue_.front().since_us);
+        for (; !queue_.empty() && held_.size() < in_progress_max; queue_.pop_front()) {
+            const Message& request = queue_.front().message->message();
+            if (waits_for_term(request)) break;
+            execute(request, queue_.front().since_us);
+        }
     }
 
     Owner& owner_;
