@@ -306,6 +306,7 @@ public:
                 const bool has_many_runs = wanted_bytes && state_.tables->stats(current()).runs > 12;
                 done = flush_and_purge(writer, has_many_runs ? SpaceManager::unlimited : wanted_bytes);
                 if (done && has_many_runs) done = merge_in_parts();
+                if (done && has_many_runs) done = merge_tiny_runs();
             }
         }
         lock.lock();
@@ -630,6 +631,17 @@ private:
             if (!job_) break;
             while (job_) KVILT_TRY(compact_slice(slice_bytes));
         }
+        return {};
+    }
+
+    // Each attempt to reclaim space flushes the few records since the last one. Their files and manifest entries would
+    // use up the headroom, and no purge removes them.
+    [[KVILT_COLD]] Result<void> merge_tiny_runs() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
+        if constexpr (P::lsm)
+            while ((job_ = state_.tables->plan_pair(state_.snapshots.list(),
+                                                    std::min<std::size_t>(measure_space() / 4, 32_KiB),
+                                                    erased_ranges_.droppable())))
+                while (job_) KVILT_TRY(compact_slice(slice_bytes));
         return {};
     }
 
