@@ -7,7 +7,9 @@
 #include "../../small_disk.hpp"
 #include "disks.hpp"
 #include <array>
+#include <map>
 #include <random>
+#include <set>
 
 namespace full_disks {
 
@@ -315,6 +317,113 @@ TEST_CASE_TEMPLATE("a node joins although another one is full and lags", Store, 
     full.maintain();
     full.add_rows(10);
     full.check_rows();
+}
+
+// The disks differ in size and never grow, so only erases can end a shortage. At most one node is stopped.
+template <class Store>
+class Shortage {
+public:
+    explicit Shortage(std::uint64_t seed) : random_(seed) {
+        for (std::size_t disk = 0; disk < 4; ++disk) ring_.worlds[disk].set_capacity((2 + random_() % 3) * 1_MiB);
+        ring_.open();
+    }
+
+    void play(int events) {
+        for (; events > 0; --events) random_() % 2 == 0 ? use() : operate();
+        start_node();
+        ring_.maintain();
+        remove_node_that_is_too_small();
+        for (int n = 0; n < ring_.rows; ++n) read(n).value();
+        for (int n = 0; n < ring_.rows; ++n) ring_.store->erase(key(n)).value();
+        ring_.check_heals();
+        ring_.add_rows(60);
+    }
+
+    std::string log;
+
+private:
+    void use() {
+        const int count = 1 + below(300), first = below(ring_.rows + 1), known = std::min(count, ring_.rows - first);
+        const auto repeat = [&](const char* name, int times, auto request) {
+            int done = 0;
+            for (int n = 0; n < times && n - done < 5; ++n) done += request(first + n);
+            log += name + (" " + std::to_string(done) + " of " + std::to_string(times) + ", ");
+        };
+        const int kind = below(5);
+        if (kind < 2) repeat("insert", count, [&](int) { return put(ring_.rows++); });
+        if (kind == 2) repeat("overwrite", known, [&](int n) { return put(n); });
+        if (kind == 3) repeat("erase", known, [&](int n) { return note(n, false, ring_.store->erase(key(n))); });
+        if (kind == 4) repeat("read", known, [&](int n) { return read(n).has_value(); });
+    }
+
+    void operate() {
+        const NodeId node{static_cast<std::uint32_t>(below(3))};
+        constexpr const char* events[] = {"stop", "stop", "stop", "start", "reopen", "maintain", "rebuild", "join"};
+        const std::string event = events[below(8)];
+        log += event + (event == "stop" || event == "rebuild" ? " " + std::to_string(node.number) : "") + ", ";
+        if (event == "stop" || event == "start") start_node();
+        if (event == "stop") (void)ring_.store->cluster().stop(stopped_ = node);
+        if (event == "reopen") ring_.open();
+        if (event == "maintain") ring_.maintain();
+        if (event == "rebuild") (void)ring_.store->cluster().rebuild(node);
+        if constexpr (!std::same_as<Store, Mirrored>)
+            if (event == "join") (void)ring_.store->cluster().join({.directory = "3"});
+    }
+
+    // As health() advises. The other nodes may have to wait for the erases before they can take its shards.
+    void remove_node_that_is_too_small() {
+        for (const HealthProblem& problem : ring_.store->cluster().health()) {
+            if (problem.kind != HealthProblem::Kind::node_incomplete) continue;
+            log += "remove, ";
+            (void)ring_.store->cluster().stop(problem.node);
+            if constexpr (!std::same_as<Store, Mirrored>) (void)ring_.store->cluster().remove(problem.node);
+        }
+    }
+
+    void start_node() { (void)ring_.store->cluster().start(stopped_); }
+    int below(int limit) { return static_cast<int>(random_() % static_cast<unsigned>(limit)); }
+
+    bool put(int n) {
+        const auto found = ring_.store->fetch(key(n));
+        return found && note(n, true, ring_.store->put(key(n), ring_.row(n), {.context = found->context}));
+    }
+    bool note(int n, bool is_put, const auto& written) {
+        if (written) is_present_[n] = is_put;
+        if (!written && written.error() == Errc::outcome_unknown) in_doubt_.insert(n);
+        return written.has_value();
+    }
+    Result<void> read(int n) {
+        KVILT_TRY_ASSIGN(found, ring_.store->fetch(key(n)));
+        REQUIRE((in_doubt_.contains(n) || found.values.empty() != is_present_[n]));
+        return {};
+    }
+
+    SmallRing<Store> ring_;
+    std::mt19937_64 random_;
+    NodeId stopped_{0};
+    std::map<int, bool> is_present_;
+    std::set<int> in_doubt_;
+};
+
+template <class Store>
+void play_shortage(std::uint64_t seed) {
+    Shortage<Store> shortage(seed);
+    INFO("KVILT_SEED=", seed, ": ", shortage.log);
+    CHECK_NOTHROW(shortage.play(20));
+}
+
+TEST_CASE_TEMPLATE("erases end a shortage of space after any story", Store, Mirrored, DynamoDb, ReadmeRing) {
+    for (std::uint64_t run = 0; run < from_environment("KVILT_CAMPAIGN", 1); ++run)
+        play_shortage<Store>(test_seed() + run);
+}
+
+TEST_CASE("stories that have jammed a ring") {
+    play_shortage<Mirrored>(20261259); // an intact node was given up while another had no room to catch up
+    play_shortage<Mirrored>(53);       // an empty node needed room for all of its data twice
+    play_shortage<Mirrored>(61);       // failed catch-ups filled the key log
+    play_shortage<DynamoDb>(28);       // a catch-up did not notice that there was room again
+    play_shortage<DynamoDb>(61);       // many groups each took a little of the headroom
+    play_shortage<DynamoDb>(20261236); // tiny SSTables piled up
 }
 
 TEST_CASE("reads do not force puts into the reserves") {

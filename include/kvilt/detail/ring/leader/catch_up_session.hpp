@@ -33,6 +33,7 @@ public:
         const RangeSet& own; // the stored keys of the group
         std::size_t page_bytes;
         NodeId leader;
+        std::size_t groups; // that the node replicates
     };
     static constexpr std::size_t buffered_pages = 16;
     static constexpr std::size_t log_share = 16; // keys fill this share of a page, since each may take a random read
@@ -56,7 +57,7 @@ public:
     const Error& no_room() const noexcept { return *no_room_; }
     // Whether a new session may find room for the values that this one has skipped.
     bool should_restart() const noexcept {
-        return no_room_ && (!group_.store.engine().device_full() || (may_use_reserve() && !has_tried_reserve_));
+        return no_room_ && (!group_.store.engine().rejects_puts() || (may_use_reserve() && !has_tried_reserve_));
     }
 
     // Continues an interrupted session if rule 4 allows it. Call it first.
@@ -124,7 +125,7 @@ private:
     engine::ReserveScope::Use reserve_for([[maybe_unused]] const EngineBatch& records) const {
         if constexpr (P::tables && P::durable) {
             auto& storage = group_.store.engine();
-            if (may_use_reserve() && received_bytes_ > 64_KiB &&
+            if (may_use_reserve() && received_bytes_ * group_.groups > 64_KiB &&
                 storage.disk().free_bytes().value_or(0) < storage.room_to_reclaim() + 2 * records.bytes().size())
                 return engine::ReserveScope::none;
         }

@@ -607,9 +607,14 @@ private:
         const Result<bool> is_finished = session->apply(chunk);
         if (is_finished.value_or(false)) return set_waiting_pins(), Result<void>();
         if (!is_finished.ok()) {
-            if (!state_.reload_after_failure() || is_finished.error() != Errc::full || session->frees_space() ||
-                !may_be_torn(state_.position().sequence + 1))
+            if (!state_.reload_after_failure() || is_finished.error() != Errc::full)
                 return std::unexpected(is_finished.error());
+            const bool has_no_writes = !state_.incomplete() && state_.position() == Position();
+            if (session->frees_space() || !(has_no_writes || may_be_torn(state_.position().sequence + 1))) {
+                // Each attempt logs the same keys again, and an incomplete node cannot truncate its log.
+                if (state_.incomplete() && log_.exceeds_minimum()) (void)log_.clear();
+                return std::unexpected(is_finished.error());
+            }
             session = make_session(session->common(), true);
         }
         KVILT_TRY(keep_session(std::move(session)));
@@ -621,9 +626,10 @@ private:
     // The engine's sequence numbers repeat only in another incarnation.
     std::unique_ptr<Session> make_session(std::optional<Position> common, bool frees_space) {
         const std::uint64_t seed = mix(mix(mix(incarnation_), replica_store_.engine().last_sequence()), ++sessions_);
-        return std::make_unique<Session>(
-            typename Session::Group{replica_store_, state_, log_, own_, settings_.page_bytes, known_leader_.node},
-            common, seed, frees_space);
+        return std::make_unique<Session>(typename Session::Group{replica_store_, state_, log_, own_,
+                                                                 settings_.page_bytes, known_leader_.node,
+                                                                 settings_.groups},
+                                         common, seed, frees_space);
     }
 
     Result<void> keep_session(std::unique_ptr<Session> session) {

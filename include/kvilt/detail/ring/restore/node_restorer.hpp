@@ -315,6 +315,7 @@ private:
                            name_of(node) +
                                " may hold data that no other node has: " + (reopened ? "start it, and " : "") +
                                "rebuild " + name_of(hoped.lost.front()) + " first");
+        if (has_good_copy && has_leader && !keeps_files) KVILT_TRY(check_none_full_and_behind(node));
         // If one more failure would lose data, finishing quickly matters more than request latency.
         const bool sleeps = ring_.traits().has_threads && !has_leader && !hoped.is_urgent;
         throttle_.begin(sleeps ? &ring_.clock() : nullptr);
@@ -347,6 +348,19 @@ private:
             KVILT_TRY(done ? lifecycle_.share_generations() : done);
             return plan;
         });
+    }
+
+    // Such a peer cannot take the place of an intact node in a majority. If the copy then failed, for example because
+    // this disk is nearly full too, the ring could not even erase.
+    Result<void> check_none_full_and_behind(NodeId node) const {
+        const RestoreFacts facts = current_facts(node);
+        if (loss_ == DataLoss::accept || facts.nodes[node.number].files != NodeFiles::intact) return {};
+        for (const NodeId peer : ring_.members(node))
+            if (ring_.may_be_full(peer) && !facts.nodes[peer.number].is_current)
+                return failure(Errc::full, "rebuild node",
+                               name_of(node) + " is needed while " + name_of(peer) +
+                                   " has no room to catch up: erase some data, or give that node a larger disk");
+        return {};
     }
 
     // Whether the peers are known to have every cell of a node that has just stopped.
