@@ -126,7 +126,8 @@ private:
         if constexpr (P::tables && P::durable) {
             auto& storage = group_.store.engine();
             if (may_use_reserve() && received_bytes_ * group_.groups > 64_KiB &&
-                storage.disk().free_bytes().value_or(0) < storage.room_to_reclaim() + 2 * records.bytes().size())
+                storage.disk().free_bytes().value_or(~std::size_t{0}) <
+                    storage.room_to_reclaim() + 2 * records.bytes().size())
                 return engine::ReserveScope::none;
         }
         return engine::ReserveScope::current();
