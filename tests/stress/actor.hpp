@@ -6,10 +6,12 @@
 
 namespace stress {
 
-// A mirror may refuse or lose a request when a node stops, or when a busy machine makes its disks look hung.
+// A mirror may refuse or lose a request when a node stops, or when a busy machine makes its disks look hung. If that
+// coincides with a pulled disk, the request may return the error of that disk.
 inline bool is_transient(const Life& life, const kvilt::Error& error) {
     return life.runs_on(StoreKind::mirrored) && (error == Errc::unavailable || error == Errc::outcome_unknown ||
-                                                 (error == Errc::io && error.os_code == ETIMEDOUT));
+                                                 (error == Errc::io && error.os_code == ETIMEDOUT) ||
+                                                 error.message().contains(databases::Mount::pulled_disk));
 }
 
 class Actor {

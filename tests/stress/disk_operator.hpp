@@ -18,6 +18,7 @@ public:
         add("disk pulled and put back", 3, [this] {
             start_all();
             await_health();
+            shared_.is_rebuilding = true; // maintenance may take the errors for damage
             shared_.disks[any_node().number].is_out = true;
             random_.sleep_up_to(random_.pick({20ms, 500ms, 3000ms}));
             put_disks_back();
@@ -41,6 +42,7 @@ private:
             if (random_.one_in(2)) ++disk.mounts;
             disk.is_out = false;
             await_health();
+            shared_.is_rebuilding = false;
         }
     }
 
