@@ -147,7 +147,8 @@ public:
     /// @retval Errc::incompatible The directory belongs to another node, ring or composition.
     /// @retval Errc::locked Another store has the node's directory open. Nothing in that directory is deleted.
     /// @retval Errc::io A system call failed on one of the nodes.
-    /// @retval Errc::full A node ran out of space.
+    /// @retval Errc::full A node ran out of space. With leaders, an intact node is also left as it is while another has
+    ///   no room to catch up.
     /// @retval Errc::corruption A node's data is damaged.
     /// @retval Errc::read_only A node has stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
