@@ -1,5 +1,5 @@
 // Makes the maintenance and monitoring calls of a store on local disks. None of them may change any data, or fail
-// for any reason but a pulled disk that verify() reports.
+// with an error that is_transient() does not allow.
 #pragma once
 
 #include <kvilt/monitoring.hpp>
