@@ -6,7 +6,7 @@
 /// The minor version of kvilt.
 #define KVILT_VERSION_MINOR 30
 /// The patch version of kvilt.
-#define KVILT_VERSION_PATCH 1
+#define KVILT_VERSION_PATCH 2
 
 /// The inline namespace that holds all of kvilt. It changes with every minor release, so that libraries built with
 /// different releases can share a program without violating the one-definition rule. Never spell it in your code.
