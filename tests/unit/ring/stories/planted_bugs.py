@@ -1,4 +1,4 @@
-"""Shows that the tests in this folder find bugs in the ring. The target `planted_bugs` runs it.
+"""Shows that the ring's stories and unit tests find bugs. The target `planted_bugs` runs it.
 
     planted_bugs.py COMPILER SOURCE_OBJECT_OR_LIBRARY...
 
@@ -44,11 +44,22 @@ RECOVERY_BUGS = [
      "full_.empty() ||", "BUG || @"),
     ("Nor do followers", "leader/follower_catch_up.hpp", "= follower.uses_reserve", "@ && !BUG"),
 ]
-BUGS = CONTROL_BUGS + RECOVERY_BUGS
+# By the doctest filter for the tests that must find them. Random stories rarely reach the last two.
+BUGS_BY_TESTS = {
+    "--source-file=*model_check*": CONTROL_BUGS,
+    "--source-file=*outages*": RECOVERY_BUGS,
+    "--test-case=*does not rely on its marks": [
+        ("A node keeps its marks when it receives shards", "node/node_members.hpp",
+         "KVILT_TRY(replica_store_.change_log().clear());", "if (!BUG) @")],
+    "--test-case=a write that is too large for two disks*": [
+        ("Writes skip the check for room", "operations/room_check.hpp", "if (!plan_) return",
+         "if (BUG || !plan_) return")],
+}
+BUGS = [(tests, *bug) for tests, bugs in BUGS_BY_TESTS.items() for bug in bugs]
 
 
 def plant(directory):
-    for number, (name, file, text, replacement) in enumerate(BUGS, 1):
+    for number, (_, name, file, text, replacement) in enumerate(BUGS, 1):
         path = pathlib.Path("kvilt/detail/ring", file)
         copy = directory / path
         source = (copy if copy.exists() else INCLUDE / path).read_text()
@@ -59,8 +70,8 @@ def plant(directory):
         copy.write_text(source.replace(text, replacement.replace("BUG", switch).replace("@", text)))
 
 
-def first_violation(program, test, bug):
-    run = subprocess.run([program, f"--source-file=*{test}*", "--abort-after=1"], capture_output=True, text=True,
+def first_violation(program, tests, bug):
+    run = subprocess.run([program, tests, "--abort-after=1"], capture_output=True, text=True,
                          env={"KVILT_DEPTH": "2", "KVILT_OUTAGES": "200", **os.environ, "KVILT_BUG": str(bug)})
     return run.returncode != 0 and re.search("ERROR: (.*)", run.stdout)[1]
 
@@ -72,12 +83,13 @@ def main(compiler, *inputs):
         subprocess.run([compiler, "-std=c++23", "-DKVILT_SEPARATE_COMPILATION", "-DKVILT_ENABLE_ASSERTS",
                         f"-I{directory}", f"-I{INCLUDE}", INCLUDE / "kvilt/src/ring_control.cpp", *inputs,
                         "-o", program], check=True)
-        if violation := first_violation(program, "_test", 0):
-            sys.exit(f"The check fails without any bug: {violation}")
-        violations = [first_violation(program, "model_check" if bug in CONTROL_BUGS else "outages", number)
-                      for number, bug in enumerate(BUGS, 1)]
-    for bug, violation in zip(BUGS, violations):
-        print(f"{bug[0]}\n    {violation or 'NOT FOUND'}")
+        for tests in BUGS_BY_TESTS:
+            if violation := first_violation(program, tests, 0):
+                sys.exit(f"The check fails without any bug: {violation}")
+        violations = []
+        for number, (tests, name, *_) in enumerate(BUGS, 1):
+            violations.append(first_violation(program, tests, number))
+            print(f"{name}\n    {violations[-1] or 'NOT FOUND'}", flush=True)
     return 0 if all(violations) else 1
 
 
