@@ -62,8 +62,9 @@ public:
 
     // Continues an interrupted session if rule 4 allows it. Call it first.
     Result<void> resume(const TermHistory& leaders_history, Position leaders_position) {
-        KVILT_TRY_ASSIGN(point, state_.resume_point());
-        coding::Reader reader(point);
+        const auto point = state_.resume_point(); // g++ 12 would take a moved string for uninitialized
+        KVILT_TRY(point);
+        coding::Reader reader(*point);
         const Position seen = Position::decode(reader);
         const Bytes progress = reader.rest();
         const NodeId leader{reader.fixed<std::uint32_t>()};

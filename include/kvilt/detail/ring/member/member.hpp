@@ -362,8 +362,9 @@ private:
         replica_store_.follow(context.placement.splits());
         if constexpr (ReplicaStore<P>::logs_changes) KVILT_TRY(change_log().open());
         if (!Ring::has_leader && metadata_.closed_cleanly()) {
-            KVILT_TRY_ASSIGN(digests, metadata_.read_text("digests"));
-            (void)replica_store_.tree().decode(digests); // on failure, the digests are recomputed
+            const auto digests = metadata_.read_text("digests"); // g++ 12 would take a moved string for uninitialized
+            KVILT_TRY(digests);
+            (void)replica_store_.tree().decode(*digests); // on failure, the digests are recomputed
         }
         if constexpr (Ring::has_member_table) {
             KVILT_TRY(members_.open(coordinator_.wall_us()));
