@@ -27,7 +27,7 @@ enum class FileKind : std::uint8_t {
     clock,
     owner,
     lineage,
-    reserved, // KVILT-CATALOGUE, KVILT-DIRECTORIES, KVILT-LOADING, KVILT-MOVING, KVILT-RESTORED
+    reserved, // KVILT-CATALOGUE, KVILT-DIRECTORIES, KVILT-LOADING, KVILT-MOVING, KVILT-REBUILDING, KVILT-RESTORED
     lock,
     ballast,
     probe
@@ -41,6 +41,7 @@ inline constexpr Bytes backup_mark = "a backup\n";
 inline constexpr const char* restored_name = "KVILT-RESTORED";
 // The last line of that file in a replica of a mirror, whose files may have come from another node.
 inline std::string restored_as(std::uint32_t node) { return "node " + std::to_string(node) + "\n"; }
+inline constexpr const char* rebuilding_name = "KVILT-REBUILDING";         // see ring::NodeDirectories
 inline constexpr const char* moving_name = "KVILT-MOVING";                 // see ring::DirectoryMove
 inline constexpr const char* directory_history_name = "KVILT-DIRECTORIES"; // see engine::DirectoryHistory
 

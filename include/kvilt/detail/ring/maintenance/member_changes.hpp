@@ -191,12 +191,13 @@ private:
         if (replica) (*replica)->storage().set_filling(true); // until the last batch
         Result<void> begun = replica ? lifecycle_.start_new(node, std::move(*replica), ReplicaState::Start::created)
                                      : std::unexpected(replica.error());
-        if (!begun) (void)opener_.remove_files(node); // so that the directory can be used again
+        if (!begun) (void)opener_.remove_files(node, Removal::plain); // so that the directory can be used again
         return begun;
     }
     void retire(NodeId node, bool has_left) {
         if (auto member = ring_.slot(node).detach()) (void)member->close();
-        (void)opener_.remove_files(node, has_left); // leftover files are never read
+        // Leftover files are never read.
+        (void)opener_.remove_files(node, has_left ? Removal::after_leaving : Removal::plain);
     }
     // Stops the nodes that have finished leaving, and deletes their files.
     void remove_departed() {

@@ -13,6 +13,9 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
+// What stays in a node's directory: nothing, the marker of a rebuild, or a file that lists the members.
+enum class Removal : std::uint8_t { plain, for_rebuild, after_leaving };
+
 // Holds one absolute path per node. The RingDirectory must outlive this object.
 class NodeDirectories {
 public:
@@ -205,7 +208,8 @@ public:
         KVILT_TRY_ASSIGN(names, files->list(of(node)));
         return std::all_of(names.begin(), names.end(), [](const std::string& name) {
             return MembersFile::matches_file_name(name) || name.starts_with(engine::NodeOwner::file_name) ||
-                   detail::is_made_by_system(name) || name == "LOCK"; // left in an empty directory by a failed open
+                   name == detail::rebuilding_name || detail::is_made_by_system(name) ||
+                   name == "LOCK"; // left in an empty directory by a failed open
         });
     }
 
@@ -253,7 +257,7 @@ public:
 
     // Removes only the node's own files, because its directory may be the root of a disk. Returns Errc::locked, and
     // removes nothing, if another store has the directory open.
-    Result<void> remove_files(NodeId node) const {
+    Result<void> remove_files(NodeId node, Removal removal = Removal::plain) const {
         KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
         KVILT_TRY_ASSIGN(there, files->exists(of(node)));
         if (!there) return {};
@@ -265,8 +269,28 @@ public:
         const auto lock = files->lock(of(node), LockMode::exclusive);
         if (!lock && lock.error() == Errc::locked) return std::unexpected(lock.error());
         KVILT_TRY_ASSIGN(names, engine::list_store_files(*files, of(node)));
+        if (removal == Removal::for_rebuild) {
+            KVILT_TRY(mark_rebuilding(node, *files));
+            std::erase_if(names, [](Bytes name) { return name == "CURRENT" || name == detail::rebuilding_name; });
+            // This record keeps other rings from acting on the marker.
+            if (root_->owner_of(*files, of(node)).was_claimed_here()) std::erase(names, engine::NodeOwner::file_name);
+        }
         for (const std::string& name : names) KVILT_TRY(files->remove(detail::join_path(of(node), name)));
+        if (removal == Removal::for_rebuild) (void)files->open(marker_of(node), OpenMode::create); // if still missing
         return {};
+    }
+
+    // A marker beside CURRENT is stale: an earlier release may have rebuilt the node since.
+    bool is_marked_rebuilding(NodeId node, FileSystem& files) const {
+        return files.exists(marker_of(node)).value_or(false) &&
+               !engine::Manifest::exists(files, of(node)).value_or(true);
+    }
+    // Call once the node has a writable engine, whose own records say whether it is complete.
+    Result<void> unmark_rebuilding(NodeId node, FileSystem& files) const {
+        KVILT_TRY_ASSIGN(is_marked, files.exists(marker_of(node)));
+        if (!is_marked) return {};
+        KVILT_TRY(files.remove(marker_of(node)));
+        return files.sync_directory(of(node));
     }
 
     // Overload for a node that has left the ring. Leaves behind a file that lists the current members.
@@ -286,6 +310,19 @@ private:
 
     static std::string fingerprint(const std::string& named, std::uint64_t ring) {
         return "(" + std::to_string(checksum64(lexically_normal(named), ring)) + ")";
+    }
+
+    std::string marker_of(NodeId node) const { return detail::join_path(of(node), detail::rebuilding_name); }
+
+    // Gives up all of the node's files in one step. Otherwise, a crash could leave a part of them that passes for the
+    // node, or an empty directory that looks like a bare mount point.
+    Result<void> mark_rebuilding(NodeId node, FileSystem& files) const {
+        const std::string current = engine::Manifest::current_path(of(node));
+        Result<void> done = files.rename(current, marker_of(node));
+        if (!done && done.error() == Errc::full) done = files.remove(current);
+        if (!done && done.error() != Errc::not_found) return done;
+        done = files.sync_directory(of(node));
+        return !done && done.error() == Errc::full ? Result<void>() : done;
     }
 
     bool awaits_move(const MemberTable& table, NodeId node) const {

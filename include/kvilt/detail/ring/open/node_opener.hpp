@@ -134,7 +134,11 @@ public:
         Environment environment = environment_;
         environment.files = files.get(); // the engine opens a file system of its own
         auto engine = factory_->open(directory_of(node), environment, mode);
+        if (!engine && !fresh && (engine.error() == Errc::not_found || engine.error() == Errc::corruption) &&
+            directories_.is_marked_rebuilding(node, *files))
+            return std::unexpected(incomplete_error(node));
         if (!engine && !fresh && engine.error() == Errc::not_found) return std::unexpected(no_data_error(node, *files));
+        if (engine && mode != OpenMode::read) KVILT_TRY(directories_.unmark_rebuilding(node, *files));
         if (engine) KVILT_TRY(fresh ? directories_.claim(node) : NodeMetadata(**engine).check_readable());
         if (engine && mode == OpenMode::write && awaits_ring_id(node)) {
             KVILT_TRY_ASSIGN(record, with_ring_id(node, RingRecord::read(**engine)));
@@ -254,12 +258,13 @@ public:
         return placement_->is_member(node) && directories_.set(node, placement_->members().members[node.number].spec);
     }
 
-    // Removes all files of a node, which must be down. One that `has_left` keeps a file that lists the members.
-    Result<void> remove_files(NodeId node, bool has_left = false) const {
+    // Removes all files of a node, which must be down.
+    Result<void> remove_files(NodeId node, Removal removal) const {
         if (!root_) return {};
         // The disk may have been swapped while the node was running.
         if (const auto own = identify(node); !own && own.error() == Errc::incompatible) return own;
-        return has_left ? directories_.remove_files(node, placement_->members()) : directories_.remove_files(node);
+        if (removal == Removal::after_leaving) return directories_.remove_files(node, placement_->members());
+        return directories_.remove_files(node, removal);
     }
 
 private:

@@ -338,7 +338,7 @@ private:
             if (opener_.directory_of(node) == directory) KVILT_TRY(done);
             std::unique_ptr<Replica> retired = std::move(old);
             if (!goes_to_successor) retired.reset(), reopened.reset();
-            if (done && !keeps_files) done = opener_.remove_files(node);
+            if (done && !keeps_files) done = opener_.remove_files(node, Removal::for_rebuild);
             if (done) has_failed_to_fill_ = !(done = fill(node, plan, goes_to_successor ? storage : nullptr));
             ring_.slot(node).report()->on_copy_ended();
             if (!done)
