@@ -617,6 +617,15 @@ public:
     bool is_reclaiming() const noexcept { return maintenance_.is_reclaiming(); }
     std::size_t memtable_bytes_max() const noexcept { return writer_.memtable_bytes_max(); }
 
+    // The size of all records, from counters alone. With SSTables, it includes garbage.
+    std::uint64_t stored_bytes() const KVILT_EXCLUDES(writer_lock) {
+        const detail::MutexLock lock(state_->writer);
+        if constexpr (P::tables)
+            return state_->tables->stats(*state_->current_view().tables).bytes + state_->active->log_bytes;
+        else
+            return state_->live_bytes;
+    }
+
     // The free space that reclaiming needs, with a margin: for a flush, one rewritten SSTable and a new manifest.
     std::size_t room_to_reclaim()
         requires(P::is_replica && P::tables && P::durable)

@@ -129,13 +129,8 @@ private:
         if (bytes_ <= 2 * (budget_ = minimum())) return {};
         if (detail::NoWait::is_active()) return detail::would_wait();
         if (!is_full) {
-            // Measuring many ranges would load the index of every SSTable. Groups with scattered shards have similar
-            // sizes.
-            const Range data =
-                own_.size() == 1 ? Range{own_.begin()->first, own_.begin()->second} : prefix(StoredKey::all_data());
-            const std::uint64_t data_bytes =
-                store_.engine().approximate_size(data).value_or(0) / (own_.size() == 1 ? 1 : groups_);
-            budget_ = std::max<std::uint64_t>(budget_, data_bytes / data_share);
+            // Measuring the group's own ranges would cost as much as hundreds of writes.
+            budget_ = std::max<std::uint64_t>(budget_, store_.engine().stored_bytes() / groups_ / data_share);
             if (is_held_) budget_ = std::max<std::size_t>(2 * budget_, P::tables ? 4_MiB : 64_KiB);
         }
         if (bytes_ <= 2 * budget_) return {};
