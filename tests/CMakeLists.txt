@@ -438,6 +438,7 @@ if(Python3_Interpreter_FOUND AND NOT KVILT_TESTS_TOGETHER)
     add_custom_target(planted_bugs USES_TERMINAL VERBATIM
         COMMAND Python3::Interpreter -B ${stories}/planted_bugs.py ${CMAKE_CXX_COMPILER} ${stories}/model_check_test.cpp
             ${stories}/outages_test.cpp ${stories}/../repair/change_log_test.cpp ${stories}/../full_disks_test.cpp
+            ${stories}/../restore/interrupted_rebuild_test.cpp
             $<TARGET_OBJECTS:kvilt_test_main> $<TARGET_FILE:kvilt_compiled>)
     add_dependencies(planted_bugs kvilt_test_main kvilt_compiled)
 endif()

@@ -42,18 +42,22 @@ RECOVERY_BUGS = [
     ("The check for room refuses erases like puts", "operations/room_check.hpp", "need.grows ?", "BUG || @"),
     ("A quorum does not finish an admitted write in the reserves", "quorum/write_operation.hpp",
      "full_.empty() ||", "BUG || @"),
-    ("Nor do followers", "leader/follower_catch_up.hpp", "= follower.uses_reserve", "@ && !BUG"),
 ]
-# By the doctest filter for the tests that must find them. Random stories rarely reach the last two.
+# By the doctest filter for the tests that must find them. Unit tests cover what random stories rarely reach.
 BUGS_BY_TESTS = {
     "--source-file=*model_check*": CONTROL_BUGS,
     "--source-file=*outages*": RECOVERY_BUGS,
+    "--test-case=a full follower that lags a little*": [
+        ("Nor do followers", "leader/follower_catch_up.hpp", "= follower.uses_reserve", "@ && !BUG")],
     "--test-case=*does not rely on its marks": [
         ("A node keeps its marks when it receives shards", "node/node_members.hpp",
          "KVILT_TRY(replica_store_.change_log().clear());", "if (!BUG) @")],
     "--test-case=a write that is too large for two disks*": [
         ("Writes skip the check for room", "operations/room_check.hpp", "if (!plan_) return",
          "if (BUG || !plan_) return")],
+    "--source-file=*interrupted_rebuild*": [
+        ("A rebuild deletes the old files without a marker", "restore/node_restorer.hpp", "Removal::for_rebuild",
+         "BUG ? Removal::plain : @")],
 }
 BUGS = [(tests, *bug) for tests, bugs in BUGS_BY_TESTS.items() for bug in bugs]
 
