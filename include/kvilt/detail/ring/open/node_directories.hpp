@@ -13,7 +13,7 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
-// What stays in a node's directory: nothing, the marker of a rebuild, or a file that lists the members.
+// Why a node's files are removed. A rebuild leaves a marker behind, and a departed node leaves the member table.
 enum class Removal : std::uint8_t { plain, for_rebuild, after_leaving };
 
 // Holds one absolute path per node. The RingDirectory must outlive this object.
