@@ -70,8 +70,9 @@ struct Migration {
 ///
 /// To read or write other collections or plain keys, give `function` a second parameter, `Transaction<S>& t`, and list
 /// them with Migration::uses(). It sees them after all migrations with lower numbers, and before all others.
-/// Its writes commit together with the upgrade. Until then they are kept in memory, and they may total 2 GiB. This form
-/// needs a store that supports upgrade(). Using the store or an open handle instead fails with Errc::invalid_argument.
+/// Its writes commit together with the upgrade. Until then they are kept in memory, and they may total 2 GiB, or as
+/// much as a server accepts in one commit. This form needs a store that supports upgrade(). Using the store or an open
+/// handle instead fails with Errc::invalid_argument.
 ///
 /// Rings other than presets::Mirrored, Redis, DualStore and stores with unordered keys cannot migrate during `open()`.
 /// In these stores, `function` runs each time an old row is read, so it must be deterministic and thread-safe.
@@ -169,10 +170,9 @@ Conversion conversion_by(Function function) {
     static_assert(std::is_void_v<Second> || std::is_same_v<Second, Transaction<S>&>,
                   "kvilt: the second parameter of a migration must be a "
                   "kvilt::Transaction<S>&, where S is the type of the store.");
-    static_assert(
-        std::is_void_v<Second> || upgrades_atomically<S>,
-        "kvilt: a migration can take a transaction only in a local store with transactions and ordered keys, or in "
-        "presets::Mirrored.");
+    static_assert(std::is_void_v<Second> || upgrades_atomically<S>,
+                  "kvilt: a migration can take a transaction only in a local store with transactions and ordered keys, "
+                  "in presets::Mirrored, or on PostgreSQL or etcd.");
     if constexpr (names_its_type) {
         using Old = typename ArgumentOf<Function>::type;
         using Returned = typename ArgumentOf<Function>::Output;
@@ -264,7 +264,7 @@ void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, co
     program.has_local_indexes = is_partitioned;
     constexpr Capabilities shared{ext::Trait::remote, ext::Trait::schema_checks};
     program.is_shared = detail::actual_capabilities(backend).has(shared);
-    program.upgrades_jointly = upgrades_jointly<S>(backend);
+    program.upgrades_jointly = upgrades_atomically<S>;
     program.can_rename = rewrites_rows<S>;
     (collections::add_function<Value, S>(program, functions), ...);
     if constexpr (sizeof...(Functions) != 0) complete_migrations(program);

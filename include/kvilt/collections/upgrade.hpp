@@ -130,31 +130,35 @@ template <class Function>
 /// fail with Errc::not_found. The same holds if it was dropped, and the store is too full or read-only to create it
 /// again.
 ///
-/// The store must be presets::Mirrored, or a local store with transactions and ordered keys, which may be sharded.
+/// The store must be PostgreSQL, etcd or another remote::DriverStore, presets::Mirrored, or a local store with
+/// transactions and ordered keys, which may be sharded.
+///
+/// In a remote store, any number of processes may make the same call at once. A function may then be called more than
+/// once for a row, but takes effect once. Older programs keep reading, and get Errc::locked if they write to a
+/// collection that is being migrated or that a pending migration uses.
 ///
 /// @return A `std::tuple` with one Map or Table for each declaration, in the same order. See also declare_each().
-/// @retval Errc::incompatible A collection cannot be read with its declared type, a newer program has migrated it, a
-///     store that skips releases would get another result, or `store` is a Database that wraps a remote store.
+/// @retval Errc::incompatible A collection cannot be read with its declared type, a newer program has migrated it, or a
+///     store that skips releases would get another result.
 /// @retval Errc::exists Rows violate a unique index.
-/// @retval Errc::locked A collection must be migrated or indexed, but this process has it open with another type.
+/// @retval Errc::locked A collection must be migrated or indexed, but this process has it open with another type. In a
+///     remote store, also if another version of the program is upgrading it.
 /// @retval Errc::conflict Data that a migration read through its transaction was changed by another thread, or expired.
-/// @retval Errc::invalid_argument A name is declared twice, a migration changed a primary key, or the call was made
-///     inside a transaction on `store`.
+///     A remote store first tries again, at least four times and for ten seconds.
+/// @retval Errc::invalid_argument A name is declared twice, a migration changed a primary key, the call was made
+///     inside a transaction on `store`, or the migrations' transaction exceeds a server's limit for one commit.
 /// @retval Errc::closed The store is closed.
 /// @retval other An error that a migration returned, or one of the underlying store (see Writes): Errc::read_only,
-///     Errc::full, Errc::io, Errc::corruption, and on a ring Errc::unavailable and Errc::outcome_unknown.
+///     Errc::full, Errc::io, Errc::corruption, and on a ring or server Errc::unavailable and Errc::outcome_unknown.
 template <class S, class... Declarations>
 [[nodiscard]] auto upgrade(S& store, const Declarations&... declarations)
     -> Result<std::tuple<decltype(declarations.result(store, std::declval<detail::collections::UpgradeList&>()))...>> {
     static_assert(detail::collections::upgrades_atomically<S>,
-                  "kvilt: upgrade() needs a local store with transactions and ordered keys, or presets::Mirrored. In "
-                  "this store, open each map or table with its own open().");
+                  "kvilt: upgrade() needs a local store with transactions and ordered keys, presets::Mirrored, "
+                  "PostgreSQL or etcd. In this store, open each map or table with its own open().");
     if constexpr (detail::collections::upgrades_atomically<S>) {
         KVILT_TRY_ASSIGN(catalogue, detail::collections::catalogue_of(store));
         auto&& erased = detail::collections::erase_type(detail::BackendAccess::backend(store));
-        if (erased.actual.has(ext::Trait::remote))
-            return failure(Errc::incompatible, "upgrade",
-                           "a remote store cannot upgrade collections together: open each with its own open()");
         detail::collections::UpgradeList list;
         Result<void> added;
         static_cast<void>(((added = declarations.add_to(list, store, erased)).ok() && ...));

@@ -4,6 +4,7 @@
 
 #include <kvilt/core/storage/checksum.hpp>
 #include <kvilt/detail/backend/work_memory_of.hpp>
+#include <kvilt/detail/collections/change_rows.hpp>
 #include <kvilt/detail/collections/erase_rows.hpp>
 #include <kvilt/detail/collections/index_entry.hpp>
 #include <kvilt/detail/collections/row_errors.hpp>
@@ -11,6 +12,7 @@
 #include <kvilt/detail/collections/schema/schema_history.hpp>
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
+#include <kvilt/detail/core/process/brief_scan.hpp>
 #include <kvilt/detail/engine/space/work_memory.hpp>
 
 #include <algorithm>
@@ -69,6 +71,8 @@ template <class Backend>
 Result<std::vector<ScannedRow>> scan_chunk(const Backend& backend, detail::engine::WorkMemory::Loan& memory,
                                            const std::string& first, Bytes from, std::size_t rows_max = 4'096) {
     std::vector<ScannedRow> chunk;
+    std::optional<detail::BriefScan> brief; // the transaction of an upgrade may hold the only snapshot
+    if (collections::is_remote(backend) && !collections::in_transaction(backend)) brief.emplace();
     PrefixScan<Backend> rows(backend, first, from);
     const std::size_t bytes_max = std::max(memory.resize(8_MiB), detail::engine::WorkMemory::small_bytes);
     std::size_t bytes = 0;
@@ -81,6 +85,63 @@ Result<std::vector<ScannedRow>> scan_chunk(const Backend& backend, detail::engin
     KVILT_TRY(rows.status());
     return chunk;
 }
+
+// Like PrefixScan, but reads a remote store in chunks, so that it holds no connection between its steps.
+template <class Backend>
+class ChunkedScan {
+public:
+    ChunkedScan(const Backend& backend, const std::string& first, Bytes from) : backend_(backend), first_(first) {
+        if (collections::is_remote(backend))
+            status_ = read_chunk(std::string(from));
+        else
+            local_.emplace(backend, first, from);
+    }
+
+    bool valid() const noexcept { return local_ ? local_->valid() : at_ < chunk_.size(); }
+    Bytes key() const noexcept { return local_ ? local_->key() : Bytes(chunk_[at_].key); }
+    Bytes value() const noexcept { return local_ ? local_->value() : Bytes(chunk_[at_].stored.value); }
+    Result<void> status() const { return local_ ? local_->status() : status_; }
+
+    Cell cell() {
+        if (local_) return local_->cell();
+        stamp_ = DeadlineStamp(chunk_[at_].stored.deadline);
+        return {.stamp = stamp_.bytes(), .value = value()};
+    }
+
+    void next() {
+        if (local_) return local_->next();
+        if (++at_ == chunk_.size()) status_ = read_chunk(chunk_.back().key + '\0');
+    }
+
+private:
+    Result<void> read_chunk(const std::string& from) {
+        chunk_.clear();
+        at_ = 0;
+        detail::engine::WorkMemory::Loan memory(detail::work_memory_of(backend_)); // a remote store has no budget
+        KVILT_TRY_ASSIGN(rows, scan_chunk(backend_, memory, first_, from));
+        if (collections::in_transaction(backend_)) KVILT_TRY(read_deadlines(rows));
+        chunk_ = std::move(rows);
+        return {};
+    }
+
+    // The cursor of a transaction does not report them.
+    Result<void> read_deadlines(std::vector<ScannedRow>& rows) const {
+        std::vector<std::string> keys;
+        for (const ScannedRow& row : rows) keys.push_back(first_ + row.key);
+        const auto keep = [&](std::size_t n, const Record& row) {
+            rows[n].stored.deadline = DeadlineStamp::read(row.cell);
+        };
+        return detail::read_many(backend_, std::vector<Bytes>(keys.begin(), keys.end()), {}, keep);
+    }
+
+    const Backend& backend_;
+    std::string first_;
+    std::optional<PrefixScan<Backend>> local_{};
+    std::vector<ScannedRow> chunk_{};
+    std::size_t at_ = 0;
+    DeadlineStamp stamp_{};
+    Result<void> status_{};
+};
 
 // An order-independent checksum of index entries. It compares the entries that the rows call for with those that an
 // index has, in one scan instead of a point lookup per row.
@@ -105,7 +166,7 @@ inline std::unexpected<Error> duplicate_in_new_index(const CatalogueEntry& table
     return violation;
 }
 
-// Steps 2 and 4 of an upgrade in a local store: see Upgrade.
+// Steps 2 and 4 of an upgrade in a local store, and step 2 for a held collection of a shared store: see Upgrade.
 template <class Backend>
 class BatchedUpgrade {
 public:
@@ -115,7 +176,7 @@ public:
                    detail::AnyBackend* writer = nullptr)
         : store_(*work.backend), reader_(reader != nullptr ? *reader : *work.backend),
           backend_(writer != nullptr ? *writer : *work.backend), reads_transaction_(reader != nullptr),
-          entries_of_(work.entries_of), table_(table), rows_(rows_of(table.entry)),
+          entries_of_(work.entries_of), leases_(work.leases), table_(table), rows_(rows_of(table.entry)),
           staging_(row_prefix(table.entry.staging)) {
         batch_.require(table.schema_check);
     }
@@ -124,9 +185,10 @@ public:
     // right entries takes the place of its successor in `target` instead. Earlier passes have reached `staged`.
     Result<void> build(const Declaration& program, const CatalogueEntry& before, CatalogueEntry& target, Stage staged) {
         select_indexes(program, target);
-        if (table_.entry.staging != 0) {
+        if (table_.entry.staging != 0 &&
+            !reads_transaction_) { // MigrationOrder has staged all rows of a used collection
             KVILT_TRY(stage(staged, nullptr));
-            if (!reads_transaction_) KVILT_TRY(keep_unchanged_indexes(before, target));
+            KVILT_TRY(keep_unchanged_indexes(before, target));
         }
         return fill_indexes();
     }
@@ -183,6 +245,11 @@ private:
         CatalogueIndex* index;
         IndexDigest digest{};
     };
+    struct Claim {
+        const CatalogueIndex* index;
+        IndexEntry entry;
+        Deadline deadline;
+    };
     using VisitRow = detail::FunctionRef<Result<void>(Bytes key, const Cell& row, std::optional<Bytes> staged)>;
     using VisitEntry = detail::FunctionRef<Result<void>(PendingIndex&, const IndexEntry&, const Cell& row)>;
     using AfterCommit = detail::FunctionRef<Result<void>(const std::optional<std::string>& next)>;
@@ -192,20 +259,28 @@ private:
     Result<void> for_each_row(bool joins, VisitRow visit, AfterCommit after_commit) {
         for (std::optional<std::string> next(std::in_place); next;) {
             KVILT_TRY(fill_batch(next, joins, visit));
-            KVILT_TRY(backend_.commit(batch_, Always(), {}));
-            written_ += batch_.bytes().size();
-            batch_.clear_records();
+            KVILT_TRY(commit_batch());
             KVILT_TRY(after_commit(next));
         }
         return {};
     }
 
+    Result<void> commit_batch() {
+        KVILT_TRY(backend_.commit(batch_, Always(), {}));
+        written_ += batch_.bytes().size();
+        batch_.clear_records();
+        return {};
+    }
+
     // Batches start small, so that they fit in a store with a small memory budget. The cursors are closed before each
-    // commit, because they would delay the reclamation of overwritten rows.
+    // commit, because they would delay the reclamation of overwritten rows. A shared store has no open cursors, so it
+    // commits along the way and keeps the rows that it has read ahead.
     Result<void> fill_batch(std::optional<std::string>& next, bool joins, VisitRow visit) {
-        const std::uint64_t bytes_max = std::clamp<std::uint64_t>(written_ / 4, 16_KiB, 1_MiB);
-        PrefixScan<Backend> rows(reader_, rows_, *next);
-        std::optional<PrefixScan<Backend>> staged;
+        const std::uint64_t bytes_max =
+            leases_ != nullptr ? remote_batch_bytes_max : std::clamp<std::uint64_t>(written_ / 4, 16_KiB, 1_MiB);
+        const bool rereads = reads_transaction_ && leases_ == nullptr;
+        ChunkedScan<Backend> rows(reader_, rows_, *next);
+        std::optional<ChunkedScan<Backend>> staged;
         if (joins) staged.emplace(store_, staging_, *next);
         for (; rows.valid() && batch_.bytes().size() < bytes_max; rows.next()) {
             std::optional<Bytes> newer;
@@ -217,11 +292,14 @@ private:
                     newer = staged->value();
             }
             detail::StoredValue row; // the cursor of a transaction does not report deadlines
-            if (reads_transaction_) KVILT_TRY(detail::read_stored(reader_, rows_ + std::string(rows.key()), {}, row));
+            if (rereads) KVILT_TRY(detail::read_stored(reader_, rows_ + std::string(rows.key()), {}, row));
             const DeadlineStamp stamp(row.deadline);
-            KVILT_TRY(visit(rows.key(),
-                            reads_transaction_ ? Cell{.stamp = stamp.bytes(), .value = row.value} : rows.cell(),
-                            newer));
+            KVILT_TRY(
+                visit(rows.key(), rereads ? Cell{.stamp = stamp.bytes(), .value = row.value} : rows.cell(), newer));
+            if (leases_ == nullptr) continue;
+            KVILT_TRY(leases_->keep_alive({}));
+            if (batch_.bytes().size() >= bytes_max || batch_.count() >= remote_batch_rows_max)
+                KVILT_TRY(commit_batch());
         }
         next = rows.valid() ? std::optional<std::string>(rows.key()) : std::nullopt;
         return rows.status();
@@ -238,8 +316,11 @@ private:
 
     Result<bool> has_digest(const CatalogueIndex& index, const IndexDigest& expected) const {
         IndexDigest found;
-        PrefixScan<Backend> entries(backend_, entries_of_index(table_.entry, index), {});
-        for (; entries.valid(); entries.next()) found.add(entries.key(), entries.value());
+        ChunkedScan<Backend> entries(backend_, entries_of_index(table_.entry, index), {});
+        for (; entries.valid(); entries.next()) {
+            found.add(entries.key(), entries.value());
+            if (leases_ != nullptr) KVILT_TRY(leases_->keep_alive({}));
+        }
         KVILT_TRY(entries.status());
         return found == expected;
     }
@@ -307,17 +388,33 @@ private:
             if (!is_complete) pending_.push_back(one);
         }
         if (pending_.empty()) return {};
-        return for_each_entry([&](PendingIndex& one, const IndexEntry& entry, const Cell& row) -> Result<void> {
-            std::optional<std::string> owner;
-            KVILT_TRY(detail::copy_value(backend_, entry.key, owner));
-            if (owner && *owner != entry.value) return duplicate_in_new_index(table_.entry, *one.index, entry.value);
-            if (owner) return {};
-            // A duplicate may have overwritten the entry and then expired. Commit now, for the next row to see it.
-            put({}, entry.key, row, entry.value);
-            KVILT_TRY(backend_.commit(batch_, Always(), {}));
-            batch_.clear_records();
-            return {};
-        });
+        detail::LeanVector<Claim> claims;
+        const auto add = [&](PendingIndex& one, const IndexEntry& entry, const Cell& row) {
+            claims.push_back({one.index, entry, DeadlineStamp::read(row)});
+            return leases_ != nullptr && claims.size() < remote_batch_rows_max ? Result<void>() : check_claims(claims);
+        };
+        KVILT_TRY(for_each_entry(add));
+        return check_claims(claims);
+    }
+
+    // Checks that these rows own their unique keys, and clears the list. A local store can read only one at a time.
+    Result<void> check_claims(detail::LeanVector<Claim>& claims) {
+        std::vector<Bytes> keys;
+        for (const Claim& claim : claims) keys.push_back(claim.entry.key);
+        std::vector<std::optional<detail::StoredValue>> owners(keys.size());
+        KVILT_TRY(detail::read_many_stored(backend_, keys, {}, owners.data()));
+        for (std::size_t n = 0; n < keys.size(); ++n) {
+            const Claim& claim = claims[n];
+            if (!owners[n]) KVILT_TRY(detail::read_many_stored(backend_, {&keys[n], 1}, {}, &owners[n]));
+            if (owners[n] && owners[n]->value != claim.entry.value)
+                return duplicate_in_new_index(table_.entry, *claim.index, claim.entry.value);
+            if (owners[n]) continue;
+            // A duplicate may have overwritten the entry and then expired. Commit now, for the next row to reread it.
+            put({}, keys[n], {.stamp = DeadlineStamp(claim.deadline).bytes()}, claim.entry.value);
+            KVILT_TRY(commit_batch());
+        }
+        claims.clear();
+        return {};
     }
 
     Backend store_;
@@ -325,6 +422,7 @@ private:
     Backend backend_; // takes the writes
     bool reads_transaction_;
     EntriesOf entries_of_;
+    Leases* leases_; // null in a local store
     const Definition& table_;
     std::string rows_;
     std::string staging_;

@@ -89,6 +89,7 @@ inline constexpr const char* migration_note = "#migration";
 inline constexpr const char* consecutive_note = "#consecutive";
 inline constexpr const char* placeholder_note = "#placeholder";
 inline constexpr const char* used_note = "#used";
+inline constexpr const char* shared_note = "#shared";
 inline constexpr const char* draft_note = "#draft";
 inline constexpr const char* unique_note = "#unique";
 inline constexpr const char* sequence_note = "#sequence";

@@ -20,21 +20,26 @@ class UpgradeTransaction;
 template <class S>
 inline constexpr bool rewrites_rows = CommitsRows<BackendOf<S>> && Has<S, Capability::ordered_keys>;
 template <class S>
-inline constexpr bool upgrades_atomically =
-    rewrites_rows<S> && Provides<BackendOf<S>, Capability::transactions> &&
-    !Provides<BackendOf<S>, ext::Trait::remote> && !Provides<BackendOf<S>, ext::Trait::partition_commits>;
+inline constexpr bool upgrades_atomically = rewrites_rows<S> && Provides<BackendOf<S>, Capability::transactions> &&
+                                            !Provides<BackendOf<S>, ext::Trait::partition_commits>;
 
-// Like upgrades_atomically, but also looks at the store behind a Database.
-template <class S>
-bool upgrades_jointly(BackendOf<S>& backend) {
-    return upgrades_atomically<S> && !detail::actual_capabilities(backend).has(ext::Trait::remote);
-}
+// The leases of all collections in a running upgrade of a shared store: see UpgradeLease.
+class Leases {
+public:
+    // Renews them if that is due, except for the key `own`, which the caller renews itself. Fails with Errc::conflict
+    // if it finds that the upgrade has ended.
+    virtual Result<void> keep_alive(Bytes own) = 0;
+
+protected:
+    ~Leases() = default;
+};
 
 // The upgrade steps that visit rows, implemented in upgrade.hpp and rewrite_rows.hpp. A step is null if the store does
 // not support it, or if the program can never need it and so should not pay for its code.
 struct RowWork {
     detail::AnyBackend* backend = nullptr;
     EntriesOf entries_of = nullptr;
+    Leases* leases = nullptr; // set while an upgrade of a shared store runs
     Result<void> (*upgrade)(const Catalogue&, std::span<Opener>) = nullptr;
     Result<void> (*move_staged)(const RowWork&, const Definition&, bool is_alone) = nullptr;
     Result<void> (*erase)(const RowWork&, std::uint64_t number) = nullptr;

@@ -5,6 +5,7 @@
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/edit_checks.hpp>
 #include <kvilt/detail/collections/schema/open.hpp>
+#include <kvilt/detail/collections/schema/pause.hpp>
 #include <kvilt/detail/collections/schema/schema_history.hpp>
 #include <kvilt/detail/collections/schema/upgrade_lease.hpp>
 #include <kvilt/detail/core/assert.hpp>
@@ -79,12 +80,11 @@ public:
         KVILT_TRY(all.front().check_plain_keys(all));
         // Each round makes progress, unless programs keep cancelling each other.
         for (std::size_t rounds = 0; rounds < 10'000 * all.size(); ++rounds) {
-            for (Opener& one : all) KVILT_TRY(one.load(all));
-            for (const Opener& one : all)
-                if (rounds == 0) KVILT_TRY(one.check_computed_entries());
-            if (lock_all(all)) continue;
-            for (const Opener& one : all) KVILT_TRY(one.check_users(all));
-            if (const RowWork* const work = ordered_work(all)) KVILT_TRY(work->check_order(all));
+            const Result<bool> is_valid = validate_all(all, rounds == 0);
+            // The entries are read one by one, so another process may have published its upgrade in between.
+            if (!is_valid.ok() && (is_valid.error() != Errc::incompatible || !any_has_changed(all)))
+                return std::unexpected(is_valid.error());
+            if (!is_valid.value_or(false)) continue;
             const Result<bool> done = advance_all(all);
             if (!done.value_or(true)) continue;
             if (done.ok()) return {};
@@ -118,6 +118,31 @@ private:
             if (one.work_.begin != nullptr) return &one.work_;
         return nullptr;
     }
+
+    // Reads and checks the entries. Returns false if they must be reread.
+    friend Result<bool> validate_all(std::span<Opener> all, bool is_first_round) {
+        for (Opener& one : all) one.stored_.key.clear(); // any_has_changed() stops where an error stops the next loop
+        for (Opener& one : all) KVILT_TRY(one.load(all));
+        for (const Opener& one : all)
+            if (is_first_round) KVILT_TRY(one.check_computed_entries());
+        if (lock_all(all)) return false;
+        for (const Opener& one : all) KVILT_TRY(one.check_users(all));
+        if (const RowWork* const work = ordered_work(all)) KVILT_TRY(work->check_order(all));
+        return true;
+    }
+
+    // Whether another client of a shared store is known to have replaced one of the entries since it was read.
+    friend bool any_has_changed(std::span<Opener> all) {
+        for (const Opener& one : all) {
+            if (!one.program_->is_shared || one.stored_.key.empty()) break;
+            const Result<Catalogue::Value> bytes = one.catalogue_.read(one.stored_.key);
+            if (!bytes.ok() || *bytes != one.stored_.bytes) return bytes.ok();
+        }
+        return false;
+    }
+
+    // The `upgrader` of a held collection. No program has this signature, so none joins the upgrade.
+    std::string holder() const { return signature_ + " held"; }
 
     // Whether the program only attaches to the collection, and so need not be able to upgrade older stores.
     bool is_guest() const { return !creates_ || catalogue_.is_replica().value_or(false) || catalogue_.is_read_only(); }
@@ -194,10 +219,6 @@ private:
         }
         if (is_repeated)
             return named({Errc::invalid_argument, 0, "", "it is declared twice: pass each collection once"});
-        if (work_.begin != nullptr && program_->is_shared)
-            return named({Errc::incompatible, 0, "",
-                          "a migration cannot take a transaction in a remote store: write to the other collections "
-                          "before or after open()"});
         return check_computed_keys();
     }
 
@@ -215,6 +236,8 @@ private:
     // A store that has skipped releases must run the migrations that use `used` before its later ones, and before the
     // program reads what they move there.
     Result<void> check_users_of(const CatalogueEntry& used, std::span<const Opener> all, const char* verb) const {
+        // Up to kvilt 0.30, a program could only call open() for the collections that were copied to a server.
+        if (program_->is_shared && !is_joint_ && used.find_note(shared_note) == nullptr) return {};
         for (const CatalogueDefault& note : used.defaults) {
             if (note.field != used_note || note.value.empty()) continue;
             bool is_kept = false;
@@ -358,6 +381,7 @@ private:
         const std::uint64_t newest = catalogue_.in_use()->observe(number, 0).load();
         KVILT_TRY_ASSIGN(stored, catalogue_.find(program.name));
         stored_ = std::move(stored);
+        is_held_ = false;
         if (work_.find_renamed != nullptr) KVILT_TRY(work_.find_renamed(*this));
         if (stored_.entry.number == number) stored_.newest = newest;
         if (!exists() && creates_) KVILT_TRY(check_vacant_name(all));
@@ -451,8 +475,9 @@ private:
         for (const Opener& one : all)
             if (changes) KVILT_TRY(one.stored_.required.check_write(one.program_->name));
         bool were_clean = true;
+        bool has_displaced = false;
         for (Opener& one : all) {
-            KVILT_TRY_ASSIGN(was_clean, one.clean_up());
+            KVILT_TRY_ASSIGN(was_clean, one.clean_up(has_displaced));
             were_clean &= was_clean;
         }
         if (!were_clean) return false;
@@ -471,14 +496,14 @@ private:
     }
 
     // Deals with one leftover of earlier upgrades. Returns true if there was none.
-    Result<bool> clean_up() {
-        if (!exists() || stands_by_ || stored_.required.to_write != 0) return true;
+    Result<bool> clean_up(bool& has_displaced) {
+        if (!exists() || (stands_by_ && !is_held_ && !must_change()) || stored_.required.to_write != 0) return true;
         const CatalogueEntry& entry = stored_.entry;
         if (must_build() || !target_.garbage.empty() || !entry.upgrader.empty() || entry.staging != 0)
             if (const auto allowed = catalogue_.check_not_replica(); !allowed) return named(allowed.error());
-        if (joins_) return true;
+        if (joins_ && !is_held_) return true;
         if (!entry.upgrader.empty())
-            KVILT_TRY(displace_upgrade());
+            KVILT_TRY(displace_upgrade(has_displaced));
         else if (!entry.garbage.empty() && work_.erase != nullptr &&
                  std::exchange(erased_, entry.garbage.back()) != entry.garbage.back())
             static_cast<void>(erase_garbage(catalogue_, stored_, work_)); // on error, the next open() resumes
@@ -523,13 +548,19 @@ private:
         }
     }
 
-    // Cancels an upgrade that this program cannot continue, unless another process is still running it.
-    Result<void> displace_upgrade() {
-        KVILT_TRY_ASSIGN(lapsed, program_->is_shared ? has_lapsed(catalogue_, stored_.entry) : Result<bool>(true));
-        if (!lapsed)
-            return named({Errc::locked, 0, "",
-                          "another version of the program is upgrading it, and this version has to change it too: try "
-                          "again later"});
+    // Cancels an upgrade that this program cannot continue, unless another process is still running it. If that process
+    // has the same version, waits for it. A dead upgrader may leave many leases, so only the first one is watched.
+    Result<void> displace_upgrade(bool& has_displaced) {
+        for (std::size_t waits = 0; program_->is_shared; back_off(waits++)) {
+            KVILT_TRY_ASSIGN(lapsed, has_lapsed(catalogue_, stored_.entry, has_displaced));
+            if (any_has_changed(std::span(this, 1))) return {};
+            if (lapsed) break;
+            if (!joins_ && stored_.entry.upgrader != holder())
+                return named({Errc::locked, 0, "",
+                              "another version of the program is upgrading it, and this version has to change it too: "
+                              "try again later"});
+        }
+        has_displaced = true;
         KVILT_TRY(abandon());
         return {};
     }
@@ -592,16 +623,21 @@ private:
     detail::LeanVector<StoredEntry> other_names_{}; // see Renaming
     bool joins_ = false;                            // the same upgrade has already begun
     bool stands_by_ = false;                        // another upgrade has begun, and this program needs no change
+    bool is_held_ = false;                          // see Upgrade; set by MigrationOrder::check()
 
     std::unique_lock<detail::ReentrantMutex> lock_{};
     std::uint64_t locked_number_ = 0;
     CollectionUse use_{};
     CollectionUse exclusive_{};
     bool has_begun_ = false;
-    Stage staged_{};       // the stage to which MigrationOrder has brought the rows
-    bool is_used_ = false; // the transaction of the upgrade may have changed them
-    std::uint64_t lease_us_ = catalogue_.in_use()->pace().lease_us;
+    Stage staged_{};           // the stage to which MigrationOrder has brought the rows
+    bool is_used_ = false;     // the transaction of the upgrade may have changed them
     std::uint64_t erased_ = 0; // the last garbage number that this call has tried to erase
+
+    // The first collection keeps these for all attempts at an upgrade of a shared store.
+    std::uint64_t lease_us_ = catalogue_.in_use()->pace().lease_us;
+    std::size_t conflicts_ = 0;
+    std::uint64_t first_conflict_us_ = 0;
 };
 
 KVILT_DECL Result<void> open_declared(const Catalogue& catalogue, std::span<Opening> openings) {

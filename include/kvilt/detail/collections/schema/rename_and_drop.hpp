@@ -57,7 +57,7 @@ Result<bool> drop(S& store, std::string_view kind, std::string_view name, bool r
                   "kvilt: a DualStore cannot drop a map or table, so drop it in both of its stores.");
     KVILT_TRY_ASSIGN(catalogue, collections::catalogue_of(store));
     auto& backend = detail::BackendAccess::backend(store);
-    const DropMode mode{reserves_name, upgrades_jointly<S>(backend)};
+    const DropMode mode{reserves_name, upgrades_atomically<S>};
     if constexpr (is_ring) {
         KVILT_TRY(backend.bulk().read_barrier("drop")); // before the name is removed
         return drop(catalogue, kind, name, {.erase = erase_number_on_ring<BackendOf<S>>, .store = &backend}, mode);

@@ -35,7 +35,8 @@ public:
                 std::string lease_key, std::uint64_t lease_us)
         : catalogue_(catalogue), backend_(*work.backend), entries_of_(work.entries_of), table_(table),
           program_(program), rows_(rows_of(table.entry)), staging_(row_prefix(table.entry.staging)),
-          lease_key_(std::move(lease_key)), lease_us_(lease_us), size_(catalogue.in_use()->pace().batch_rows_max) {
+          leases_(*work.leases), lease_key_(std::move(lease_key)), lease_us_(lease_us),
+          size_(catalogue.in_use()->pace().batch_rows_max) {
         for (const CatalogueIndex& own : program.indexes) {
             indexes_.push_back(table_.entry.find_index(own));
             prefixes_.push_back(entries_of_index(table_.entry, *indexes_.back()));
@@ -100,6 +101,7 @@ private:
 
     // Commits `batch` and renews the lease, unless the lease or one of the `expected` values has changed.
     Result<bool> commit(Batch batch, std::vector<ExpectedValue> expected, std::string position) {
+        KVILT_TRY(leases_.keep_alive(lease_key_));
         KVILT_TRY_ASSIGN(next, lease_.renewed(catalogue_, lease_us_));
         next.position = std::move(position);
         std::string bytes = next.encode();
@@ -221,6 +223,7 @@ private:
     std::vector<const CatalogueIndex*> indexes_{}; // in the program's order
     std::vector<std::string> prefixes_{};
 
+    Leases& leases_;
     std::string lease_key_;
     std::uint64_t lease_us_;
     Catalogue::Value stored_lease_{};

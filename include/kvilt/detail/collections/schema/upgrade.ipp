@@ -65,6 +65,7 @@ public:
             if (!fits) return one.named(fits.error());
         }
         record_plain_keys();
+        if (members_[0].chain.is_shared) choose_held();
         return {};
     }
 
@@ -242,7 +243,8 @@ private:
             stored_plain_keys_ = std::move(stored);
             if (plain_keys_.find_note(used_note) == nullptr) KVILT_TRY(check_comes_first(step));
         }
-        if (step.is_past()) plain_keys_.add_note({step.migration->order, used_note, step.user(), std::string(1, '\0')});
+        if (step.is_past())
+            add_used_note(plain_keys_, {step.migration->order, used_note, step.user(), std::string(1, '\0')});
         return check_only_user(step, plain_keys_, "plain keys");
     }
 
@@ -363,10 +365,25 @@ private:
         note.value += unique_indexes(wanted);
         for (const CatalogueDefault& other : used.defaults)
             if (other.field == used_note && other.migration == note.migration) note.value = other.value;
+        add_used_note(used, note);
+    }
+
+    void add_used_note(CatalogueEntry& used, const CatalogueDefault& note) {
         used.add_note(note);
+        if (members_[0].chain.is_shared) used.add_note({0, shared_note});
     }
 
     // ---- running
+
+    // Marks the collections that run() will bring to a draft.
+    void choose_held() {
+        for (const Step& step : steps_) {
+            Opener& owner = *step.owner->opener;
+            if (step.is_applied() || (!owner.exists() && !owner.is_held_)) continue;
+            owner.is_held_ = true;
+            for (const UsedCollection& used : step.migration->uses) member_named(used.name)->opener->is_held_ = true;
+        }
+    }
 
     // Gives `program` the collection's migrations up to `order`.
     Program as_of(Declaration program, const Member& member, std::uint32_t order) {
@@ -388,6 +405,7 @@ private:
         entry.kind = one.target_.kind;
         entry.number = one.target_.number;
         entry.key = one.target_.key;
+        entry.staging = one.target_.staging;
         for (const CatalogueDefault& note : one.target_.defaults)
             if (note.pending || note.field == unique_note) entry.add_note(note);
     }
@@ -434,7 +452,7 @@ private:
         KVILT_TRY_ASSIGN(table, advance(member, program));
         one.is_used_ = true;
         choose_indexes(member, *program, step.name());
-        const RowWork work{.backend = one.work_.backend, .entries_of = used.entries_of};
+        const RowWork work{.backend = one.work_.backend, .entries_of = used.entries_of, .leases = one.work_.leases};
         detail::AnyBackend* const inside = &transaction_->backend();
         KVILT_TRY(BatchedUpgrade<Backend>(work, *table, inside, inside).index(*program, member.entry));
         for (CatalogueIndex& index : member.entry.indexes) index.state = IndexState::readable;
@@ -607,17 +625,28 @@ private:
 //      upgrade itself.
 //   6. After step 3, a row whose tag predates the migration stands for its staged form. Every write changes that tag,
 //      so step 4 skips the row. The collection is therefore fully usable however long step 4 is delayed.
+//   7. In a shared store, a collection is *held* if a pending migration with a transaction belongs to it or uses it.
+//      The transaction lives in one process, so nobody joins or resumes that part of the upgrade: processes of the same
+//      version wait, and start over if the lease lapses. A held collection has a `staging` number even without
+//      migrations. That keeps writers out, so it is built as in a local store, and cannot make the transaction fail.
+//   8. In a shared store, step 1 is one commit, and every attempt ends by releasing what it holds. A process that waits
+//      therefore holds nothing.
 template <class Backend>
-class Upgrade {
+class Upgrade final : Leases {
 public:
     Upgrade(const Catalogue& catalogue, std::span<Opener> collections)
         : catalogue_(catalogue), all_(collections), backend_(*collections.front().work_.backend) {
-        for (Opener& one : collections)
+        for (Opener& one : collections) {
             if (!one.is_absent()) members_.push_back({one});
+            if (is_shared()) one.work_.leases = this;
+        }
     }
     Upgrade(const Upgrade&) = delete;
     Upgrade& operator=(const Upgrade&) = delete;
-    ~Upgrade() { delete transaction_; }
+    ~Upgrade() {
+        delete transaction_;
+        for (Opener& one : all_) one.work_.leases = nullptr;
+    }
 
     // Succeeds if the upgrade was published, or if the caller must reread the entries and try again.
     Result<void> run() {
@@ -631,10 +660,8 @@ public:
             cancel();
             detail::rethrow();
         }
-        if (!done && is_shared() && (done.error() == Errc::unavailable || done.error() == Errc::outcome_unknown))
-            return done;
-        // If an entry has changed, ignore the error and start over. It may have been caused by another process's
-        // cleanup rather than by the rows.
+        if (!done && is_shared()) return end_shared_attempt(done.error());
+        // If an entry has changed, ignore the error and start over.
         return done || !cancel() ? Result<void>() : done;
     }
 
@@ -644,8 +671,8 @@ private:
         bool has_begun = false;
     };
 
-    // If so, there is only one member.
     bool is_shared() const noexcept { return all_.front().program_->is_shared; }
+    std::uint64_t& lease_us() const noexcept { return all_.front().lease_us_; }
 
     Result<bool> prepare(Opener& one) {
         if (one.exists()) {
@@ -661,82 +688,125 @@ private:
     }
 
     Result<void> build_and_publish() {
-        for (Member& member : members_) {
-            KVILT_TRY_ASSIGN(is_current, begin(member));
-            if (!is_current) return {};
-        }
+        KVILT_TRY_ASSIGN(is_current, begin());
+        if (!is_current) return {};
+        for (Member& member : members_) // before the transaction, which should be short
+            if (member.has_begun && is_resumable(member.opener)) KVILT_TRY(build(member.opener));
         if (const RowWork* const work = ordered_work(all_)) KVILT_TRY(work->run_in_order(all_, *work, transaction_));
-        for (Member& member : members_) KVILT_TRY(build(member));
+        for (Member& member : members_) {
+            Opener& one = member.opener;
+            if (one.exists() && !one.must_build()) continue;
+            if (one.exists() && !is_resumable(one)) KVILT_TRY(build(one));
+            publish_upgrade(one.target_, *one.program_);
+        }
         return publish();
     }
 
-    // Returns false if the entry has changed.
-    Result<bool> begin(Member& member) {
-        Opener& one = member.opener;
-        one.staged_ = {};
-        one.is_used_ = false;
-        if (!one.exists()) {
-            one.add_missing_indexes(one.target_, one.target_);
-            return true;
+    bool is_resumable(const Opener& one) const noexcept { return is_shared() && !one.is_held_; }
+    bool must_begin(const Opener& one) const noexcept { return one.exists() && (one.must_build() || one.is_held_); }
+
+    // Returns false if an entry has changed.
+    Result<bool> begin() {
+        KVILT_TRY_ASSIGN(is_current, is_shared() ? begin_with_leases() : Result<bool>(true));
+        if (!is_current) return false;
+        for (Member& member : members_) {
+            Opener& one = member.opener;
+            one.staged_ = {};
+            one.is_used_ = false;
+            if (!one.exists()) one.add_missing_indexes(one.target_, one.target_);
+            if (!must_begin(one)) continue;
+            if (one.stored_.entry.upgrader.empty()) {
+                KVILT_TRY_ASSIGN(replaced, catalogue_.replace(one.stored_, begun_entry(one)));
+                if (!replaced) return false;
+            }
+            member.has_begun = one.has_begun_ = true;
+            KVILT_TRY_ASSIGN(target, one.plan(one.stored_.entry));
+            one.target_ = std::move(target);
+            if (!one.migrates_) one.target_.staging = 0;
+            if (!one.must_build()) one.target_.upgrader.clear();
         }
-        if (!one.must_build()) return true;
-        if (one.stored_.entry.upgrader.empty()) {
-            CatalogueEntry entry = one.stored_.entry;
-            KVILT_ASSERT(entry.staging == 0 || !one.migrates_);
-            if (entry.staging != 0) entry.garbage.push_back(entry.staging); // migrate() has rewritten its rows
-            entry.upgrader = one.signature_;
-            entry.staging = one.migrates_ ? derive_number(entry, "staging") : 0;
-            one.add_missing_indexes(entry, one.target_);
-            KVILT_TRY_ASSIGN(replaced, is_shared() ? begin_with_lease(one, std::move(entry))
-                                                   : catalogue_.replace(one.stored_, std::move(entry)));
-            if (!replaced) return false;
-        }
-        member.has_begun = one.has_begun_ = true;
-        KVILT_TRY_ASSIGN(target, one.plan(one.stored_.entry));
-        one.target_ = std::move(target);
         return true;
     }
 
-    // An upgrade that has been cancelled may simply be slow, so its next lease is twice as long.
-    Result<bool> begin_with_lease(Opener& one, CatalogueEntry entry) {
-        if (one.has_begun_) one.lease_us_ = std::min(2 * one.lease_us_, UpgradeLease::duration_us_max);
-        KVILT_TRY_ASSIGN(lease, UpgradeLease().renewed(catalogue_, one.lease_us_));
-        Catalogue::Replacement change{&one.stored_, std::move(entry)};
-        const auto commit = [&](Batch batch, const AllEqual& unchanged) {
-            batch.add({.key = UpgradeLease::key_of(change.next), .cell = {.value = lease.encode()}});
+    CatalogueEntry begun_entry(const Opener& one) const {
+        CatalogueEntry entry = one.stored_.entry;
+        KVILT_ASSERT(entry.staging == 0 || !one.migrates_);
+        if (entry.staging != 0) entry.garbage.push_back(entry.staging); // migrate() has rewritten its rows
+        entry.upgrader = one.is_held_ ? one.holder() : one.signature_;
+        entry.staging = one.migrates_ || one.is_held_ ? derive_number(entry, "staging") : 0;
+        one.add_missing_indexes(entry, one.target_);
+        return entry;
+    }
+
+    Result<bool> begin_with_leases() {
+        std::vector<Catalogue::Replacement> changes;
+        for (Opener& one : all_)
+            if (must_begin(one) && one.stored_.entry.upgrader.empty())
+                changes.push_back({&one.stored_, begun_entry(one)});
+        if (changes.empty()) return true;
+        const auto commit = [&](Batch batch, const AllEqual& unchanged) -> Result<bool> {
+            KVILT_TRY_ASSIGN(lease, UpgradeLease().renewed(catalogue_, lease_us()));
+            for (const Catalogue::Replacement& change : changes)
+                batch.add({.key = UpgradeLease::key_of(change.next), .cell = {.value = lease.encode()}});
             return backend_.commit(batch, unchanged, {});
         };
-        KVILT_TRY_ASSIGN(replaced, catalogue_.replace_all({&change, 1}, commit));
+        KVILT_TRY_ASSIGN(replaced, catalogue_.replace_all(changes, commit));
         if (!replaced) return false;
-        one.stored_.bytes = encode_entry(change.next);
-        one.stored_.entry = std::move(change.next);
+        std::size_t n = 0;
+        for (Opener& one : all_) {
+            if (n == changes.size() || changes[n].stored != &one.stored_) continue;
+            one.stored_.entry = std::move(changes[n++].next);
+            one.stored_.bytes = encode_entry(one.stored_.entry);
+        }
         return true;
     }
 
-    Result<void> build(Member& member) {
-        Opener& one = member.opener;
-        const Declaration& program = *one.program_;
-        if (member.has_begun) {
-            const auto working = Definition::of(catalogue_, one.stored_, one.history_, nullptr);
-            working->entry = one.target_;
-            if (program.is_shared) {
-                const std::string lease_key = UpgradeLease::key_of(one.stored_.entry);
-                KVILT_TRY(
-                    SharedBuild<Backend>(catalogue_, one.work_, *working, program, lease_key, one.lease_us_).run());
-            } else {
-                KVILT_TRY(
-                    BatchedUpgrade<Backend>(one.work_, *working, one.is_used_ ? &transaction_->backend() : nullptr)
-                        .build(program, one.stored_.entry, one.target_, one.staged_));
-            }
+    // The wall clock may stand still or jump, so either clock makes a renewal due.
+    Result<void> keep_alive(Bytes own) override {
+        const std::uint64_t interval_us = catalogue_.in_use()->pace().lease_us / 10;
+        KVILT_TRY_ASSIGN(now, catalogue_.now());
+        if (now - renewed_at_ < interval_us && monotonic_us() - renewed_us_ < interval_us) return {};
+        std::vector<std::string> keys; // of each lease, and of its entry
+        std::vector<Bytes> entries;
+        for (const Member& member : members_) {
+            const StoredEntry& stored = member.opener.stored_;
+            if (!member.has_begun || UpgradeLease::key_of(stored.entry) == own) continue;
+            keys.push_back(UpgradeLease::key_of(stored.entry));
+            keys.push_back(stored.key);
+            entries.push_back(*stored.bytes);
         }
-        if (member.has_begun || !one.exists()) publish_upgrade(one.target_, program);
+        if (keys.empty()) return {};
+        std::vector<std::optional<detail::StoredValue>> found(keys.size());
+        KVILT_TRY(detail::read_many_stored(backend_, std::vector<Bytes>(keys.begin(), keys.end()), {}, found.data()));
+        Batch batch;
+        std::vector<ExpectedValue> expected;
+        for (std::size_t n = 0; n < keys.size(); n += 2) {
+            if (!found[n + 1] || found[n + 1]->value != entries[n / 2]) return detail::SchemaCheck::stale();
+            if (!found[n]) continue; // kvilt 0.17 or earlier began the upgrade
+            KVILT_TRY_ASSIGN(lease, UpgradeLease::decode(found[n]->value).renewed(catalogue_, lease_us()));
+            batch.add({.key = keys[n], .cell = {.value = lease.encode()}});
+            expected.push_back({keys[n], found[n]->value});
+        }
+        KVILT_TRY(backend_.commit(batch, AllEqual{expected}, {})); // a process that wins this race renews them itself
+        renewed_at_ = now;
+        renewed_us_ = monotonic_us();
         return {};
+    }
+
+    Result<void> build(Opener& one) {
+        const auto working = Definition::of(catalogue_, one.stored_, one.history_, nullptr);
+        working->entry = one.target_;
+        if (!is_resumable(one))
+            return BatchedUpgrade<Backend>(one.work_, *working, one.is_used_ ? &transaction_->backend() : nullptr)
+                .build(*one.program_, one.stored_.entry, one.target_, one.staged_);
+        const std::string lease_key = UpgradeLease::key_of(one.stored_.entry);
+        return SharedBuild<Backend>(catalogue_, one.work_, *working, *one.program_, lease_key, lease_us()).run();
     }
 
     Result<void> publish() {
         std::vector<Catalogue::Replacement> changes;
         for (Member& member : members_) {
-            KVILT_ASSERT(member.opener.target_.upgrader.empty());
+            KVILT_ASSERT(member.opener.target_.upgrader.empty() || member.opener.stands_by_);
             if (member.opener.renames_)
                 member.opener.work_.rename(member.opener, changes);
             else if (member.opener.target_ != member.opener.stored_.entry)
@@ -744,14 +814,56 @@ private:
         }
         for (Opener& one : all_)
             if (one.is_absent() && one.must_change()) changes.push_back({&one.stored_, one.target_});
-        KVILT_TRY(catalogue_.replace_all(changes, [&](Batch entries, const AllEqual& unchanged) {
-            if (is_shared() && members_.front().has_begun)
-                entries.add(
-                    {.key = UpgradeLease::key_of(all_.front().stored_.entry), .cell = {.kind = RecordKind::tombstone}});
+        const auto commit = [&](Batch entries, const AllEqual& unchanged) -> Result<bool> {
+            for (const Member& member : members_)
+                if (is_shared() && member.has_begun)
+                    entries.add({.key = UpgradeLease::key_of(member.opener.stored_.entry),
+                                 .cell = {.kind = RecordKind::tombstone}});
             return transaction_ != nullptr ? transaction_->commit(entries, unchanged)
                                            : backend_.commit(entries, unchanged, {});
-        }));
+        };
+        KVILT_TRY_ASSIGN(is_published, catalogue_.replace_all(changes, commit));
+        if (!is_published && is_shared()) start_over();
         return {};
+    }
+
+    // Succeeds if the caller should try again. Work that can be resumed is cancelled only if the upgrade itself is at
+    // fault, because other processes may have joined it.
+    Result<void> end_shared_attempt(const Error& error) {
+        if (error == Errc::unavailable || error == Errc::outcome_unknown) {
+            release_held();
+        } else if (any_has_changed(all_)) { // the error may come from another process's cleanup
+            start_over();
+            return {};
+        } else if (error == Errc::conflict && transaction_ != nullptr && retries_conflict()) {
+            release_held();
+            back_off(all_.front().conflicts_);
+            return {};
+        } else {
+            cancel();
+        }
+        return std::unexpected(error);
+    }
+
+    // An upgrade that has been cancelled may simply be slow, so its next leases are twice as long.
+    void start_over() {
+        lease_us() = std::min(2 * lease_us(), UpgradeLease::duration_us_max);
+        release_held();
+    }
+
+    // Nothing keeps writers away from plain keys. Each attempt blocks the held collections, so the attempts must end.
+    bool retries_conflict() {
+        constexpr std::size_t attempts_min = 5;
+        Opener& first = all_.front();
+        if (first.conflicts_++ == 0) first.first_conflict_us_ = monotonic_us();
+        return first.conflicts_ < attempts_min || monotonic_us() - first.first_conflict_us_ < lease_us();
+    }
+
+    // After an error, the remaining leases lapse instead.
+    void release_held() {
+        delete std::exchange(transaction_, nullptr);
+        for (Member& member : members_)
+            if (member.has_begun && member.opener.is_held_ && !member.opener.abandon().ok()) return;
     }
 
     // Returns false if an entry has changed concurrently.
@@ -768,6 +880,8 @@ private:
     Backend backend_;
     std::vector<Member> members_{};
     UpgradeTransaction* transaction_ = nullptr;
+    Deadline renewed_at_ = 0;      // the last renewal of the leases, by the store's clock
+    std::uint64_t renewed_us_ = 0; // and by the monotonic clock
 };
 
 template <class Backend>

@@ -16,10 +16,12 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 //      no other upgrade can mistake it for its own, and every release erases it with a cancelled upgrade's garbage.
 //   2. Every row before `position` has been staged and has its index entries. Each batch advances the position in its
 //      own commit, on condition that the lease is unchanged. Any program with the same signature can therefore take
-//      over at any time.
+//      over at any time. A held collection has no position, and cannot be taken over: see Upgrade.
 //   3. Another program cancels the upgrade only if the upgrade is in its way and the lease has lapsed.
 //   4. Safety depends on no clock. Cancelling changes the entry, which breaks the schema check of an upgrader that was
 //      only slow. A wrong clock can merely delay a cancellation, or make an upgrade start over.
+//   5. Each collection of an upgrade has its own lease. While the upgrader works on one, it renews the others after
+//      each tenth of their duration.
 struct UpgradeLease {
     static constexpr std::uint64_t duration_us_max = 640'000'000;
 
@@ -39,8 +41,9 @@ struct UpgradeLease {
 };
 
 // Whether the upgrader of `entry` seems to have died. The two clocks may disagree, so before it returns true, this
-// watches the lease for a quarter of its duration.
-[[KVILT_COLD]] KVILT_DECL Result<bool> has_lapsed(const Catalogue& catalogue, const CatalogueEntry& entry);
+// watches the lease for a quarter of its duration, unless the caller `trusts_clock`.
+[[KVILT_COLD]] KVILT_DECL Result<bool> has_lapsed(const Catalogue& catalogue, const CatalogueEntry& entry,
+                                                  bool trusts_clock = false);
 
 } // namespace kvilt::inline KVILT_ABI::detail::collections
 

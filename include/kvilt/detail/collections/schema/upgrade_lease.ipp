@@ -43,14 +43,14 @@ KVILT_DECL Result<UpgradeLease> UpgradeLease::renewed(const Catalogue& catalogue
     return UpgradeLease{renewals + 1, now, std::max(duration_us, duration_us_min), position};
 }
 
-KVILT_DECL Result<bool> has_lapsed(const Catalogue& catalogue, const CatalogueEntry& entry) {
+KVILT_DECL Result<bool> has_lapsed(const Catalogue& catalogue, const CatalogueEntry& entry, bool trusts_clock) {
     const std::string key = UpgradeLease::key_of(entry);
     KVILT_TRY_ASSIGN(bytes, catalogue.read(key));
     KVILT_TRY_ASSIGN(now, wall_time_us(catalogue));
     const UpgradeLease lease = UpgradeLease::decode(bytes);
     // A time in the future counts too, or an upgrader whose clock was ahead would block others until then.
     if (std::max(now, lease.renewed_us) - std::min(now, lease.renewed_us) < lease.duration_us) return false;
-    for (const std::uint64_t start = monotonic_us(); monotonic_us() - start < lease.duration_us / 4;) {
+    for (const std::uint64_t start = monotonic_us(); !trusts_clock && monotonic_us() - start < lease.duration_us / 4;) {
         pause_for_us(std::min<std::uint64_t>(lease.duration_us / 100, 100'000));
         KVILT_TRY_ASSIGN(later, catalogue.read(key));
         if (later != bytes) return !later; // without a lease, the upgrade has ended and `entry` is out of date
