@@ -3,6 +3,7 @@
 
 #include <doctest/doctest.h>
 
+#include "../joint_upgrades.hpp"
 #include "../shared_upgrades.hpp"
 #include "etcd_servers.hpp"
 
@@ -31,4 +32,10 @@ TEST_CASE("two program versions sharing one etcd lose no field and corrupt no in
     if (!EtcdServers::installed()) return;
     const EtcdServers servers({.members = 1});
     check_shared_upgrade_stories(clients_of(servers));
+}
+
+TEST_CASE("upgrade() changes several collections on etcd at once") {
+    if (!EtcdServers::installed()) return;
+    const EtcdServers servers({.members = 1});
+    check_joint_upgrades(clients_of(servers));
 }

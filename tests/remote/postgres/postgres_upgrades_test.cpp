@@ -3,6 +3,7 @@
 
 #include <doctest/doctest.h>
 
+#include "../joint_upgrades.hpp"
 #include "../round_trips.hpp"
 #include "../shared_upgrades.hpp"
 #include "postgres_servers.hpp"
@@ -32,4 +33,14 @@ TEST_CASE("an upgrade on PostgreSQL survives older programs, writers and the dea
 
 TEST_CASE("two program versions sharing one PostgreSQL lose no field and corrupt no index") {
     if (has_postgres_uri()) check_shared_upgrade_stories(new_clients());
+}
+
+TEST_CASE("upgrade() changes several collections on PostgreSQL at once, with two connections") {
+    if (!has_postgres_uri()) return;
+    check_joint_upgrades([prefix = new_table()](const std::string& name) {
+        remote::postgres::Options options{.uri = postgres_uri(), .table = prefix + "_" + name};
+        options.connections_max = 2;
+        options.request_timeout = patience;
+        return remote::Postgres::open(options).value();
+    });
 }

@@ -155,7 +155,7 @@ struct City {
 };
 } // namespace numbered
 
-TEST_CASE_ON(local, "a failed upgrade uses up no ids") {
+TEST_CASE_ON(every_store, "a failed upgrade uses up no ids") {
     using namespace numbered;
     using NumberedCities = Table<numbered::City, PrimaryKey<&numbered::City::id>, AutoIncrement>;
     Database db = site.open();
@@ -172,7 +172,7 @@ TEST_CASE_ON(local, "a failed upgrade uses up no ids") {
     CHECK(NumberedCities::open(db, "cities").value().query().first().value()->id == 1);
 }
 
-TEST_CASE_ON(local, "a failed migration names the collection and the row") {
+TEST_CASE_ON(every_store, "a failed migration names the collection and the row") {
     Database db = site.open();
     fill(db);
     const auto refusal = failure(Errc::invalid_argument, "migrate", "too large");
@@ -185,7 +185,7 @@ TEST_CASE_ON(local, "a failed migration names the collection and the row") {
           "a row (key \"pears\") of stock: too large");
 }
 
-TEST_CASE_ON(local, "threads that start the same upgrade apply it once") {
+TEST_CASE_ON(every_store, "threads that start the same upgrade apply it once") {
     Database db = site.open();
     fill(db);
     std::thread other;

@@ -107,7 +107,7 @@ TEST_CASE_ON(every_store, "a retired name stays reserved even in a store that ne
     }
 }
 
-TEST_CASE_ON(local, "the retired source of a move is checked but not created again") {
+TEST_CASE_ON(every_store, "the retired source of a move is checked but not created again") {
     const auto a = Numbers::declare("a", move_to<1>("b"));
     const auto b = Numbers::declare("b");
     {

@@ -81,7 +81,7 @@ TEST_CASE_ON(disk, "the migration of a dropped collection cannot be forgotten") 
     CHECK(Seats::open(db, "seats").ok());
 }
 
-TEST_CASE_ON(local, "a move cannot be forgotten by abandoning its source") {
+TEST_CASE_ON(every_store, "a move cannot be forgotten by abandoning its source") {
     for (const std::string name : {"applied", "created later"}) {
         INFO(name);
         {
@@ -123,7 +123,7 @@ TEST_CASE_ON(every_store, "the name of a dropped collection is free unless a mig
     CHECK(Seats::open(db, "scratch").ok());
 }
 
-TEST_CASE_ON(local, "a dropped link in a chain of moves keeps its history") {
+TEST_CASE_ON(every_store, "a dropped link in a chain of moves keeps its history") {
     const auto a = Numbers::declare("a", migration<1>(scale), move_to<2>("b"));
     const auto b = Numbers::declare("b", move_to<3>("c"));
     const auto c = Numbers::declare("c");
@@ -179,7 +179,7 @@ TEST_CASE_ON(disk, "neither end of a move can be renamed by a call") {
     CHECK(says(rename_map(db, "people", "guests"), "keep the name"));
 }
 
-TEST_CASE_ON(local, "a move cannot be forgotten by passing it under another name") {
+TEST_CASE_ON(every_store, "a move cannot be forgotten by passing it under another name") {
     Database db = site.open();
     upgrade(db, Numbers::declare("a", move_to<1>("b")), Numbers::declare("b")).value();
     CHECK(says(upgrade(db, Numbers::declare("z", move_to<1>("b")), Numbers::declare("b")), "of a uses it"));
@@ -187,7 +187,7 @@ TEST_CASE_ON(local, "a move cannot be forgotten by passing it under another name
     CHECK(upgrade(db, Numbers::declare("z", renamed_from("a"), move_to<1>("b")), Numbers::declare("b")).ok());
 }
 
-TEST_CASE_ON(local, "a move to plain keys cannot be forgotten") {
+TEST_CASE_ON(every_store, "a move to plain keys cannot be forgotten") {
     const auto move = migration<1>([](int n, Transaction<>& t) { return t.put("key", n), n; }).uses(plain_keys);
     for (const std::string name : {"applied", "created later"}) {
         INFO(name);
@@ -219,7 +219,7 @@ TEST_CASE_ON(local, "a move to plain keys cannot be forgotten") {
     }
 }
 
-TEST_CASE_ON(local, "a migration must declare every kind of write to plain keys") {
+TEST_CASE_ON(every_store, "a migration must declare every kind of write to plain keys") {
     Database db = site.open();
     Numbers::open(db, "a").value().put(1, 1).value();
     db.put("key", 1).value();

@@ -51,12 +51,12 @@ bool is_refused(const Result<T>& result, std::string_view advice) {
 inline int twice(int n) { return 2 * n; }
 inline int plus_a(int n, Transaction<>& t) { return n + t.in(Numbers::declare("a")).get(1).value().value(); }
 
-TEST_CASE_ON(local, "migrations that use each other's tables give the same rows on every path") {
+TEST_CASE_ON(every_store, "migrations that use each other's tables give the same rows on every path") {
     CHECK(check_paths(site, shop::releases()) ==
           "7 500 500 expires; 8 100 100 expires; | 1 7 532 ; 2 8 130 ; 107 7 530 ; 108 8 130 ; | ");
 }
 
-TEST_CASE_ON(local, "rows that move through a short-lived table arrive on every path") {
+TEST_CASE_ON(every_store, "rows that move through a short-lived table arrive on every path") {
     CHECK(check_paths(site, moves::releases()) == "1 1 ; 2 1 ; | | 10 rome!! ; | ");
 }
 
@@ -64,11 +64,11 @@ TEST_CASE_ON(every_store, "reused names and defaults and enumerators give the sa
     CHECK(check_paths(site, edits::releases()) == "1 4711 3 -1 2  ; | ");
 }
 
-TEST_CASE_ON(local, "renamed and retired tables give the same rows on every path") {
+TEST_CASE_ON(every_store, "renamed and retired tables give the same rows on every path") {
     CHECK(check_paths(site, renames::releases()) == "10 rome!! ; | sites");
 }
 
-TEST_CASE_ON(local, "tenants that share a table give the same rows on every path") {
+TEST_CASE_ON(every_store, "tenants that share a table give the same rows on every path") {
     CHECK(check_paths(site, merger::releases()) == "1 a/log!! ; 2 b/log!! ; 3 a/new! ; 4 b/new! ; | all");
 }
 
@@ -98,7 +98,7 @@ TEST_CASE_ON(disk, "a crash while skipping releases leaves the first or the last
     }
 }
 
-TEST_CASE_ON(local, "a migration runs once per row although others read its results") {
+TEST_CASE_ON(every_store, "a migration runs once per row although others read its results") {
     constexpr int rows = 1'500; // several batches
     Database db = site.open();
     for (const char* name : {"a", "b"}) {

@@ -17,7 +17,7 @@ inline void add_tenants(Database& db) {
     for (const int n : {1, 2, 3}) Numbers::open(db, "t/" + std::to_string(n)).value().put(1, n).value();
 }
 
-TEST_CASE_ON(local, "tenants with a shared target are refused one by one and then upgraded together") {
+TEST_CASE_ON(every_store, "tenants with a shared target are refused one by one and then upgraded together") {
     const auto move = move_to<1>("all");
     for (const bool is_old : {true, false}) {
         Database db = site.open(is_old ? "old" : "new");
@@ -52,7 +52,7 @@ TEST_CASE_ON(disk, "no rows are lost when a loop over tenants stops after severa
     }
 }
 
-TEST_CASE_ON(local, "tenants come and go after the upgrade") {
+TEST_CASE_ON(every_store, "tenants come and go after the upgrade") {
     const auto move = move_to<1>("all");
     for (const std::size_t start : {0U, 1U, 2U}) {
         Database db = site.open();
@@ -95,7 +95,7 @@ TEST_CASE_ON(disk, "the move of tenants cannot be forgotten when they are all go
     CHECK(std::get<0>(upgrade(db, each_with(migration<1>()), sums).value()).empty());
 }
 
-TEST_CASE_ON(local, "a retired pattern drops only its own tenants and reserves their names") {
+TEST_CASE_ON(every_store, "a retired pattern drops only its own tenants and reserves their names") {
     const auto kept = declare_each("t/k*", [](const std::string& name) { return Numbers::declare(name); });
     const auto renamed = declare_each("t/*", [](const std::string& name) {
         const std::string old = name.substr(0, 3);

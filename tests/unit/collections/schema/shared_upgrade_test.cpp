@@ -1,0 +1,205 @@
+// kvilt::upgrade() on a shared server, with a failure or another client at each of its requests.
+#include <kvilt/database.hpp>
+#include <kvilt/detail/collections/schema/collections_in_use.hpp>
+#include <kvilt/detail/collections/schema/upgrade_lease.hpp>
+#include <kvilt/remote/driver_store.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../../../../examples/extending/memory_driver.hpp"
+#include "../../../from_environment.hpp"
+#include "../../../remote/joint_upgrades.hpp"
+
+namespace joint_upgrades {
+namespace {
+
+enum class Moment { before_read, before_commit, after_commit };
+using Hook = std::function<Result<void>(Moment)>;
+
+// Has a manual clock, and calls a hook that can make each request fail.
+struct HookedDriver : MemoryDriver {
+    struct Options {
+        MemoryDriver::Options server{};
+        Hook hook{};
+    };
+    explicit HookedDriver(const Options& options) : MemoryDriver(options.server), hook(options.hook) {}
+    static Result<std::unique_ptr<HookedDriver>> open(const Options& options) {
+        return std::make_unique<HookedDriver>(options);
+    }
+
+    static Deadline now() { return time_us; }
+    Result<std::vector<remote::ext::Entry>> get_many(std::span<const Bytes> keys, Snapshot* at) {
+        if (hook) KVILT_TRY(hook(Moment::before_read));
+        return MemoryDriver::get_many(keys, at);
+    }
+    Result<remote::ext::Page> scan_page(const remote::ext::PageRequest& request, Snapshot& at) {
+        if (hook) KVILT_TRY(hook(Moment::before_read));
+        return MemoryDriver::scan_page(request, at);
+    }
+    Result<bool> commit(const remote::ext::Guards& guards, const remote::ext::Mutations& writes, Snapshot* at) {
+        if (hook) KVILT_TRY(hook(Moment::before_commit));
+        Result<bool> committed = MemoryDriver::commit(guards, writes, at);
+        if (hook) KVILT_TRY(hook(Moment::after_commit));
+        return committed;
+    }
+
+    Hook hook;
+    static inline Deadline time_us = 1;
+};
+
+struct World {
+    // So long that no renewal comes from real time, which would make the requests of two runs differ.
+    std::uint64_t lease_us = 300'000'000;
+
+    void let_leases_lapse() const {
+        using detail::collections::UpgradeLease;
+        Database db = connect();
+        const auto catalogue = detail::collections::catalogue_of(db).value();
+        for (const char* name : {"prices", "stock", "ledger", "totals", "shop/a", "shop/b"}) {
+            const auto entry = catalogue.find(name).value().entry;
+            if (entry.upgrader.empty()) continue;
+            const std::string key = UpgradeLease::key_of(entry);
+            UpgradeLease lease = UpgradeLease::decode(catalogue.read(key).value());
+            lease.duration_us = 0;
+            detail::BackendAccess::backend(db).write(key, Bytes(lease.encode()), ext::Always(), WriteOptions()).value();
+        }
+    }
+
+    Database connect(Hook hook = nullptr) const {
+        Database db = remote::DriverStore<HookedDriver>::open({server, std::move(hook)}).value();
+        detail::collections::catalogue_of(db)->in_use()->pace() = {lease_us, 2};
+        return db;
+    }
+    Result<void> start(Hook hook = nullptr, const std::function<Result<void>()>& on_row = nullptr) const {
+        Database db = connect(std::move(hook));
+        return start_new_release(db, on_row);
+    }
+
+    MemoryDriver::Options server{};
+    OldRelease<Database> older{connect(), 3};
+};
+
+// For each moment of an upgrade, runs one in a new world. From that moment on, it calls disturb(world, is_first), and
+// the request fails if that returns true. The next start must then leave the upgrade complete.
+// Most requests only read the catalogue, so it takes each commit but a sample of the rest, unless KVILT_STRIDE is 1.
+void at_each_moment(const std::function<bool(World&, bool is_first)>& disturb) {
+    std::vector<Moment> all;
+    World().start([&](Moment moment) { return all.push_back(moment), Result<void>(); }).value();
+    const std::uint64_t stride = from_environment("KVILT_STRIDE", 17);
+    for (std::size_t chosen = 1; chosen <= all.size(); ++chosen) {
+        if (all[chosen - 1] != Moment::before_commit && chosen % stride != 0) continue;
+        CAPTURE(chosen);
+        World world;
+        std::size_t moments = 0;
+        bool has_failed = false;
+        const Result<void> started = world.start([&](Moment moment) -> Result<void> {
+            if (++moments < chosen || !disturb(world, moments == chosen)) return {};
+            has_failed = true;
+            return failure(moment == Moment::after_commit ? Errc::outcome_unknown : Errc::unavailable, "request");
+        });
+        if (!has_failed) started.value();
+        if (!started) {
+            world.let_leases_lapse();
+            if (chosen % 2 == 0 && world.older.restart()) world.older.check_unchanged();
+            world.start().value();
+        }
+        world.older.check_upgraded(world.connect());
+    }
+}
+
+} // namespace
+
+TEST_CASE("either release starts after a shared upgrade has died at any request") {
+    at_each_moment([](World&, bool) { return true; });
+}
+
+TEST_CASE("either release starts after any one request of a shared upgrade has failed") {
+    at_each_moment([](World&, bool is_first) { return is_first; });
+}
+
+TEST_CASE("a shared upgrade keeps what the old release writes at any request") {
+    for (const bool lapses : {false, true})
+        at_each_moment([&](World& world, bool is_first) {
+            if (!is_first) return false;
+            if (lapses) world.let_leases_lapse();
+            world.older.write();
+            world.older.write_plain_key();
+            return false;
+        });
+}
+
+TEST_CASE("a shared upgrade takes effect once if another instance overtakes it at any request") {
+    at_each_moment([](World& world, bool is_first) {
+        if (!is_first) return false;
+        world.let_leases_lapse();
+        world.start().value();
+        return false;
+    });
+}
+
+TEST_CASE("a slow shared upgrade keeps the leases of all its collections") {
+    World world{.lease_us = 3'000};
+    int calls = 0;
+    const auto dawdle = [&]() -> Result<void> {
+        HookedDriver::time_us += world.lease_us / 3;
+        REQUIRE(world.older.write() == 5); // all but the table that only gets an index
+        ++calls;
+        return world.older.restart();
+    };
+    world.start(nullptr, dawdle).value();
+    CHECK(calls == 4 * 3);
+    world.older.check_upgraded(world.connect());
+}
+
+TEST_CASE("a shared upgrade gives up if a plain key that it reads changes during every attempt") {
+    World world{.lease_us = 3'000};
+    const auto interfere = [&] { return world.older.write_plain_key(), Result<void>(); };
+    CHECK(world.start(nullptr, interfere).error() == Errc::conflict);
+    world.older.check_unchanged();
+}
+
+TEST_CASE("a shared upgrade with nothing to do commits nothing") {
+    World world;
+    int commits = 0;
+    const auto refuse = [&](Moment moment) -> Result<void> {
+        if (moment == Moment::before_read) return {};
+        ++commits;
+        return failure(Errc::read_only, "commit");
+    };
+    CHECK(world.start(refuse).error() == Errc::read_only);
+    world.start().value();
+    commits = 0;
+    world.start(refuse).value();
+    CHECK(commits == 0);
+}
+
+TEST_CASE("a failing migration changes no collection of a shared store") {
+    const HookedDriver::Options server;
+    a_failing_migration_changes_nothing(
+        [&] { return Database(remote::DriverStore<HookedDriver>::open(server).value()); });
+}
+
+TEST_CASE("a shared migration with a transaction finds a duplicate in few requests") {
+    int requests = 0;
+    Database db =
+        remote::DriverStore<HookedDriver>::open({.hook = [&](Moment) { return ++requests, Result<void>(); }}).value();
+    {
+        auto items = Items::open(db, "items").value();
+        Batch batch;
+        for (int id = 1; id <= 1'000; ++id) batch.in(items).put({id, id}).value();
+        db.apply(batch).value();
+    }
+    const auto cap = [](Item item, Transaction<>&) { return Item{item.id, std::min(item.amount, 999)}; };
+    const auto totals = Amounts::declare("totals");
+    requests = 0;
+    CHECK(upgrade(db, IndexedItems::declare("items", migration<1>(cap).uses(totals)), totals).error() == Errc::exists);
+    CHECK(requests < 200);
+}
+
+TEST_CASE("several instances upgrade a shared store at once") {
+    const HookedDriver::Options server;
+    instances_start_at_once_beside_a_writer(
+        [&] { return Database(remote::DriverStore<HookedDriver>::open(server).value()); }, 20);
+}
+
+} // namespace joint_upgrades
