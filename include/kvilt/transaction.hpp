@@ -7,6 +7,7 @@
 #include <kvilt/core/codec.hpp>
 #include <kvilt/detail/backend/work_timer.hpp>
 #include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/core/exceptions.hpp>
 #include <kvilt/detail/core/misuse.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/front/collection_access.hpp>
@@ -134,6 +135,8 @@ public:
     /// @retval Errc::conflict Another write changed data that the transaction read, a value that it read has expired,
     ///     or the schema of a collection that it wrote has changed. Nothing is written. Begin a new transaction and
     ///     repeat the reads and writes.
+    /// @retval Errc::history_unavailable A read has failed because a remote store has lost the transaction's snapshot,
+    ///     which can also be reported as Errc::unavailable. Nothing is written.
     /// @retval Errc::invalid_argument The writes exceed 2 GiB in total. Also returned for misuse, which leaves the
     ///     transaction open: calling commit() inside transact() on the same store, or from the callback of this
     ///     transaction's view() or view_many().
@@ -301,6 +304,39 @@ inline void pause_after_conflict(std::size_t attempt) noexcept {
     os::pause_ns(attempt == 2 ? 250'000 : 1'000'000);
 }
 
+// Decides what transact() does after an attempt on a remote store has lost its snapshot.
+template <class Backend>
+class SnapshotLosses {
+public:
+    // Nothing is caught if the store is known to be local.
+    using Caught = std::conditional_t<collections::MayBeRemote<Backend>, std::exception, SnapshotLosses>;
+
+    explicit SnapshotLosses(const TransactionOptions& options) noexcept : attempts_max_(options.attempts_max) {}
+
+    // Returns whether to repeat the attempt, or the error with which transact() gives up.
+    [[KVILT_NOINLINE]] Result<bool> retries(const Backend& backend, std::size_t attempt) {
+        constexpr std::size_t retries_max = 8;
+        const Result<void> held = backend.check_snapshot();
+        if (held) return false;
+        ++count_;
+        if (count_ <= retries_max && attempt < attempts_max_) return true;
+        return std::unexpected(held.error());
+    }
+
+    // Rethrows the current exception, unless retries() is going to return true.
+    [[KVILT_COLD]] std::unexpected<Error> absorb([[maybe_unused]] const Backend& backend,
+                                                 [[maybe_unused]] std::size_t attempt) const {
+        if constexpr (collections::MayBeRemote<Backend>)
+            if (collections::is_remote(backend) && SnapshotLosses(*this).retries(backend, attempt).value_or(false))
+                return commit_conflicts();
+        detail::rethrow();
+    }
+
+private:
+    std::size_t attempts_max_;
+    std::size_t count_ = 0;
+};
+
 } // namespace detail
 
 /// Runs `function` in a serializable transaction and commits its writes atomically.
@@ -329,6 +365,12 @@ inline void pause_after_conflict(std::size_t attempt) noexcept {
 /// plus four times the longest earlier run of the function, so a function that waits for another writer causes a delay
 /// but not a deadlock. On a remote store, every attempt is optimistic.
 ///
+/// **Lost snapshots.** A remote store can lose a transaction's snapshot through a broken connection, a failover, an
+/// idle timeout or a compaction. Reads then fail with Errc::unavailable or Errc::history_unavailable. Such an attempt
+/// never commits, and the function is run again, whatever it has returned, and also if it has thrown a
+/// `std::exception`. After eight such retries, or `attempts_max` attempts, transact() returns the read's error or lets
+/// the exception pass. A failure of the first read, which takes the snapshot, is not retried.
+///
 /// **Calls that bypass the transaction.** Inside the function, the following fail with Errc::invalid_argument: reading
 /// or writing the store or one of its collections other than through `t`, opening a map or table, beginning or
 /// committing another transaction on the same store, and calling `t.commit()` or `t.rollback()`. transact() then
@@ -344,6 +386,7 @@ inline void pause_after_conflict(std::size_t attempt) noexcept {
 /// In addition to the codes below, transact() returns any error from the function or from one of its writes.
 ///
 /// @retval Errc::conflict All `options.attempts_max` attempts conflicted with other writes. Nothing is written.
+/// @retval Errc::history_unavailable A remote store has lost the snapshot too often. Nothing is written.
 /// @retval Errc::invalid_argument A key or value is too large, the writes exceed 2 GiB in total, the caller is
 ///     already inside a transaction on `store`, or the function bypassed the transaction. Nothing is written.
 /// @retval Errc::closed The store is closed.
@@ -354,9 +397,11 @@ template <class S, class Function>
     typename detail::OutcomeOf<std::remove_cvref_t<std::invoke_result_t<Function&, Transaction<S>&>>>::type {
     using Returned = std::remove_cvref_t<std::invoke_result_t<Function&, Transaction<S>&>>;
     using Outcome = typename detail::OutcomeOf<Returned>::type;
+    using Backend = detail::collections::BackendOf<Transaction<S>>;
     static_cast<void>(detail::HasClearOutcome<Returned>());
     detail::LeaseClock::duration longest{}; // the function's longest run in an optimistic attempt
     bool interleaved = false;               // another fiber of this thread has written, and cannot be held back
+    detail::SnapshotLosses<Backend> losses(options);
     for (std::size_t attempt = 1;; ++attempt) {
         // Check the store on every attempt, because the function may have moved it during the previous one.
         KVILT_TRY(detail::BackendAccess::check(store));
@@ -365,24 +410,33 @@ template <class S, class Function>
             detail::RunningTransaction::check_none(backend, "transact", "use the transaction that is already running"));
         const detail::WorkTimer timer;
         const detail::HookDeferral deferral; // event hooks may call the store, so they run after the attempt
-        detail::TransactionState<detail::collections::BackendOf<Transaction<S>>> state(
-            std::in_place, detail::BackendAccess::backend(store));
+        detail::TransactionState<Backend> state(std::in_place, detail::BackendAccess::backend(store));
         Transaction<S> transaction(state);
         const bool alone = !interleaved && detail::holds_back_writers(attempt, options);
         if (alone) state.backend.hold_back_writers(longest);
         const auto run = [&]() -> Outcome {
             const detail::TransactFunction own(&state.backend);
-            if constexpr (std::is_void_v<Returned>) {
-                function(transaction);
-                return {};
-            } else if constexpr (std::same_as<Returned, Outcome>) {
-                return function(transaction);
-            } else {
-                return detail::flatten<Outcome, Returned>(function(transaction));
+            KVILT_TRY_BLOCK {
+                if constexpr (std::is_void_v<Returned>) {
+                    function(transaction);
+                    return {};
+                } else if constexpr (std::same_as<Returned, Outcome>) {
+                    return function(transaction);
+                } else {
+                    return detail::flatten<Outcome, Returned>(function(transaction));
+                }
+            }
+            KVILT_CATCH(const typename detail::SnapshotLosses<Backend>::Caught&) {
+                return losses.absorb(state.backend, attempt);
             }
         };
         std::optional<detail::RunningTransaction> running(std::in_place, backend, KVILT_FRAME_ADDRESS());
         Outcome outcome = run();
+        if constexpr (detail::collections::MayBeRemote<Backend>)
+            if (detail::collections::is_remote(state.backend)) {
+                KVILT_TRY_ASSIGN(retries, losses.retries(state.backend, attempt));
+                if (retries) continue;
+            }
         if (!outcome.ok()) return outcome;
         if (running->has_refused()) return detail::RunningTransaction::ignored_refusal();
         interleaved = interleaved || running->was_interleaved();

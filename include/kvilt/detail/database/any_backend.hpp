@@ -150,6 +150,8 @@ public:
 
     virtual void hold_back_writers(std::chrono::steady_clock::duration expected) = 0;
     virtual Result<bool> try_commit(const WriteOptions& options) = 0;
+    // Only for remote stores: see TransactionBackend.
+    virtual Result<void> check_snapshot() const = 0;
 };
 
 // Owns a store, and is its maintenance interface. Maintenance calls that do not apply to the store are no-ops if they

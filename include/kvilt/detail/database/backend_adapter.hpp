@@ -178,6 +178,10 @@ public:
         transaction_.hold_back_writers(expected);
     }
     Result<bool> try_commit(const WriteOptions& options) override { return transaction_.try_commit(options); }
+    Result<void> check_snapshot() const override {
+        if constexpr (Provides<B, Trait::remote>) return transaction_.check_snapshot();
+        std::abort();
+    }
 
 private:
     typename B::Transaction transaction_;

@@ -210,6 +210,7 @@ public:
     const void* store() const noexcept { return this->outside().identity(); }
     void hold_back_writers(std::chrono::steady_clock::duration expected) { transaction().hold_back_writers(expected); }
     Result<bool> try_commit(const WriteOptions& options) { return transaction().try_commit(options); }
+    Result<void> check_snapshot() const { return transaction().check_snapshot(); }
 
 private:
     AnyTransaction& transaction() const noexcept { return static_cast<AnyTransaction&>(this->any()); }

@@ -138,6 +138,10 @@ public:
         if (const auto pass = enter()) return real_->try_commit(options);
         return store_is_closed();
     }
+    Result<void> check_snapshot() const final {
+        if (const auto pass = enter()) return real_->check_snapshot();
+        return {}; // the commit reports that the store is closed
+    }
 
 private:
     const AnyOwner& store_;

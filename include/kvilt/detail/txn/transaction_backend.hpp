@@ -83,6 +83,13 @@ public:
     // See engine::OptimisticCommit. Only a call before the first read rules out conflicts.
     void hold_back_writers(LeaseClock::duration expected) { commit_.hold_back_writers(expected); }
 
+    // Fails if the snapshot is lost, in which case the transaction cannot commit.
+    Result<void> check_snapshot() const
+        requires remote
+    {
+        return commit_.check_snapshot();
+    }
+
     // ---- writing
 
     template <class Options = PutOptions, std::same_as<SchemaCheck>... SchemaChecks>
@@ -230,6 +237,7 @@ public:
 
 private:
     Result<bool> commit_writes(const WriteOptions& options) {
+        if constexpr (remote) KVILT_TRY(check_snapshot());
         if (writes_.empty()) { // a read-only transaction is serialized at its snapshot
             if constexpr (Provides<Base, Trait::partition_commits>) KVILT_TRY(commit_.check_read_only(reads_));
             if (options.sync) KVILT_TRY(commit_.backend().commit(Batch(), Always(), options));

@@ -193,6 +193,7 @@ private:
                 return driver_.get_stale(keys.front());
         auto entries = driver_.get_many(keys, at.snapshot != nullptr ? &at.snapshot->shared->snapshot : nullptr);
         if (entries && at.snapshot != nullptr) at.snapshot->pin_time(driver_);
+        if (!entries && at.snapshot != nullptr) at.snapshot->note_failure(entries.error());
         if (entries) std::ranges::sort(*entries, {}, &Entry::key);
         return entries;
     }
@@ -313,6 +314,8 @@ public:
         at_.seen = &seen_;
         return at_;
     }
+
+    Result<void> check_snapshot() const { return at_.shared != nullptr ? at_.shared->taken : Result<void>(); }
 
     // Other clients cannot be blocked, so every attempt is optimistic.
     void hold_back_writers(detail::LeaseClock::duration) const noexcept {}

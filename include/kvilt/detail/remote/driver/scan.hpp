@@ -24,7 +24,7 @@ template <class D>
 struct DriverReadPoint {
     struct Shared {
         typename D::Snapshot snapshot{};
-        Result<void> taken{};          // take_snapshot() cannot fail, so reads report its error
+        Result<void> taken{};          // the error of take_snapshot() or note_failure(), which all reads report
         std::optional<Deadline> now{}; // values that have expired by this time are absent
     };
 
@@ -38,6 +38,12 @@ struct DriverReadPoint {
     // could show a value together with writes that relied on its expiry, such as two rows with one unique value.
     void pin_time(D& driver) const {
         if (!shared->now) shared->now = driver.now();
+    }
+
+    // Must follow every failed read. A transaction that has lost its snapshot can neither read nor commit.
+    void note_failure(const Error& error) const {
+        if (seen != nullptr && shared->now && (error == Errc::unavailable || error == Errc::history_unavailable))
+            shared->taken = std::unexpected(error);
     }
 
     // Records that the entry was read, and returns false if it has expired.
@@ -113,6 +119,7 @@ private:
                 if (at_.note(entries_[next_++])) return true;
             if (parts_.empty()) return false;
             status_ = read_page();
+            if (!status_) at_.note_failure(status_.error());
         }
         return false;
     }
