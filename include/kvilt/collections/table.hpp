@@ -658,7 +658,7 @@ public:
         KVILT_TRY(this->check_exists());
         if constexpr (!detail::collections::is_snapshot<S>) // another process may have dropped or replaced an index
             for (std::size_t position = 0; position != Indexes::size; ++position)
-                KVILT_TRY(collection_->check_index(position));
+                KVILT_TRY(detail::collections::check_index(*backend_, *collection_, position, {}));
         return rows;
     }
 

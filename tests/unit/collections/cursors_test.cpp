@@ -55,7 +55,7 @@ TEST_CASE("an index cursor satisfies the laws and fails permanently at a danglin
     Store<> store;
     const auto open = [&](const Range& range) {
         const Engine& engine = detail::BackendAccess::backend(store);
-        return IndexCursor(engine, detail::SnapshotGuard<Engine>(engine), rows, SIZE_MAX, [&](auto at) {
+        return IndexCursor(engine, detail::SnapshotGuard<Engine>(engine), rows, {}, SIZE_MAX, [&](auto at) {
             return engine.cursor({range.from, range.to.value_or(rows)}, at, KeySpace::all);
         });
     };

@@ -154,4 +154,14 @@ private:
     unsigned char moving_backward_ = 0;
 };
 
+// Returns a collection's catalogue entry as the snapshot of a remote store's cursor has it, or nothing if the entry is
+// absent or the cursor cannot tell. The cursor must have taken a step.
+template <class C>
+std::optional<std::string> catalogue_entry_of([[maybe_unused]] C& cursor, [[maybe_unused]] Bytes entry_key) {
+    if constexpr (requires { cursor.catalogue_entry(entry_key); })
+        return cursor.catalogue_entry(entry_key);
+    else
+        return std::nullopt;
+}
+
 } // namespace kvilt::inline KVILT_ABI::detail

@@ -56,6 +56,8 @@ class SchemaHistory;
 //      with Errc::incompatible.
 //   6. A drop changes the entry before it erases a row. A read that may have missed rows therefore checks afterwards
 //      that the collection still exists: see check_exists().
+//   7. In a remote store, such a check reads the entry through the snapshot that the rows came from. Any other request
+//      would need a second connection, and clients that each hold one of a pooler's connections would deadlock.
 //
 // Index builds and migrations are explained at Upgrade in schema/upgrade.ipp, and index maintenance in index_set.hpp.
 
@@ -175,6 +177,7 @@ public:
     const detail::LeanVector<CatalogueIndex>& indexes() const noexcept { return indexes_; } // in the program's order
     const std::vector<std::string>& index_prefixes() const noexcept { return index_prefixes_; } // one per index
     const Definition& definition() const noexcept { return *current_.load(std::memory_order_acquire); }
+    const std::string& entry_key() const noexcept { return definition().schema_check.key; }
 
     // ---- reading
 
@@ -205,6 +208,10 @@ public:
         return newest_->load(std::memory_order_acquire) < exists_below_.load(std::memory_order_relaxed) &&
                !(in_snapshot && may_have_predecessor_);
     }
+
+    // Whether a state with this catalogue entry surely has the collection, and the program's index at position `index`.
+    // If not, the checks below decide.
+    KVILT_DECL bool is_confirmed_by(const Catalogue::Value& entry, std::optional<std::size_t> index) const;
 
     // Fails with Errc::not_found if the collection has been dropped, and with Errc::incompatible if replication has
     // replaced it with one of another kind or key type.
@@ -350,6 +357,19 @@ template <class Backend>
         return collection.check_exists_in(read, !collections::in_transaction(backend));
     }
     return {};
+}
+
+// Like Collection::check_index(), for a query that has read at `at`.
+template <class Backend>
+Result<void> check_index([[maybe_unused]] const Backend& backend, const Collection& table, std::size_t position,
+                         [[maybe_unused]] ReadAtOf<Backend> at) {
+    if constexpr (MayBeRemote<Backend>)
+        if (table.program().is_shared) {
+            Catalogue::Value entry;
+            KVILT_TRY(detail::view_value(backend, table.entry_key(), at, [&](Bytes bytes) { entry = bytes; }));
+            if (table.is_confirmed_by(entry, position)) return {};
+        }
+    return table.check_index(position);
 }
 
 // The slow path of read_row(), which is kept out of line so that it costs lookups no registers.

@@ -160,6 +160,21 @@ KVILT_DECL Result<std::string> Collection::upgrade(Bytes key, Bytes stored) cons
     return definition().upgrade(key, stored);
 }
 
+KVILT_DECL bool Collection::is_confirmed_by(const Catalogue::Value& entry, std::optional<std::size_t> index) const {
+    const Definition& known = definition();
+    const auto confirms = [&](const CatalogueEntry& one) {
+        return one.kind == program_->kind && one.key == program_->key && one.number == known.entry.number &&
+               one.stage() == known.entry.stage() && one.staging == known.entry.staging &&
+               (!index ||
+                (check_index(one, *index) && one.find_index(indexes_[*index])->state == IndexState::readable));
+    };
+    if (!entry) return false;
+    if (entry == known.schema_check.value) return confirms(known.entry);
+    if (!FlaggedRecord(*entry).required.check_read(known.entry.name)) return false;
+    const Result<CatalogueEntry> changed = decode_entry(*entry);
+    return changed && confirms(*changed);
+}
+
 KVILT_DECL Result<void> Collection::check_exists() const {
     const Definition* current = &definition();
     bool is_stale = !current->schema_check.holds();
@@ -178,6 +193,10 @@ KVILT_DECL Result<void> Collection::check_exists() const {
 
 KVILT_DECL Result<void> Collection::check_exists_in(detail::FunctionRef<Result<Catalogue::Value>(Bytes)> read,
                                                     bool is_snapshot) const {
+    if (program_->is_shared) {
+        KVILT_TRY_ASSIGN(entry, read(entry_key()));
+        if (is_confirmed_by(entry, std::nullopt)) return {};
+    }
     Result<void> now = check_exists();
     if (now ? !is_snapshot || !may_have_predecessor_ : now.error() != Errc::not_found) return now;
     const Definition& current = definition();

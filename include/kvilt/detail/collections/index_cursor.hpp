@@ -58,16 +58,18 @@ public:
         bool has_row = false;
     };
 
-    // `rows_max` is the number of rows after which the caller is expected to stop.
-    IndexBatch(Capabilities store, std::size_t rows_max) noexcept
+    // `rows_max` is the number of rows after which the caller is expected to stop. In a remote store, the first batch
+    // also reads the table's catalogue entry under `entry_key`, which saves a round trip.
+    IndexBatch(Capabilities store, std::size_t rows_max, Bytes entry_key) noexcept
         : first_size_(store.has(Trait::remote) ? 16 : 1),
           size_max_(store.has(Trait::remote)           ? 128
                     : store.has(Trait::in_transaction) ? 1 // an unused entry would only cause conflicts
                                                        : 32),
-          rows_left_(rows_max) {}
+          rows_left_(rows_max), entry_key_(store.has(Trait::remote) ? entry_key : Bytes()) {}
 
     const Found& current() const noexcept { return found_[at_]; }
     bool empty() const noexcept { return size_ == 0; }
+    const std::optional<std::string>& catalogue_entry() const noexcept { return catalogue_entry_; }
     // Returns false at the end of the batch.
     bool advance() noexcept { return ++at_ < size_; }
 
@@ -91,14 +93,19 @@ public:
         return found.row_key = prefix;
     }
 
-    std::span<const Bytes> row_keys() {
+    std::span<const Bytes> keys_to_read() {
         keys_.resize(size_);
         for (std::size_t n = 0; n < size_; ++n) keys_[n] = found_[n].row_key;
+        if (!entry_key_.empty()) keys_.push_back(std::exchange(entry_key_, {}));
         return keys_;
     }
 
     // The callback of read_many().
     void operator()(std::size_t n, const Record& row) {
+        if (n == size_) [[unlikely]] {
+            catalogue_entry_ = row.cell.value;
+            return;
+        }
         found_[n].row = row.cell.value;
         found_[n].has_row = true;
         row_bytes_max_ = std::max(row_bytes_max_, row.cell.value.size());
@@ -113,6 +120,8 @@ private:
     std::size_t first_size_;
     std::size_t size_max_;
     std::size_t rows_left_;
+    Bytes entry_key_; // empty unless it is still to be read
+    std::optional<std::string> catalogue_entry_{};
     std::size_t row_bytes_max_ = 1;
     std::size_t wanted_ = 0;
     std::size_t size_ = 0;
@@ -127,11 +136,12 @@ private:
 template <class Backend, class Pinned, class Entries, class Index>
 class IndexCursor : public detail::CursorBase<IndexCursor<Backend, Pinned, Entries, Index>> {
 public:
-    // `rows` is the key prefix of the table's rows, and must outlive the cursor. open(ReadAt) returns the entries.
+    // `rows` is the key prefix of the table's rows, and `entry_key` the key of its catalogue entry. Both must outlive
+    // the cursor. open(ReadAt) returns the entries.
     template <class Open>
-    IndexCursor(const Backend& backend, Pinned pinned, Bytes rows, std::size_t rows_max, Open open)
+    IndexCursor(const Backend& backend, Pinned pinned, Bytes rows, Bytes entry_key, std::size_t rows_max, Open open)
         : backend_(&backend), rows_(rows), pinned_(std::move(pinned)), entries_(open(pinned_.at())),
-          batch_(detail::actual_capabilities(backend), rows_max) {
+          batch_(detail::actual_capabilities(backend), rows_max, entry_key) {
         static_assert(detail::Cursor<IndexCursor>);
     }
 
@@ -141,6 +151,7 @@ public:
 
     using IndexTag = void;
     std::string row_key() const { return batch_.current().row_key; }
+    std::optional<std::string> catalogue_entry(Bytes) const { return batch_.catalogue_entry(); }
 
 private:
     friend detail::CursorBase<IndexCursor>;
@@ -164,9 +175,10 @@ private:
             Index::append_row_key(row_key, entries_.key(), entries_.value()); // a corrupt entry leads to no row
         }
         status_ = entries_.status();
-        if (!status_ || batch_.empty()) return false;
-        status_ = detail::read_many(*backend_, batch_.row_keys(), pinned_.at(), batch_);
-        return status_.has_value();
+        const std::span<const Bytes> keys = batch_.keys_to_read();
+        if (!status_ || keys.empty()) return false;
+        status_ = detail::read_many(*backend_, keys, pinned_.at(), batch_);
+        return status_.has_value() && !batch_.empty();
     }
 
     const Backend* backend_;

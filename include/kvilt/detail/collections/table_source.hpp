@@ -35,6 +35,14 @@ Result<void> check_index_at([[maybe_unused]] const BackendOf<S>& backend, [[mayb
     }
 }
 
+// Lets a transaction on a remote store read `key` and check the table's index in one round trip.
+template <class Backend>
+[[KVILT_NOINLINE]] Result<void> prefetch_with_entry(const Backend& transaction, const Collection& table,
+                                                    std::string key) {
+    const std::string keys[]{std::move(key), table.entry_key()};
+    return collections::prefetch(transaction, keys);
+}
+
 // Reads one shard, or `all` shards if the query does not specify a partition. `Index` is void for a primary key query.
 // `one_entry` is true if the query names a key of a unique index. `Row` and `Key` are void unless a row can match the
 // query through several entries.
@@ -82,8 +90,11 @@ struct TableSource {
     Result<std::optional<Value>> look_up(const QueryScope& scope, const Range& range) const {
         std::string row_key;
         detail::StoredValue row;
+        if constexpr (MayBeRemote<BackendOf<S>> && MayBeInTransaction<BackendOf<S>>)
+            if (collections::is_remote(*backend) && collections::in_transaction(*backend)) [[unlikely]]
+                KVILT_TRY(collections::prefetch_with_entry(*backend, *collection, scope.whole_key()));
         KVILT_TRY_ASSIGN(found, read_through_entry(scope, range, row_key, row));
-        if constexpr (!is_snapshot<S>) KVILT_TRY(collection->check_index(position));
+        if constexpr (!is_snapshot<S>) KVILT_TRY(collections::check_index(*backend, *collection, position, {}));
         if (!found) return std::optional<Value>();
         KVILT_TRY_ASSIGN(decoded, decode_row<Value>(*collection, row_key, row.value));
         return std::optional<Value>(std::move(decoded));
@@ -118,7 +129,7 @@ struct TableSource {
             KVILT_TRY(cursor.status());
             if (!seen.is_complete()) return std::optional<std::uint64_t>();
         }
-        if constexpr (!is_snapshot<S>) KVILT_TRY(collection->check_index(position));
+        if constexpr (!is_snapshot<S>) KVILT_TRY(collections::check_index(*backend, *collection, position, {}));
         return std::optional(count);
     }
 
@@ -137,8 +148,9 @@ struct TableSource {
     template <class Open>
     auto rows_of(const QueryScope& scope, Open open_entries) const {
         using Rows = IndexCursor<BackendOf<S>, decltype(at.pin(*backend)), decltype(open_entries(at.at())), Index>;
-        return UpgradingCursor(Rows(*backend, at.pin(*backend), collection->rows(), scope.rows_max, open_entries),
-                               collection, is_snapshot<S> ? std::nullopt : std::optional(position));
+        return UpgradingCursor(
+            Rows(*backend, at.pin(*backend), collection->rows(), collection->entry_key(), scope.rows_max, open_entries),
+            collection, is_snapshot<S> ? std::nullopt : std::optional(position));
     }
 
     static std::string stored_key(Bytes cursor_key) { return std::string(cursor_key); }

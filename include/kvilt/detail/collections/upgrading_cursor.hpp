@@ -26,7 +26,7 @@ public:
         : cursor_(std::move(cursor)), collection_(std::move(collection)), index_(), needs_check_(false) {
         if (collections::surely_exists<Backend>(*collection_, at)) [[likely]]
             return;
-        if (collection_->program().is_shared && at.snapshot == nullptr)
+        if (collection_->program().is_shared && at.snapshot == nullptr && !collections::in_transaction(backend))
             needs_check_ = true;
         else if (auto exists = collections::check_exists(backend, *collection_, at); !exists)
             fail(std::move(exists).error());
@@ -69,8 +69,12 @@ private:
     // because an etcd transaction takes its snapshot only when it first reads.
     [[KVILT_NOINLINE]] bool check() {
         if (failed_) return false;
-        if (auto usable = index_ ? collection_->check_index(*index_) : collection_->check_exists(); !usable)
-            return fail(std::move(usable).error());
+        const bool is_confirmed =
+            collection_->program().is_shared &&
+            collection_->is_confirmed_by(detail::catalogue_entry_of(cursor_, collection_->entry_key()), index_);
+        if (!is_confirmed)
+            if (auto usable = index_ ? collection_->check_index(*index_) : collection_->check_exists(); !usable)
+                return fail(std::move(usable).error());
         needs_check_ = false;
         return true;
     }

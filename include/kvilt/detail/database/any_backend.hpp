@@ -81,6 +81,7 @@ public:
     // Returns the value with its deadline, for copying. A transaction's cursors omit the deadline. So does a
     // closed cursor, so check status() afterwards.
     virtual Cell cell() = 0;
+    virtual std::optional<std::string> catalogue_entry(Bytes) { return std::nullopt; } // see catalogue_entry_of()
     virtual void attach(CallGate& gate) noexcept = 0;
     // Fills `value` from `uncopied` and resets that, even if the store has been closed since the step.
     virtual void copy_value() noexcept {}

@@ -140,6 +140,10 @@ public:
         copied.value = value;
         return copied;
     }
+    std::optional<std::string> catalogue_entry(Bytes entry_key) override {
+        const Use use(resource_);
+        return use ? detail::catalogue_entry_of(cursor_, entry_key) : std::nullopt;
+    }
     void attach(CallGate& gate) noexcept override { resource_.attach(&gate); }
 
 private:

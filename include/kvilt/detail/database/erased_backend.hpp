@@ -46,6 +46,7 @@ public:
     }
     Result<void> status() const { return cursor_->status(); }
     Cell cell() { return cursor_->cell(); }
+    std::optional<std::string> catalogue_entry(Bytes entry_key) { return cursor_->catalogue_entry(entry_key); }
 
 private:
     AnyCursor* cursor_;

@@ -89,6 +89,14 @@ public:
     }
     const Result<void>& status() const noexcept { return status_; }
 
+    // See detail::catalogue_entry_of().
+    std::optional<std::string> catalogue_entry(Bytes entry_key) {
+        if (!status_) return std::nullopt;
+        auto found = driver_->get_many({&entry_key, 1}, &at_.shared->snapshot);
+        if (!found || found->empty()) return std::nullopt;
+        return std::move(found->front().value);
+    }
+
 private:
     friend detail::CursorBase<DriverScan>;
     using Direction = detail::Direction;

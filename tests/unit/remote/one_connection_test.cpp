@@ -1,0 +1,66 @@
+// Behind a pooler, clients deadlock if each holds one connection and waits for a second one.
+#include <kvilt/map.hpp>
+#include <kvilt/table.hpp>
+#include <kvilt/transaction.hpp>
+
+#include <doctest/doctest.h>
+
+#include "pooled_driver.hpp"
+
+using namespace kvilt;
+
+namespace {
+
+struct Seat {
+    int id = 0;
+    int guest = 0;
+    int hall = 0;
+};
+template <class... More>
+using Seats = Table<Seat, PrimaryKey<&Seat::id>, UniqueIndex<&Seat::guest>, Index<&Seat::hall>, More...>;
+
+void read_in_every_way(const auto& seats) {
+    CHECK(!seats.get(9).value());
+    CHECK(!seats.contains(9).value());
+    for (const Seat& seat : seats.scan()) CHECK(seat.id == 1);
+    CHECK(seats.count().value() == 1);
+    CHECK(seats.template by<&Seat::guest>(2).first().value());
+    CHECK(seats.template by<&Seat::hall>(3).first().value());
+    CHECK(!seats.template by<&Seat::hall>(9).first().value());
+    CHECK(seats.template by<&Seat::hall>(3).count().value() == 1);
+    CHECK(seats.verify().value() == 1);
+}
+
+} // namespace
+
+TEST_CASE_TEMPLATE("reads check the catalogue through their own snapshot", S, PooledStore, Database) {
+    const MemoryDriver::Options server;
+    PooledClient<S> client(server), other(server);
+    auto seats = Seats<>::open(client.store, "seats").value();
+    const auto prices = Map<int, int>::open(client.store, "prices").value();
+    seats.put({1, 2, 3}).value();
+    SUBCASE("with the known entry") {}
+    SUBCASE("after another client has added an index") {
+        Seats<Index<&Seat::hall, &Seat::guest>>::open(other.store, "seats").value();
+    }
+
+    read_in_every_way(seats);
+    read_in_every_way(client.store.snapshot().in(seats));
+    transact(client.store, [&](Transaction<S>& t) { read_in_every_way(t.in(seats)); }).value();
+    CHECK(!prices.query().first().value());
+    CHECK(client.second_connections == 0);
+
+    const auto by_guest = [&](Transaction<S>& t) { return t.in(seats).template by<&Seat::guest>(2).first(); };
+    const auto by_hall = [&](Transaction<S>& t) { return t.in(seats).template by<&Seat::hall>(3).first(); };
+    client.requests = 0;
+    CHECK(transact(client.store, by_guest).value());
+    CHECK(transact(client.store, by_hall).value());
+    CHECK(client.requests == 2 + 2);
+
+    drop_table(other.store, "seats").value();
+    CHECK(seats.count().error() == Errc::not_found);
+    CHECK(seats.template by<&Seat::hall>(3).first().error() == Errc::not_found);
+    CHECK(transact(client.store, by_guest).error() == Errc::not_found);
+    CHECK(transact(client.store, by_hall).error() == Errc::not_found);
+    CHECK(transact(client.store, [&](Transaction<S>& t) { return t.in(seats).count(); }).error() == Errc::not_found);
+}
