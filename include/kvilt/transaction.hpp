@@ -318,7 +318,7 @@ public:
         constexpr std::size_t retries_max = 8;
         const Result<void> held = backend.check_snapshot();
         if (held) return false;
-        ++count_;
+        if (held.error() != Errc::conflict) ++count_; // a conflict comes from run_outside()
         if (count_ <= retries_max && attempt < attempts_max_) return true;
         return std::unexpected(held.error());
     }

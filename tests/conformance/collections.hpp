@@ -6,6 +6,8 @@
 #include <kvilt/transaction.hpp>
 
 #include "keys.hpp"
+#include <algorithm>
+#include <array>
 #include <atomic>
 
 namespace conformance {
@@ -152,19 +154,23 @@ void test_tables(Suite& suite) {
     suite.test(covers<collections, Needs::a_store, scan, apply, Needs::threads>,
                "concurrent inserts get distinct ids, and an index finds each of their rows once", [](auto& store) {
                    auto jobs = Jobs::open(store, "jobs").value();
-                   std::atomic<int> sum = 0;
+                   std::array<int, 21> ids{};
                    at_once(4, [&](std::size_t thread) {
                        const int queue = static_cast<int>(thread);
                        for (int n = 0; n < 5; ++n)
-                           sum += jobs.insert({0, std::to_string(5 * queue + n), 0, {queue, queue + 1}}).value();
+                           ids[static_cast<std::size_t>(5 * queue + n)] =
+                               jobs.insert({0, std::to_string(5 * queue + n), 0, {queue, queue + 1}}).value();
                    });
-                   CHECK(sum == 20 * 21 / 2);
                    CHECK(jobs.template by<&Job::queues>(1).count().value() == 10);
                    CHECK(jobs.template by<&Job::queues>().between(1, 2).count().value() == 15);
                    CHECK(jobs.template by<job_length>(2).count().value() == 10);
                    CHECK(jobs.verify().value() == 20);
                    jobs.clear().value();
-                   CHECK(jobs.insert({}).value() == 21);
+                   ids.back() = jobs.insert({}).value();
+                   std::ranges::sort(ids);
+                   CHECK((ids.front() == 1 && std::ranges::adjacent_find(ids) == ids.end()));
+                   if (!kvilt::detail::collections::is_remote(kvilt::detail::BackendAccess::backend(store)))
+                       CHECK(ids.back() == 21);
                });
 }
 

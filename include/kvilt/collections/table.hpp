@@ -175,15 +175,20 @@ public:
     /// not return those that it has reserved in advance. Rows may also commit in a different order than their ids.
     /// Only a transaction that first puts a row with an id beyond the sequence conflicts with other inserts.
     ///
-    /// In a remote store, threads of one client that insert at the same time reserve their ids together, before they
-    /// write. Their rows may then commit in a different order than their ids too, and a call that fails leaves a gap.
+    /// In a remote store, a client also reserves ids in advance outside transactions, after 64 inserts in a row or when
+    /// inserts run concurrently, and a call that fails may leave a gap. A client that has lost a race for the sequence
+    /// uses its reserved ids for up to a minute, even if the table has held greater ones. It skips the ids that any
+    /// client has passed to put() before the call. In a remote transaction, "before the call" means before the
+    /// transaction's first read.
     ///
     /// Compared with put(), the call costs two more point lookups, a seek in each shard and one more record in the log.
-    /// In a remote store, it takes three round trips, or four in a transaction.
+    /// In a remote store, it takes two round trips with a reserved id, and otherwise three, or four in a transaction.
     ///
     /// @retval Errc::invalid_argument The row's id is not 0. To choose the id yourself, call put_if_absent().
     /// @retval Errc::exists The row would violate the primary key or a unique index; violates() tells which. An
     ///     enclosing transaction can still commit.
+    /// @retval Errc::conflict Behind a connection pooler, the enclosing transaction has read data that has since
+    ///     changed. transact() retries.
     /// @retval Errc::full The table has held the largest value of the id's type, or the disk is full.
     /// @retval Errc::closed The store is closed.
     /// @retval other The common write errors (see Map): Errc::invalid_argument, Errc::incompatible, Errc::locked,
@@ -847,7 +852,10 @@ private:
             };
             KVILT_TRY(indexes().prefetch(*backend_, row, key));
             KVILT_TRY_ASSIGN(written, indexes().change_row(*backend_, current, key, options, false, create, &sequence));
-            if (!written) continue; // another writer has taken the id
+            if (!written) {
+                sequence.note_taken();
+                continue;
+            }
             row.*partition = id;
             return true;
         }

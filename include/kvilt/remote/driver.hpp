@@ -128,6 +128,10 @@ struct Limits {
 ///
 /// A driver may also have a `stats()` function, which RemoteStore::stats() calls, and may satisfy ReadsStale and
 /// HasFeed.
+///
+/// If a pinned snapshot occupies a connection of a pool that other processes share, add `bool shares_connections()
+/// const` and return true. A transaction then releases its snapshot while it reserves AutoIncrement ids, and repeats
+/// its reads in a new one.
 template <class D>
 concept Driver = requires(D& driver, const typename D::Options& options, typename D::Snapshot& at,
                           std::span<const Bytes> keys, const Guards& guards, const Mutations& writes) {

@@ -21,7 +21,7 @@ namespace {
 struct InterruptedNode {
     using Node = detail::collections::BackendOf<Database>;
     using ReadPoint = Node::ReadPoint;
-    static constexpr Capabilities provides = Node::provides - Capability::transactions;
+    static constexpr Capabilities provides = Node::provides - Capabilities{Capability::transactions, Trait::multi_get};
 
     template <class Use>
     Result<bool> read(Bytes wanted, ReadAt<ReadPoint> at, Use use) const {

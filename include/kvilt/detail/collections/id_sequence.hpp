@@ -31,13 +31,22 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 //      id. Imports therefore need not know about the mark. A bulk load raises it nevertheless, because salvage may
 //      lose the rows.
 //   4. A transaction would conflict with every other insert if it did the same. Its insert() instead reserves the id by
-//      raising the mark outside the transaction, which satisfies invariant 2 in advance. In a local store it reserves
+//      raising the mark outside the transaction, which satisfies invariant 2 in advance. It reserves
 //      more ids than it needs, and every insert() of the process uses those up first.
 //   5. A transaction raises the marks either inside or outside, but never both, because it would conflict with itself.
 //      Its first need decides. A put() of a row with a larger id chooses the inside, so that it can be rolled back.
 //      So does an upgrade.
-//   6. In a remote store, a lost race costs round trips. An insert() that overlaps with another one of its process
-//      therefore reserves its id too, and they share one block: see IdRounds.
+//
+// In a remote store, the mark would limit all clients together to one insert per commit, so inserts outside
+// transactions use blocks too, once they are many or lose a race. RemoteIds sizes the blocks.
+//   6. A strict block is usable only while it ends at the mark, so its ids increase. A client that has lost a race for
+//      the mark reserves a relaxed block, which stays usable for a minute even if others raise the mark.
+//   7. A block is given up if the mark is below its end or if one of its ids is taken, as after a restore.
+//   8. A chosen id at or below the mark may lie in another client's block. The commit that creates such a row raises a
+//      second key, the floor, to that id or beyond. Every insert from a block reads the floor and skips the ids up to
+//      it.
+//   9. A transaction reads both keys from its snapshot, and validates only those that it writes. Its view may be old,
+//      so it reads them again outside before it gives up a block.
 //
 // An object serves one attempt at a write, and must outlive the RowCommit's commit().
 template <class Backend>
@@ -55,39 +64,44 @@ public:
         : backend_(backend), table_(table), current_(current), key_(sequence_key(current.entry.number)) {}
     IdSequence(const IdSequence&) = delete;
     IdSequence& operator=(const IdSequence&) = delete;
-    ~IdSequence() {
-        if (MayBeRemote<Backend> && inserts_ != nullptr) --*inserts_;
-    }
 
     // Returns the id that insert() should try after it has lost `losses` ids to other writers.
     template <class Id>
     Result<Id> choose([[maybe_unused]] std::size_t losses) {
-        bool reserves = false;
-        if constexpr (MayBeRemote<Backend> && !AlwaysInTransaction<Backend>)
-            if (collections::is_remote(backend_) && !in_transaction()) {
-                inserts_ = &current_.reserved_ids().rounds().inserts;
-                reserves = ++*inserts_ > 1;
-                if (!reserves && losses != 0) back_off(losses);
+        if constexpr (MayBeRemote<Backend>)
+            if (is_remote()) {
+                KVILT_TRY_ASSIGN(id, choose_remote<Id>(losses));
+                if (id != 0) return static_cast<Id>(id);
             }
-        KVILT_TRY_ASSIGN(chosen, next<Id>(reserves));
+        KVILT_TRY_ASSIGN(chosen, next<Id>(false));
         is_reserved_ = chosen.is_reserved;
+        if (is_remote() && !in_transaction()) remote_ids().note_single_id(static_cast<std::uint64_t>(chosen.id));
         return chosen.id;
+    }
+
+    // Must be called if another writer has taken the id that choose() returned.
+    void note_taken() const {
+        if (is_remote() && is_reserved_) remote_ids().discard(remote_ids().end());
     }
 
     // Establishes invariant 2 for a write to `row_key`. If the id comes from chosen->choose(), returns false if another
     // writer has taken it. With `guesses`, only the commit finds that out.
-    Result<bool> cover(RowCommit<Backend>& commit, Bytes row_key, const IdSequence* chosen, bool guesses) {
-        if (chosen != nullptr && chosen->is_reserved_ && collections::is_remote(backend_)) return true;
+    Result<bool> cover(RowCommit<Backend>& commit, Bytes row_key, bool creates, const IdSequence* chosen,
+                       bool guesses) {
+        if (chosen != nullptr && chosen->is_reserved_ && is_remote()) return true;
         if (chosen != nullptr && guesses) {
             chosen->add_raise(commit, id_in(row_key));
             return true;
         }
-        KVILT_TRY_ASSIGN(raised, raise(commit, row_key));
+        KVILT_TRY_ASSIGN(raised, raise(commit, row_key, creates && chosen == nullptr));
         return raised || chosen == nullptr || chosen->is_reserved_;
     }
 
     // Raises the mark to the id in `row_key`, or adds a write to `commit` that does. Returns whether it added one.
-    Result<bool> raise(RowCommit<Backend>& commit, Bytes row_key) {
+    // `creates` says that the write creates a row with an id of the caller's choice.
+    Result<bool> raise(RowCommit<Backend>& commit, Bytes row_key, [[maybe_unused]] bool creates) {
+        if constexpr (MayBeRemote<Backend>)
+            if (is_remote()) return raise_remote(commit, row_key, creates);
         const Bytes id = id_in(row_key);
         if constexpr (MayBeInTransaction<Backend>) {
             if (in_transaction() && backend_.sequence_mode() != Mode::inside) {
@@ -98,7 +112,7 @@ public:
                     return false;
                 }
                 backend_.sequence_mode() = Mode::inside;
-            } else if (in_transaction() && !collections::is_remote(backend_)) {
+            } else if (in_transaction()) {
                 KVILT_TRY(outside().covers(id)); // only to give up the id if it is reserved
             }
         }
@@ -111,7 +125,11 @@ public:
     // Raises the mark to the largest id in the table, and to the id in `row_key` unless that is empty.
     Result<void> catch_up(Bytes row_key = {}) {
         if constexpr (MayBeInTransaction<Backend>)
-            if (chooses_outside()) return outside().catch_up(row_key);
+            if (chooses_outside()) {
+                if constexpr (MayBeRemote<Backend>)
+                    if (is_remote()) return backend_.run_outside([&] { return outside().catch_up(row_key); });
+                return outside().catch_up(row_key);
+            }
         if (!row_key.empty()) current_.reserved_ids().skip(CatalogueCopy::id_number(id_in(row_key)));
         for (;;) {
             auto read = read_largest(); // g++ 12 warns if the value is moved out
@@ -133,12 +151,6 @@ public:
                 return Next<Id>{reserved.id, true};
             }
         ReservedIds& in_advance = current_.reserved_ids();
-        if constexpr (MayBeRemote<Backend> && !AlwaysInTransaction<Backend>)
-            if (reserves && collections::is_remote(backend_) && !in_transaction()) {
-                const auto reserve = [this](std::uint64_t count) { return reserve_block<Id>(count); };
-                KVILT_TRY_ASSIGN(id, in_advance.rounds().take(reserve));
-                return Next<Id>{static_cast<Id>(id), true};
-            }
         const std::uint64_t zero = CatalogueCopy::id_number(encoded(Id{0}));
         for (;;) {
             KVILT_TRY_ASSIGN(last, last_id<Id>());
@@ -154,6 +166,23 @@ public:
             if (!swapped) continue;
             in_advance.add(zero + last + 1, zero + end);
             return Next<Id>{static_cast<Id>(last + 1), true};
+        }
+    }
+
+    // Returns an id from the block of a remote store's client, outside any transaction. Unless `must_reserve`, it may
+    // return 0 instead of reserving a new block.
+    template <class Id>
+    Result<std::uint64_t> next_in_block(std::size_t losses, bool must_reserve) {
+        RemoteIds& ids = remote_ids();
+        for (;;) {
+            if (const std::uint64_t end = ids.end()) {
+                KVILT_TRY_ASSIGN(taken, take_from_block<Id>());
+                if (taken != 0) return taken;
+                ids.discard(end);
+            }
+            if (!must_reserve && ids.prefers_single_id()) return 0;
+            KVILT_TRY_ASSIGN(first, ids.refill([&] { return reserve_block<Id>(losses, must_reserve); }));
+            if (first != 0) return first;
         }
     }
 
@@ -173,17 +202,64 @@ private:
         commit.put_without_deadline(key_, id);
     }
 
-    // Reserves up to `count` ids in a remote store.
+    // Returns a reserved id, or 0 if the insert has to raise the mark itself.
     template <class Id>
-    Result<IdRounds::Block> reserve_block(std::uint64_t count) {
-        for (std::size_t losses = 1;; back_off(losses++)) {
-            KVILT_TRY_ASSIGN(last, last_id<Id>());
-            const std::uint64_t some =
-                std::min(count, static_cast<std::uint64_t>(std::numeric_limits<Id>::max()) - last);
-            if (some == 0) return exhausted(last);
-            KVILT_TRY_ASSIGN(swapped, swap_mark(encoded(static_cast<Id>(last + some))));
-            if (swapped) return IdRounds::Block{last + 1, some};
+    [[KVILT_NOINLINE]] Result<std::uint64_t> choose_remote([[maybe_unused]] std::size_t losses) {
+        is_reserved_ = true;
+        if constexpr (!AlwaysInTransaction<Backend>)
+            if (!in_transaction()) return next_in_block<Id>(losses, losses != 0);
+        Result<std::uint64_t> id = 0;
+        if constexpr (MayBeInTransaction<Backend>)
+            if (chooses_outside()) {
+                if (remote_ids().end() != 0) id = take_from_block<Id>();
+                if (!id.ok() || *id != 0) return id;
+                const auto reserve = [&] {
+                    id = outside().template next_in_block<Id>(losses, true);
+                    return Result<void>();
+                };
+                KVILT_TRY(backend_.run_outside(reserve));
+            }
+        return id;
+    }
+
+    template <class Id>
+    Result<std::uint64_t> take_from_block() {
+        KVILT_TRY(read_mark_and_floor());
+        KVILT_TRY_ASSIGN(mark, decoded<Id>(mark_));
+        KVILT_TRY_ASSIGN(floor, decoded<Id>(floor_));
+        return remote_ids().take(mark, floor, monotonic_us());
+    }
+
+    // Every lost race means that a rival has got its block, so backing off would only leave the mark idle.
+    template <class Id>
+    Result<RemoteIds::Block> reserve_block(std::size_t losses, bool must_reserve) {
+        constexpr auto id_max = static_cast<std::uint64_t>(std::numeric_limits<Id>::max());
+        KVILT_TRY_ASSIGN(largest, last_id<Id>());
+        for (std::uint64_t last = largest;; ++losses) {
+            if (last == id_max) return exhausted(last);
+            const RemoteIds::Block block = remote_ids().plan(last, id_max, losses, must_reserve, monotonic_us());
+            KVILT_TRY_ASSIGN(swapped, swap_mark(encoded(static_cast<Id>(block.last))));
+            if (swapped) return block;
+            KVILT_TRY(read_mark());
+            KVILT_TRY_ASSIGN(mark, decoded<Id>(mark_));
+            last = std::max(last, mark);
         }
+    }
+
+    [[KVILT_NOINLINE]] Result<bool> raise_remote(RowCommit<Backend>& commit, Bytes row_key, bool creates) {
+        const Bytes id = id_in(row_key);
+        KVILT_TRY(read_mark_and_floor());
+        if (!mark_ || id > *mark_) {
+            if (chooses_inside()) return add_raise(commit, id), true;
+            if constexpr (MayBeInTransaction<Backend>) KVILT_TRY(catch_up(row_key));
+            mark_ = id; // or more, because a rival may have reserved this id since the snapshot
+        }
+        if (!creates || (floor_ && id <= *floor_)) return false;
+        std::string floor(id);
+        floor.back() = '\xff'; // so that a run of puts rarely writes the key
+        commit.expect(floor_key_, floor_);
+        commit.put_without_deadline(floor_key_, std::min(floor, *mark_));
+        return false;
     }
 
     std::unexpected<Error> exhausted(std::uint64_t last) const {
@@ -197,11 +273,22 @@ private:
     }
 
     bool in_transaction() const noexcept { return collections::in_transaction(backend_); }
+    bool is_remote() const noexcept { return MayBeRemote<Backend> && collections::is_remote(backend_); }
+    RemoteIds& remote_ids() const { return current_.reserved_ids().remote(); }
 
     bool chooses_outside() {
         if (!in_transaction()) return false;
         if (backend_.sequence_mode() == Mode::undecided) backend_.sequence_mode() = Mode::outside;
         return backend_.sequence_mode() == Mode::outside;
+    }
+
+    bool chooses_inside() {
+        if constexpr (MayBeInTransaction<Backend>)
+            if (in_transaction()) {
+                if (backend_.sequence_mode() == Mode::outside) return false;
+                backend_.sequence_mode() = Mode::inside;
+            }
+        return true;
     }
 
     template <class Id>
@@ -215,9 +302,15 @@ private:
     template <class Id>
     Result<std::uint64_t> last_id() {
         KVILT_TRY_ASSIGN(largest, read_largest());
+        return decoded<Id>(largest);
+    }
+
+    // Returns 0 for an absent or negative id.
+    template <class Id>
+    Result<std::uint64_t> decoded(const std::optional<std::string>& id) const {
         Id last = 0;
-        if (largest) {
-            coding::Reader from(*largest);
+        if (id) {
+            coding::Reader from(*id);
             if (!codec::read_key_part(from, last) || !from.done())
                 return failure(Errc::corruption, "insert", "the id sequence of " + current_.entry.name + " is invalid");
         }
@@ -241,6 +334,16 @@ private:
         return {};
     }
 
+    Result<void> read_mark_and_floor() {
+        mark_.reset();
+        floor_.reset();
+        floor_key_ = sequence_floor_key(current_.entry.number);
+        const Bytes keys[]{key_, floor_key_};
+        return detail::read_many(backend_, keys, {}, [&](std::size_t n, const Record& record) {
+            (n == 0 ? mark_ : floor_) = record.cell.value;
+        });
+    }
+
     // Returns the mark or the largest id, whichever is greater. It looks only at keys above the mark, of which there
     // are normally none, so it never has to skip the tombstones of erased rows.
     Result<std::optional<std::string>> read_largest() {
@@ -249,14 +352,14 @@ private:
         Range above = prefix(table_.rows());
         if (mark_)
             above.from = table_.rows() + *mark_ + "\xff"; // a row's key continues with the high byte of `placed`, 0
-        // Transactions that hold all of a remote store's snapshots may be waiting for this id: see IdRounds.
+        // Transactions that hold all of a remote store's snapshots may be waiting for this id: see RemoteIds::refill().
         [[maybe_unused]] std::optional<detail::BriefScan> brief;
         if constexpr (MayBeRemote<Backend> && !AlwaysInTransaction<Backend>)
             if (!in_transaction()) brief.emplace();
         for (std::size_t shard = 0; shard < collections::shard_count(backend_); ++shard) {
             auto rows = collections::shard_cursor(backend_, shard, above);
             // A remote cursor may have read its first page already, so a step forward is cheaper than a step back.
-            if (MayBeRemote<Backend> && collections::is_remote(backend_)) {
+            if (is_remote()) {
                 const bool has_rows = rows.next();
                 KVILT_TRY(rows.status());
                 if (!has_rows) continue;
@@ -273,8 +376,9 @@ private:
     const Definition& current_;
     std::string key_;
     std::optional<std::string> mark_{};
-    bool is_reserved_ = false;                    // the result of choose()
-    std::atomic<std::size_t>* inserts_ = nullptr; // set if IdRounds counts this insert
+    std::string floor_key_{}; // only in a remote store
+    std::optional<std::string> floor_{};
+    bool is_reserved_ = false; // the result of choose()
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::collections

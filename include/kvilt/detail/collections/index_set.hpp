@@ -135,14 +135,14 @@ public:
                 KVILT_TRY(changes.add_unknown(current, stored, row ? std::optional<Bytes>(encoded) : std::nullopt,
                                               Bytes(key).substr(rows().size())));
                 if (current.has_unknown_sequence)
-                    KVILT_TRY(unknown_sequence.emplace(backend, *table_, current).raise(commit, key));
+                    KVILT_TRY(unknown_sequence.emplace(backend, *table_, current).raise(commit, key, !present));
             }
             for (const auto& one : changes.list)
                 KVILT_TRY(commit.change_entry(current.entry, *one.index, one.before, one.after));
             [[maybe_unused]] auto sequence = sequence_in(backend, current);
             if constexpr (has_sequence)
                 if (!present || !row || commit.moves_deadline()) {
-                    KVILT_TRY_ASSIGN(is_own, sequence.cover(commit, key, chosen, guesses));
+                    KVILT_TRY_ASSIGN(is_own, sequence.cover(commit, key, !present, chosen, guesses));
                     if (!is_own) return false;
                 }
             KVILT_TRY_ASSIGN(written, commit.commit(options));

@@ -153,6 +153,7 @@ public:
     virtual Result<bool> try_commit(const WriteOptions& options) = 0;
     // Only for remote stores: see TransactionBackend.
     virtual Result<void> check_snapshot() const = 0;
+    virtual Result<void> run_outside(FunctionRef<Result<void>()> work) = 0;
 };
 
 // Owns a store, and is its maintenance interface. Maintenance calls that do not apply to the store are no-ops if they

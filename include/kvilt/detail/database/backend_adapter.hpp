@@ -182,6 +182,10 @@ public:
         if constexpr (Provides<B, Trait::remote>) return transaction_.check_snapshot();
         std::abort();
     }
+    Result<void> run_outside([[maybe_unused]] FunctionRef<Result<void>()> work) override {
+        if constexpr (Provides<B, Trait::remote>) return transaction_.run_outside(work);
+        std::abort();
+    }
 
 private:
     typename B::Transaction transaction_;

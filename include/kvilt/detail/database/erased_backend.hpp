@@ -175,6 +175,10 @@ public:
 
     AnyOwner& owner() const noexcept { return static_cast<AnyOwner&>(store_->any()); }
     SequenceMode& sequence_mode() noexcept { return sequence_mode_; } // only in a transaction
+    // Only in a transaction on a remote store.
+    Result<void> run_outside(FunctionRef<Result<void>()> work) {
+        return static_cast<AnyTransaction&>(any()).run_outside(work);
+    }
 
     std::shared_ptr<void>& collections_in_use() { return owner().collections_in_use(); }
 

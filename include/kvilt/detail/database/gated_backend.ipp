@@ -142,6 +142,10 @@ public:
         if (const auto pass = enter()) return real_->check_snapshot();
         return {}; // the commit reports that the store is closed
     }
+    Result<void> run_outside(FunctionRef<Result<void>()> work) final {
+        if (const auto pass = enter()) return real_->run_outside(work);
+        return store_is_closed();
+    }
 
 private:
     const AnyOwner& store_;

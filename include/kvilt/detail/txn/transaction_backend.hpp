@@ -6,6 +6,7 @@
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/backend/sequence_mode.hpp>
 #include <kvilt/detail/backend/work_timer.hpp>
+#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/txn/read_cache.hpp>
 #include <kvilt/detail/txn/transaction_scan.hpp>
 #include <kvilt/detail/txn/write_set.hpp>
@@ -90,6 +91,19 @@ public:
         return commit_.check_snapshot();
     }
 
+    // Runs `work`, which uses outside(). Behind a connection pooler, the transaction gives up its snapshot meanwhile,
+    // so that it needs only one connection. Fails with Errc::conflict if its reads have changed by then.
+    Result<void> run_outside(FunctionRef<Result<void>()> work)
+        requires remote
+    {
+        KVILT_TRY(check_snapshot());
+        if (!commit_.release_snapshot()) return work();
+        cache_ = {};
+        Result<void> done = work();
+        KVILT_TRY(commit_.renew_snapshot(reads_, read_until_));
+        return done;
+    }
+
     // ---- writing
 
     template <class Options = PutOptions, std::same_as<SchemaCheck>... SchemaChecks>
@@ -115,6 +129,7 @@ public:
                 writes_.write(key, desired, deadline.value_or(*known));
                 return true;
             }
+        if (is_remote_sequence(key)) reads_.add(key);
         Comparison found{condition.value};
         KVILT_TRY(found.read(*this, key));
         if (found.equal) writes_.write(key, desired, deadline.value_or(found.deadline));
@@ -128,6 +143,9 @@ public:
     }
     Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions& options) {
         KVILT_TRY_ASSIGN(same, detail::all_equal(*this, condition));
+        if constexpr (remote)
+            for (const ExpectedValue& expected : condition.values)
+                if (same && is_remote_sequence(expected.key)) reads_.add(expected.key);
         if (same) KVILT_TRY(commit(batch, Always(), options));
         return same;
     }
@@ -168,7 +186,7 @@ public:
             if (is_present) use(Record{.key = key, .cell = own->cell()});
             return is_present;
         }
-        reads_.add(key);
+        if (!is_remote_sequence(key)) reads_.add(key);
         const auto note_and_use = [&](const Record& record) {
             if constexpr (expires) read_until_ = std::min(read_until_, DeadlineStamp::read(record.cell));
             if constexpr (replicated)
@@ -236,6 +254,10 @@ public:
     }
 
 private:
+    // Such a key joins the read set only as the condition of a write, or else all inserts would conflict. Its value
+    // only rises: see IdSequence.
+    static bool is_remote_sequence(Bytes key) noexcept { return remote && key.starts_with(sequence_key_prefix); }
+
     Result<bool> commit_writes(const WriteOptions& options) {
         if constexpr (remote) KVILT_TRY(check_snapshot());
         if (writes_.empty()) { // a read-only transaction is serialized at its snapshot

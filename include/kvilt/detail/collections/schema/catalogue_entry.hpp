@@ -198,6 +198,8 @@ KVILT_DECL std::string catalogue_key(Bytes prefix, std::string_view name);
 
 // Returns the key of a table's id sequence. It contains the table's number, so a rename does not affect it.
 KVILT_DECL std::string sequence_key(std::uint64_t number);
+// Starts with sequence_key(), so that it is erased together with that key.
+KVILT_DECL std::string sequence_floor_key(std::uint64_t number);
 
 KVILT_DECL bool is_catalogue_key(Bytes key) noexcept;
 

@@ -122,6 +122,8 @@ KVILT_DECL std::string sequence_key(std::uint64_t number) {
     return catalogue_key(sequence_key_prefix, row_prefix(number, {}));
 }
 
+KVILT_DECL std::string sequence_floor_key(std::uint64_t number) { return catalogue_key(sequence_key(number), "f"); }
+
 KVILT_DECL bool is_catalogue_key(Bytes key) noexcept {
     return is_in_catalogue(key) || key.starts_with(ring_entry_key_prefix);
 }

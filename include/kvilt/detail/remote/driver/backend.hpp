@@ -298,6 +298,12 @@ private:
     std::shared_ptr<void> collections_in_use_{};
 };
 
+// An optional part of ext::Driver.
+template <class D>
+concept MayShareConnections = requires(const D& driver) {
+    { driver.shares_connections() } -> std::same_as<bool>;
+};
+
 // All reads of a transaction use the snapshot that its first read pins. The commit guards the version of every entry
 // that it has read. Not thread-safe. Must be destroyed before the backend.
 template <class D>
@@ -316,6 +322,36 @@ public:
     }
 
     Result<void> check_snapshot() const { return at_.shared != nullptr ? at_.shared->taken : Result<void>(); }
+
+    // Gives the snapshot's connection back to a pooler, unless a cursor needs it. If this returns true, the next call
+    // must be renew_snapshot().
+    bool release_snapshot() {
+        [[maybe_unused]] constexpr std::size_t releases_max = 64; // because each renewal repeats all reads
+        if constexpr (MayShareConnections<D>)
+            if (backend_.driver_.shares_connections() && at_.shared.use_count() == 1 && at_.shared->now &&
+                at_.shared->taken && ++releases_ <= releases_max) {
+                at_.shared = ReadPoint::unpinned().shared;
+                at_.shared->taken = outdated(); // in case an exception prevents the renewal
+                return true;
+            }
+        return false;
+    }
+
+    // Repeats `reads` in a new snapshot. If any result differs, the snapshot is lost with Errc::conflict.
+    Result<void> renew_snapshot(engine::ReadSet& reads, Deadline read_until) {
+        const Guards before = guards_of(reads);
+        SeenVersions previous; // owns the keys of `before`
+        previous.swap(seen_);
+        ReadPoint fresh = at_;
+        fresh.shared = ReadPoint::unpinned().shared;
+        if (Result<void> read = read_again(before, fresh); !read) return at_.shared->taken = std::move(read);
+        const Guards after = guards_of(reads);
+        bool is_same = read_until > backend_.now() && agree(before.keys, after.keys);
+        for (std::size_t n = 0; n < before.ranges.size(); ++n)
+            is_same = is_same && agree(before.ranges[n].entries, after.ranges[n].entries);
+        if (is_same) at_ = std::move(fresh);
+        return check_snapshot();
+    }
 
     // Other clients cannot be blocked, so every attempt is optimistic.
     void hold_back_writers(detail::LeaseClock::duration) const noexcept {}
@@ -356,9 +392,33 @@ private:
         return guards;
     }
 
+    Result<void> read_again(const Guards& guards, const ReadPoint& at) const {
+        std::vector<Bytes> keys;
+        for (const KeyGuard& guard : guards.keys) keys.push_back(guard.key);
+        KVILT_TRY(backend_.read_many(keys, {&at}, [](std::size_t, const Record&) {}));
+        for (const RangeGuard& guard : guards.ranges) {
+            ScanCursor entries = backend_.cursor(guard.range, {&at}, KeySpace::all);
+            while (entries.next()) continue;
+            KVILT_TRY(entries.status());
+        }
+        return {};
+    }
+
+    static bool agree(const std::vector<KeyGuard>& before, const std::vector<KeyGuard>& after) {
+        return std::ranges::equal(before, after, [](const KeyGuard& a, const KeyGuard& b) {
+            return a.key == b.key && a.wants == b.wants && a.version == b.version;
+        });
+    }
+
+    static std::unexpected<Error> outdated() {
+        return failure(Errc::conflict, "use transaction",
+                       "the data that the transaction read has since changed: begin a new transaction");
+    }
+
     DriverBackend& backend_;
     ReadPoint at_{};
     SeenVersions seen_{};
+    std::size_t releases_ = 0;
 };
 
 } // namespace kvilt::inline KVILT_ABI::remote::detail
