@@ -64,3 +64,15 @@ TEST_CASE_TEMPLATE("reads check the catalogue through their own snapshot", S, Po
     CHECK(transact(client.store, by_hall).error() == Errc::not_found);
     CHECK(transact(client.store, [&](Transaction<S>& t) { return t.in(seats).count(); }).error() == Errc::not_found);
 }
+
+TEST_CASE_TEMPLATE("a transaction writes after a schema change with one connection", S, PooledStore, Database) {
+    const MemoryDriver::Options server;
+    PooledClient<S> client(server), other(server);
+    auto seats = Seats<>::open(client.store, "seats").value();
+    const auto newer = Seats<Index<&Seat::hall, &Seat::guest>>::open(other.store, "seats").value();
+    transact(client.store, [&](Transaction<S>& t) {
+        if (!t.in(seats).contains(1).value()) t.in(seats).put({1, 2, 3});
+    }).value();
+    CHECK(client.second_connections == 0);
+    CHECK(newer.verify().value() == 1);
+}

@@ -20,6 +20,17 @@
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
+// Reloads an outdated definition without a second connection. After a schema change, all writers need that at once.
+// Errors are left to the write that follows.
+template <class Backend>
+[[KVILT_NOINLINE]] void reload_outside(Backend& transaction, const Collection& collection) {
+    if (collection.definition().schema_check.holds()) return;
+    static_cast<void>(transaction.run_outside([&]() -> Result<void> {
+        KVILT_TRY(collection.reload());
+        return {};
+    }));
+}
+
 // Every operation must call check() or check_write() before encoding a key, because a moved-from object has no
 // collection. Keys are passed as a std::optional of a type that converts to Bytes. An empty optional means that the
 // caller's key is out of range for the key type (300 for a std::uint8_t, say), so no row can have it.
@@ -169,6 +180,7 @@ protected:
     // Calls attempt(const Definition&): see Collection::write().
     template <class Attempt>
     auto write(Attempt attempt) {
+        prepare_write();
         auto written = collection_->write(attempt);
         if constexpr (may_be_in_transaction)
             if (!written.ok()) abort_with(written.error());
@@ -179,6 +191,7 @@ protected:
     // nothing, so it does not abort the transaction: the caller may handle it and continue.
     template <class Attempt>
     Result<bool> write_conditionally(Attempt attempt) {
+        prepare_write();
         Result<bool> written = collection_->write(attempt);
         if constexpr (may_be_in_transaction)
             if (!written.ok() && written.error() != Errc::exists) abort_with(written.error());
@@ -361,6 +374,12 @@ protected:
     [[KVILT_NO_UNIQUE_ADDRESS]] typename Traits::At at_;
 
 private:
+    [[KVILT_ALWAYS_INLINE]] void prepare_write() {
+        if constexpr (may_be_in_transaction && MayBeRemote<BackendOf<S>>)
+            if (first_error_ != nullptr && collection_->program().is_shared) [[unlikely]]
+                collections::reload_outside(*backend_, *collection_);
+    }
+
     [[KVILT_COLD, KVILT_NOINLINE]] void abort_with(const Error& error) const {
         if (first_error_ != nullptr && backend_.is_open()) keep_first_error(*first_error_, error);
     }
