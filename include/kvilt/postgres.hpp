@@ -21,7 +21,8 @@ namespace kvilt::inline KVILT_ABI::remote {
 ///
 /// Reads and writes are linearizable, transactions are serializable, and an acknowledged write is on the primary's disk
 /// and on its synchronous standbys. A commit whose connection fails is completed on a new one, exactly once, even
-/// after a failover. It fails with Errc::outcome_unknown only if no primary answers within `request_timeout`.
+/// after a failover. It fails with Errc::outcome_unknown only if no primary confirms it within
+/// `request_timeout`. Reads may then see it before the standbys have it.
 ///
 /// A key can have at most postgres::key_bytes_max bytes, which also limits the keys of rows and index entries. Every
 /// open scan, snapshot and transaction holds a connection. There is no change feed.

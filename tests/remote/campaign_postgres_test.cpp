@@ -139,7 +139,7 @@ private:
     // Loses the reply to one commit in 40, and one in 300 of all other messages.
     FaultyProxy::Filter cut_at_random() {
         return [random = std::mt19937_64(random_())](bool to_server, std::string& bytes) mutable {
-            const bool acknowledges = !to_server && bytes.find("COMMIT", bytes.find("INSERT")) != std::string::npos;
+            const bool acknowledges = !to_server && bytes.contains("CALL");
             return random() % (acknowledges ? 40 : 300) == 0 ? FaultyProxy::Fate::cut : FaultyProxy::Fate::pass;
         };
     }

@@ -12,7 +12,9 @@ namespace stress {
 
 class PostgresTable {
 public:
-    static bool is_available() { return kvilt::has_postgres_uri(); }
+    static bool is_available() {
+        return kvilt::has_postgres_uri() && (std::getenv("KVILT_POOLER") == nullptr || kvilt::Pooler::installed());
+    }
 
     // Children inherit the variables. The table's name doubles as the application name of their connections.
     PostgresTable() {
@@ -27,12 +29,15 @@ public:
         require(kvilt::wait_until([&] { return session_.run(terminate) == "0"; }), "a child's sessions do not end");
     }
 
-    void drop() const { session_.run("DROP TABLE " + name_ + ", " + name_ + "$commits"); }
+    void drop() const {
+        session_.run("DROP TABLE " + name_ + ", " + name_ + "$commits; DROP PROCEDURE " + name_ + "$apply, " + name_ +
+                     "$sweep");
+    }
 
 private:
     std::string uri_ = kvilt::postgres_uri();
     std::string name_ = kvilt::new_table();
-    kvilt::SqlSession session_{uri_};
+    kvilt::SqlSession session_{std::getenv("KVILT_POSTGRES_URI") != nullptr ? uri_ : kvilt::shared_postgres().uri()};
 };
 
 #else

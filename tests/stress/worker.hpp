@@ -213,9 +213,7 @@ private:
     void lease() {
         Items& leases = data_.leases;
         if (random_.one_in(20)) return (random_.one_in(2) ? leases.clear() : leases.erase(leases.query(0U))).value();
-        Database::PutOptions options;
-        // Known fault: on PostgreSQL, a commit that arrives after its row has expired corrupts the unique index.
-        if (!life_.runs_on(StoreKind::postgres)) options.expires_in = 1ms * (1 + random_.below(100));
+        const Database::PutOptions options{.expires_in = 1ms * (1 + random_.below(100))};
         succeeded(leases.put(item_of(0, slot_ % 8, make_stamp(random_.below(8), Ttl::none)), options), Errc::exists);
     }
 

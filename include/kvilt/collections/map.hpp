@@ -337,7 +337,8 @@ public:
     /// Removes and returns the entry with the smallest key, so that the map can serve as a queue.
     ///
     /// Each entry is returned to only one caller. A smaller key that another thread inserts during the call may be left
-    /// for the next call. A ring needs leaders for this.
+    /// for the next call. On PostgreSQL, a call outside a transaction passes over entries that other calls are taking,
+    /// like `SKIP LOCKED`. A ring needs leaders for this.
     ///
     /// @return The removed entry, or an empty optional if the map is empty.
     /// @retval Errc::closed The store is closed.
@@ -631,8 +632,27 @@ private:
         return taken;
     }
 
+    // An entry is decoded before it is erased. If that fails, it stays for take_first() to report.
+    Result<std::optional<std::pair<Key, Value>>> take_unclaimed() {
+        std::optional<std::pair<Key, Value>> taken;
+        const auto decode = [&](const ext::Record& row) {
+            auto key = decode_key<Key>(row.key.substr(collection_->rows().size()));
+            auto value = detail::collections::decode_row<Value>(*collection_, row.key, row.cell.value);
+            if (key.ok() && value.ok()) taken.emplace(std::move(*key), std::move(*value));
+            return key.ok() && value.ok();
+        };
+        KVILT_TRY_ASSIGN(is_taken, this->write([&](const Definition& current) {
+            return backend_->take_first(all_rows(), current.schema_check, detail::AcceptRecord(decode));
+        }));
+        if (!is_taken) taken.reset();
+        return taken;
+    }
+
     Result<std::optional<std::pair<Key, Value>>> take_first(const EraseOptions& options) {
         for (;;) {
+            if constexpr (detail::TakesFirst<detail::collections::BackendOf<S>>)
+                if (detail::collections::is_remote(*backend_) && !detail::collections::in_transaction(*backend_))
+                    if (auto taken = take_unclaimed(); !taken.ok() || *taken) return taken;
             std::string encoded;
             {
                 auto first = cursor();

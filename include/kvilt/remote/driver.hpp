@@ -30,7 +30,7 @@ using Version = std::uint64_t;
 struct Entry {
     std::string key{};               ///< The key, without any prefix that the driver adds on the server.
     std::string value{};             ///< The value, which may be empty.
-    Deadline deadline = no_deadline; ///< When the entry expires. From then on, the driver may erase it at any time.
+    Deadline deadline = no_deadline; ///< When the entry expires. From then on, the driver may erase it.
     Version version = 0;             ///< The version that the last put has assigned.
 };
 
@@ -60,7 +60,7 @@ struct KeyGuard {
     Wants wants = Wants::absence;    ///< The kind of condition.
     Version version = 0;             ///< For Wants::version.
     Bytes value{};                   ///< For Wants::value.
-    Deadline deadline = no_deadline; ///< For Wants::value.
+    Deadline deadline = no_deadline; ///< The deadline of the required entry. Only Wants::value compares it.
 };
 
 /// The condition that a range still has exactly the entries that it has in the snapshot passed to `commit()`.
@@ -73,6 +73,9 @@ struct RangeGuard {
 struct Guards {
     std::vector<KeyGuard> keys{};     ///< In key order. A key may occur more than once.
     std::vector<RangeGuard> ranges{}; ///< In any order. They may overlap.
+    /// The caller has taken the guarded entries whose deadline is at most this time for absent. A commit that succeeds
+    /// must therefore also erase all stored entries with those deadlines.
+    Deadline now = 0;
 };
 
 /// A put or an erase.
@@ -120,6 +123,9 @@ struct Limits {
 /// Commits must be linearizable: each one checks its guards and applies its writes at a single instant during the call,
 /// and is durable when the call returns. The latest state includes every commit that has returned.
 ///
+/// Expired entries with the same deadline must disappear together, because a row and its index entries share one. With
+/// Guards::now, this makes an expiry final once a commit has relied on it, whatever other clients' clocks say.
+///
 /// A commit that may have been applied, or may still be applied later, must fail with Errc::outcome_unknown. Every
 /// other error means that nothing was written. Use Errc::unavailable if no server could be reached.
 ///
@@ -127,7 +133,8 @@ struct Limits {
 /// to its arguments. A child process never calls or destroys a driver that it has inherited through `fork()`.
 ///
 /// A driver may also have a `stats()` function, which RemoteStore::stats() calls, and may satisfy ReadsStale and
-/// HasFeed.
+/// HasFeed. Map::pop_first() uses `claim_first(range, at)` if that exists. It returns a vector with at most one entry:
+/// the first unexpired one that no other such call has returned, as long as that call's snapshot or its commit lasts.
 ///
 /// If a pinned snapshot occupies a connection of a pool that other processes share, add `bool shares_connections()
 /// const` and return true. A transaction then releases its snapshot while it reserves AutoIncrement ids, and repeats

@@ -22,6 +22,9 @@ inline constexpr std::size_t key_bytes_max = 2'560;
 /// The longest value.
 inline constexpr std::size_t value_bytes_max = 256_MiB;
 
+/// The largest commit. Besides its writes, the keys that it has read count, and about 50 bytes for each key.
+inline constexpr std::size_t commit_bytes_max = 960_MiB;
+
 /// Options for connecting to PostgreSQL.
 struct Options {
     /// A libpq connection URI, such as `postgresql://app@db1,db2/shop?sslmode=verify-full`, or `keyword=value` pairs.
@@ -31,13 +34,21 @@ struct Options {
     /// errors.
     std::string uri{};
     /// The table that holds the store, optionally with a schema, as in `shop.orders`. Each part has up to 50 lowercase
-    /// letters, digits and underscores. `open()` creates the table, and a second one with the suffix `$commits`.
+    /// letters, digits and underscores. `open()` creates the table, a second one with the suffix `$commits`, and two
+    /// procedures. Without a schema, `open()` follows the `search_path`, but fails with Errc::invalid_option rather
+    /// than create a store whose name exists in another schema.
     std::string table = "kvilt";
     /// If not empty, these replace the user name and password of `uri`. They need no percent-encoding.
     Credentials credentials{};
 
+    /// If true, the store changes nothing on the server, and writes fail with Errc::read_only. It uses the first host
+    /// that answers, even a standby, whose data may lag behind the primary's.
+    bool read_only = false;
+    /// If true, creates the store if it does not exist. Otherwise, and with `read_only`, that is Errc::not_found.
+    bool create = true;
+
     /// The timeout for one request, including reconnections and retries. Must be at least 1 ms. A longer timeout rides
-    /// out a slower failover and allows larger range erases, but blocks the caller for longer during an outage.
+    /// out a slower failover and allows larger commits, but blocks the caller for longer during an outage.
     Timeout request_timeout = 30s;
 
     /// The most connections that the store opens, at least 2. Each one is a process on the server.
@@ -46,11 +57,12 @@ struct Options {
     /// kept for other calls, and up to three for scans that are nested in another.
     std::size_t connections_max = 16;
 
-    /// How often a background thread deletes expired rows, or zero to leave that to other clients. Reads hide expired
-    /// rows in any case. A longer interval means fewer requests, but the rows take up space for longer.
+    /// How often a background thread deletes expired rows and the rest of large erased ranges, or zero to leave that to
+    /// other clients. Reads hide those rows in any case. A longer interval means fewer requests, but the rows take up
+    /// space for longer.
     Timeout sweep_interval = 10s;
 
-    /// The clock used for TTLs, or null for the system clock. It must outlive the store.
+    /// The clock used for TTLs in tests, or null for the server's clock. It must outlive the store.
     const Clock* clock = nullptr;
 };
 

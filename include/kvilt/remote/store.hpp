@@ -52,11 +52,11 @@ public:
     ///
     /// @retval Errc::invalid_option An option is invalid, a TLS file cannot be read, or the endpoints belong to
     ///   different clusters.
-    /// @retval Errc::unavailable No server could be reached in time.
+    /// @retval Errc::unavailable No server could be reached in time, or the PostgreSQL tables are being restored.
     /// @retval Errc::incompatible The store has a key layout that is unknown or must be set in `key_layout`, a Redis
     ///   server evicts keys and `allow_eviction` is not set, or a PostgreSQL server or table is not supported.
-    /// @retval Errc::read_only Only PostgreSQL standbys could be reached.
-    /// @retval Errc::not_found The PostgreSQL database does not exist.
+    /// @retval Errc::read_only Only PostgreSQL standbys could be reached, and `read_only` is not set.
+    /// @retval Errc::not_found The PostgreSQL database does not exist, or has no such store and may not get one.
     /// @retval Errc::io The servers rejected the connection. `os_code` is `EACCES` if they rejected the credentials or
     ///   the user lacks a permission, and `ENOTSUP` if a forked child process tried to use etcd.
     [[nodiscard]] static Result<RemoteStore> open(const Options& options = {}) {

@@ -1,8 +1,9 @@
-// Two versions of a program share a table or map on etcd, as during a rolling update.
+// Two versions of a program share a table or map on etcd, as during a rolling update, or clients whose clocks differ.
 #include <kvilt/etcd.hpp>
 
 #include <doctest/doctest.h>
 
+#include "../expiries.hpp"
 #include "../joint_upgrades.hpp"
 #include "../shared_upgrades.hpp"
 #include "etcd_servers.hpp"
@@ -38,4 +39,13 @@ TEST_CASE("upgrade() changes several collections on etcd at once") {
     if (!EtcdServers::installed()) return;
     const EtcdServers servers({.members = 1});
     check_joint_upgrades(clients_of(servers));
+}
+
+TEST_CASE("clients with skewed clocks break no invariant on etcd") {
+    if (!EtcdServers::installed()) return;
+    const EtcdServers servers({.members = 1});
+    check_skewed_clocks([&](const Clock& clock) {
+        return remote::Etcd::open({.endpoints = servers.endpoints(), .request_timeout = patience, .clock = &clock})
+            .value();
+    });
 }

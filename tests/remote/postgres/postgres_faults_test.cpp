@@ -33,12 +33,19 @@ TEST_CASE("a PostgreSQL commit whose connection is cut") {
     append(store, "first").value();
 
     SUBCASE("is not repeated if only its reply was lost") {
-        proxy.fail_once(false, "COMMIT", Fate::cut);
+        proxy.fail_once(false, "CALL", Fate::cut);
         append(store, ", second").value();
         CHECK(store.get("log").value() == "first, second");
-        proxy.fail_once(false, "COMMIT", Fate::cut);
+        proxy.fail_once(false, "CALL", Fate::cut);
         CHECK(store.put_if_absent("new", "").value()); // a repetition would return false
         CHECK(proxy.faults() == 2);
+    }
+    SUBCASE("is applied once while its session moves to a new ID") {
+        for (int n = 0; n < 70; ++n) {
+            proxy.fail_once(n >= 35, n >= 35 ? "value" : "CALL", Fate::cut);
+            CHECK(store.put_if_absent(std::to_string(n), "value").value());
+        }
+        CHECK(proxy.faults() == 70);
     }
     SUBCASE("is applied once, even if the lost request arrives later") {
         proxy.fail_once(true, "delayed", Fate::hold);
@@ -107,6 +114,9 @@ TEST_CASE("a PostgreSQL snapshot whose connection is cut fails instead of moving
     proxy.fail_once(true, "wanted", Fate::cut);
     CHECK(store.get("wanted").value() == "later");
     CHECK(store.stats().retries == 1);
+    proxy.fail_once(true, "wanted", Fate::cut);
+    CHECK(transact(store, [](auto& t) { return t.contains("a").value() || t.contains("wanted").value(); }).value());
+    CHECK(proxy.faults() == 3);
 }
 
 TEST_CASE("calls on a PostgreSQL connection that has gone silent time out, and the store recovers") {
@@ -155,9 +165,18 @@ TEST_CASE("a store follows the PostgreSQL primary, and acknowledges only what th
     if (!PostgresServers::installed()) return;
     PostgresServers servers({.standby = true});
     CHECK(Postgres::open(servers.uri(1)).error() == Errc::read_only);
-    Postgres store = Postgres::open(store_at({servers.address(1), servers.address(0)})).value();
+    Postgres::Options options = store_at({servers.address(1), servers.address(0)});
+    Postgres store = Postgres::open(options).value();
     append(store, "first").value();
     CHECK(store.stats().endpoint == servers.address(0).text());
+
+    options.read_only = true;
+    {
+        Postgres reader = until_answered([&] { return Postgres::open(options); });
+        CHECK(reader.stats().endpoint == servers.address(1).text());
+        CHECK(wait_until([&] { return reader.snapshot().get("log").value() == "first"; }));
+        CHECK(reader.put("log", "").error() == Errc::read_only);
+    }
 
     // Each of these ends the wait for the standby, and leaves the commit visible on the primary alone.
     servers.kill(1);
@@ -181,7 +200,7 @@ TEST_CASE("a store follows the PostgreSQL primary, and acknowledges only what th
 }
 
 // https://github.com/cloudnative-pg/cloudnative-pg/issues/1254
-TEST_CASE("a store leaves a PostgreSQL server that has become read-only, but not for another cluster") {
+TEST_CASE("a store reads from a PostgreSQL server that has become read-only, and never turns to another cluster") {
     if (!PostgresServers::installed()) return;
     PostgresServers own;
     Postgres::Options options = store_at({own.address(), shared_postgres().address()});
@@ -192,7 +211,14 @@ TEST_CASE("a store leaves a PostgreSQL server that has become read-only, but not
     own.sql("SELECT pg_reload_conf()");
     Result<void> written;
     CHECK(wait_until([&] { return !(written = store.put("a", "2")); }));
-    CHECK(written.error() == Errc::incompatible);
+    CHECK(written.error() == Errc::read_only);
+    CHECK(store.get("a").value());
+    CHECK(Postgres::open(store_at({own.address()}, options.table)).value().get("a").value());
+    own.configure("default_transaction_read_only", "off");
+    store.put("a", "3").value();
+    CHECK(!own.log().contains("ERROR"));
+    own.kill(0);
+    CHECK(store.put("a", "4").error() == Errc::incompatible);
     CHECK(!other.get("a").value());
 }
 
@@ -219,30 +245,25 @@ TEST_CASE("a store on PostgreSQL verifies the server's certificate, and survives
     CHECK(store.get("large").value() == large);
 }
 
-// https://github.com/rust-postgres/rust-postgres/issues/959, https://github.com/malthe/pq/issues/30
-TEST_CASE("PgBouncer works in session mode, and its transaction mode is either correct or named in the error") {
-    if (!PostgresServers::installed() || ::access("/usr/sbin/pgbouncer", X_OK) != 0) return;
-    const ServerAddress& server = shared_postgres().address();
-    const ServerAddress bouncer{"127.0.0.1", free_port()};
-    ServerProcesses processes;
-    const std::string target = " = host=" + server.host + " port=" + std::to_string(server.port) + " dbname=postgres";
-    std::ofstream(processes.directory() + "/bouncer.ini")
-        << "[databases]\npostgres" << target << " user=postgres\npostgres_shared" << target
-        << " user=postgres pool_mode=transaction pool_size=1\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = "
-        << bouncer.port << "\nunix_socket_dir =\nauth_type = any\n";
-    processes.start(0, PostgresServers::as_server({"/usr/sbin/pgbouncer", processes.directory() + "/bouncer.ini"}));
-    Postgres::Options options = store_at({bouncer});
-    processes.wait_for(0, [&] { return PQping(options.uri.c_str()) == PQPING_OK; });
-    for (const char* text : {"first", ", second"}) {
-        Postgres store = Postgres::open(options).value();
-        append(store, text).value();
+TEST_CASE("a client that is suspended at any byte of a commit holds no lock on PostgreSQL") {
+    if (!PostgresServers::installed()) return;
+    FaultyProxy proxy(shared_postgres().address());
+    proxy.start();
+    const Postgres::Options options = store_at({proxy.address()});
+    Postgres suspended = Postgres::open(options).value();
+    Postgres other = Postgres::open(store_at({shared_postgres().address()}, options.table)).value();
+    for (const std::size_t unsent : {1U, 5U, 6U, 15U, 22U, 100U, 300U}) { // around the last three messages
+        std::atomic<bool> is_suspended = false;
+        proxy.set_filter([&](bool, std::string& bytes) {
+            if (bytes.contains("suspended") && !is_suspended.exchange(true)) bytes.resize(bytes.size() - unsent);
+            return Fate::pass;
+        });
+        auto writer = std::async(std::launch::async, [&] { return suspended.put("key", "suspended"); });
+        CHECK(wait_until([&] { return is_suspended.load(); }));
+        for (int n = 0; n < 20; ++n) other.put("key", "other").value();
+        shared_postgres().sql(
+            "SELECT count(pg_terminate_backend(pid)) FROM pg_stat_activity WHERE application_name = 'kvilt'");
+        writer.get().value();
+        proxy.set_filter({});
     }
-
-    options.uri += "_shared";
-    const auto first = Postgres::open(options);
-    const auto second = Postgres::open(options); // shares the server connection of the first
-    if (second)
-        CHECK(second->get("log").value() == "first, second"); // PgBouncer 1.21 and later track prepared statements
-    else
-        CHECK(second.error().subject.contains("pool_mode"));
 }

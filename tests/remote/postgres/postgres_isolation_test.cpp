@@ -1,17 +1,16 @@
 // Stops a commit on PostgreSQL after it has checked its guards, and shows what other clients can do meanwhile.
 #include <kvilt/map.hpp>
 #include <kvilt/postgres.hpp>
-#include <kvilt/testing/laws/driver.hpp>
 #include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
 
-#include "../../from_environment.hpp"
+#include "../expiries.hpp"
 #include "postgres_servers.hpp"
+#include <cmath>
 #include <future>
 
 using namespace kvilt;
-using namespace kvilt::testing;
 using remote::Postgres;
 
 namespace {
@@ -63,6 +62,15 @@ TEST_CASE("on PostgreSQL, a write waits for a commit that has read its key or ra
     SUBCASE("a range") {
         look = [&](auto& t) { (void)t.in(read).count().value(); };
     }
+    SUBCASE("a key that a range erase covers") {
+        look = [&](auto& t) { (void)t.in(read).get(1).value(); };
+        change = [&] { return read.clear(); };
+    }
+    SUBCASE("more absent keys than there are gates") {
+        look = [&](auto& t) {
+            for (int key = -500; key <= 2; ++key) (void)t.in(read).get(key).value();
+        };
+    }
     SUBCASE("a schema_check") {
         look = [&](auto& t) { t.in(read).put(3, 0).value(); };
         change = [&]() -> Result<void> {
@@ -97,16 +105,47 @@ TEST_CASE("a commit that is stuck behind another program's lock in PostgreSQL fa
     CHECK(store.get("\xff\xff").value() == "old");
 }
 
-// PostgreSQL's own SERIALIZABLE level does not keep the commit order, which is why it does not get these statements.
-TEST_CASE("the statements for CockroachDB have no write skew or phantom on PostgreSQL") {
+TEST_CASE("PostgreSQL rejects a commit that has waited beyond a deadline on which it relies") {
     if (!PostgresServers::installed()) return;
-    shared_postgres().sql("CREATE SCHEMA disguise; CREATE FUNCTION disguise.version() RETURNS text LANGUAGE sql AS "
-                          "$$SELECT 'CockroachDB'$$");
-    const auto new_store = [] {
-        return Postgres::Options{.uri = shared_postgres().uri() + "?options=-csearch_path%3Ddisguise,pg_catalog",
-                                 .table = new_table(),
-                                 .request_timeout = patience};
+    const Postgres::Options options{.uri = shared_postgres().uri(), .table = new_table(), .request_timeout = patience};
+    Postgres store = Postgres::open(options).value();
+    store.put("\xff\xff", "").value();
+    const Roadblock block(options.table);
+    store.put("lease", "", {.expires_in = 1s}).value();
+    auto leader = in_background([&] {
+        return transact(store, [](auto& t) {
+            if (t.contains("lease").value()) t.put("\xff\xff", "late");
+        });
+    });
+    CHECK(wait_until([&] { return !store.contains("lease").value(); }));
+    block.lift();
+    leader.get().value();
+    CHECK(store.get("\xff\xff").value() == "");
+}
+
+TEST_CASE("clients with skewed clocks break no invariant on PostgreSQL") {
+    if (!has_postgres_uri()) return;
+    check_skewed_clocks([table = new_table()](const Clock& clock) {
+        return Postgres::open({.uri = postgres_uri(),
+                               .table = table,
+                               .request_timeout = patience,
+                               .sweep_interval = 5ms,
+                               .clock = &clock})
+            .value();
+    });
+}
+
+TEST_CASE("the clock of a store on PostgreSQL follows the server's, and ignores slow replies") {
+    remote::postgres::detail::StoreClock clock(nullptr);
+    constexpr Deadline hour = 3'600'000'000;
+    constexpr Deadline year_2000 = 946'684'800'000'000;
+    const auto hours_ahead = [&] {
+        return std::lround((static_cast<double>(clock.now()) - static_cast<double>(clock.local_time())) / hour);
     };
-    const laws::DriverTest test{.races = from_environment("KVILT_RACES", 20), .commit_order = false};
-    CHECK(laws::check_driver<remote::postgres::detail::Driver>(new_store, test) == "");
+    clock.adjust(clock.local_time(), clock.local_time() + 5 * hour - year_2000);
+    CHECK(hours_ahead() == 5);
+    clock.adjust(clock.local_time() - 3 * hour, clock.local_time() + 3 * hour - year_2000);
+    CHECK(hours_ahead() == 5);
+    clock.adjust(clock.local_time(), clock.local_time() - 2 * hour - year_2000);
+    CHECK(hours_ahead() == -2);
 }

@@ -39,6 +39,7 @@ struct PostgresServersOptions {
     bool standby = false;    // server 1 replicates server 0
     bool synchronous = true; // and commits wait for it
     bool tls = false;
+    bool fsync = false; // tests kill processes, not machines
 };
 
 // Server 0 is the primary. The user "postgres" needs no password, and all others do. The constructor waits until the
@@ -56,7 +57,7 @@ public:
         }
         add_server();
         processes_.run(as_server({program("initdb"), "--no-sync", "--no-locale", "--auth=trust", "--username=postgres",
-                                  "--wal-segsize=1", "--pgdata=" + data(0)}));
+                                  options.fsync ? "--wal-segsize=16" : "--wal-segsize=1", "--pgdata=" + data(0)}));
         std::ofstream(data(0) + "/pg_hba.conf") << "host all,replication postgres 127.0.0.0/8 trust\n"
                                                    "host all all 127.0.0.0/8 scram-sha-256\n";
         start(0);
@@ -82,6 +83,21 @@ public:
     std::string sql(const std::string& statements, std::size_t n = 0) const {
         return SqlSession(uri(n)).run(statements);
     }
+    void configure(const std::string& setting, const std::string& value) const {
+        sql("ALTER SYSTEM SET " + setting + " = '" + value + "'");
+        sql("SELECT pg_reload_conf()");
+        wait_until([&] { return sql("SHOW " + setting) == value; });
+    }
+    std::string log() const {
+        std::ifstream file(processes_.log_file(0));
+        return {std::istreambuf_iterator<char>(file), {}};
+    }
+    // Runs one of PostgreSQL's programs, and throws if it fails.
+    void run(std::vector<std::string> command) {
+        command.front() = program(command.front().c_str());
+        command.insert(command.begin(), "env");
+        processes_.run(command);
+    }
     const TestCertificate& certificate() const { return *certificate_; }
     ServerProcesses& processes() noexcept { return processes_; }
 
@@ -91,7 +107,8 @@ public:
                                          "--listen_addresses=" + address(n).host,
                                          "--port=" + std::to_string(address(n).port),
                                          "--unix_socket_directories=",
-                                         "--fsync=off", // tests kill processes, not machines
+                                         options_.fsync ? "--fsync=on" : "--fsync=off",
+                                         "--wal_sender_timeout=0",
                                          "--dynamic_shared_memory_type=mmap",
                                          "--wal_keep_size=256MB",
                                          "--log_min_error_statement=panic"};
@@ -130,6 +147,7 @@ public:
 private:
     // Debian keeps the server's programs out of PATH. Returns the directory of the newest version.
     static std::string directory_of_programs() {
+        if (const char* const chosen = std::getenv("PG_BIN")) return std::string(chosen) + '/';
         for (int version = 40; version >= 13; --version) {
             const std::string directory = "/usr/lib/postgresql/" + std::to_string(version) + "/bin/";
             if (::access((directory + "initdb").c_str(), X_OK) == 0) return directory;
@@ -171,6 +189,32 @@ private:
     std::vector<ServerAddress> addresses_{};
 };
 
+// PgBouncer in transaction mode.
+class Pooler {
+public:
+    static bool installed() { return ::access(program, X_OK) == 0 && PostgresServers::installed(); }
+
+    explicit Pooler(const PostgresServers& server, int pool_size = 60) {
+        const std::string settings = processes_.directory() + "/bouncer.ini";
+        std::ofstream(settings) << "[databases]\n* = user=postgres host=" << server.address().host
+                                << " port=" << server.address().port
+                                << "\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = " << address_.port
+                                << "\nunix_socket_dir =\nauth_type = any\npool_mode = transaction\n"
+                                   "server_round_robin = 1\nmax_client_conn = 500\ndefault_pool_size = "
+                                << pool_size << '\n';
+        processes_.start(0, PostgresServers::as_server({program, settings}));
+        processes_.wait_for(0, [&] { return PQping(uri().c_str()) == PQPING_OK; });
+    }
+
+    std::string uri() const { return PostgresServers::uri_of({address_}); }
+
+private:
+    static constexpr const char* program = "/usr/sbin/pgbouncer";
+
+    ServerProcesses processes_{};
+    ServerAddress address_{"127.0.0.1", free_port()};
+};
+
 // The server for the tests that do no harm to it. It runs until the process exits.
 inline PostgresServers& shared_postgres() {
     static PostgresServers servers;
@@ -178,10 +222,14 @@ inline PostgresServers& shared_postgres() {
 }
 
 // The tests that any server with PostgreSQL's protocol must pass use the one in KVILT_POSTGRES_URI, if that is set.
+// With KVILT_POOLER, they go through a pooler.
 inline bool has_postgres_uri() { return std::getenv("KVILT_POSTGRES_URI") != nullptr || PostgresServers::installed(); }
 inline std::string postgres_uri() {
     const char* const given = std::getenv("KVILT_POSTGRES_URI");
-    return given != nullptr ? given : shared_postgres().uri();
+    if (given != nullptr || std::getenv("KVILT_POOLER") == nullptr)
+        return given != nullptr ? given : shared_postgres().uri();
+    static const Pooler pooler(shared_postgres());
+    return pooler.uri();
 }
 
 // A name that no other test has used, even in an earlier run.

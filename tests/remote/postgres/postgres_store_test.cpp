@@ -125,7 +125,7 @@ TEST_CASE("open() refuses PostgreSQL tables that are not its own, postgres_fdw a
 
     for (const char* table : {"spread", "newer", "dropped"})
         Postgres::open({.uri = uri, .table = table, .request_timeout = patience}).value().close().value();
-    sql.run("UPDATE newer$commits SET n = 2 WHERE id = -1; DROP TABLE dropped, spread");
+    sql.run("UPDATE newer$commits SET n = 3 WHERE id = -1; DROP TABLE dropped, spread");
     CHECK(refusal("newer").contains("format"));
     CHECK(refusal("dropped").contains("was dropped"));
     sql.run("CREATE EXTENSION postgres_fdw; CREATE SERVER shard FOREIGN DATA WRAPPER postgres_fdw;"
@@ -177,7 +177,7 @@ TEST_CASE("the limit on keys in PostgreSQL does not depend on how well they comp
 }
 
 // https://github.com/psycopg/psycopg/issues/685, https://github.com/pgjdbc/pgjdbc/issues/194
-TEST_CASE("a PostgreSQL pipeline that is larger than the socket buffers in both directions does not deadlock") {
+TEST_CASE("PostgreSQL requests and replies that are larger than the socket buffers do not deadlock") {
     if (!PostgresServers::installed()) return;
     Postgres store = Postgres::open(new_store()).value();
     constexpr int count = 20'000;
@@ -291,12 +291,12 @@ TEST_CASE("expired rows and idle sessions are deleted from PostgreSQL, and nothi
     CHECK(store.put_if_absent("0", "written over an expired row").value());
     CHECK(count("") == "2502");
 
-    shared_postgres().sql("UPDATE " + options.table + "$commits SET t = now() - interval '2 days'");
+    shared_postgres().sql("UPDATE " + options.table + "$commits SET used = now() - interval '2 days'");
     clock.advance(24h * 365 * 200); // far ahead of the server's clock
     options.sweep_interval = 20ms;
     const Postgres sweeping = Postgres::open(options).value();
     CHECK(wait_until([&] { return count("") == "3"; }));
-    CHECK(count("$commits") == "2");
+    CHECK(wait_until([&] { return count("$commits") == "2"; }));
     store.put("a", "in a new session").value();
     CHECK(count("$commits") == "3");
 }

@@ -18,6 +18,7 @@ enum class Bug {
     ignores_absence,
     ignores_ranges,
     ignores_range_erases,
+    keeps_expired,
     checks_then_writes,
     checks_ranges_then_writes,
     erases_one_by_one,
@@ -47,9 +48,10 @@ struct BuggyDriver : MemoryDriver {
         if (bug == Bug::ignores_absence)
             std::erase_if(guards.keys,
                           [](const auto& one) { return one.wants == remote::ext::KeyGuard::Wants::absence; });
+        if (bug == Bug::keeps_expired) guards.now = 0;
         if (bug == Bug::ignores_ranges) guards.ranges.clear();
         if (bug == Bug::ignores_range_erases) writes.erased_ranges.clear();
-        if (bug == Bug::checks_then_writes ? !guards.keys.empty()
+        if (bug == Bug::checks_then_writes ? !guards.keys.empty() && guards.keys[0].deadline == no_deadline
                                            : bug == Bug::checks_ranges_then_writes && !guards.ranges.empty()) {
             if (!MemoryDriver::commit(std::exchange(guards, {}), {}, at).value()) return false;
             std::this_thread::sleep_for(2ms);
@@ -79,6 +81,7 @@ TEST_CASE("the conformance suite for drivers finds planted bugs") {
     CHECK(verdict(Bug::ignores_absence).contains("key guard does not hold"));
     CHECK(verdict(Bug::ignores_ranges).contains("inserted key"));
     CHECK(verdict(Bug::ignores_range_erases).contains("exactly its range"));
+    CHECK(verdict(Bug::keeps_expired).starts_with("expiry"));
     CHECK(verdict(Bug::erases_one_by_one).contains("interleaved"));
     for (const Bug race : {Bug::checks_then_writes, Bug::checks_ranges_then_writes}) {
         const std::string found = verdict(race);

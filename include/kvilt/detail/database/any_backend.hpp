@@ -156,6 +156,12 @@ public:
     virtual Result<void> run_outside(FunctionRef<Result<void>()> work) = 0;
 };
 
+using AcceptRecord = FunctionRef<bool(const Record&)>;
+template <class B>
+concept TakesFirst = requires(B& backend, const Range& range, const SchemaCheck& schema_check, AcceptRecord accept) {
+    backend.take_first(range, schema_check, accept);
+};
+
 // Owns a store, and is its maintenance interface. Maintenance calls that do not apply to the store are no-ops if they
 // have no result to deliver, and otherwise fail. Results that point into the store are valid only while the caller
 // holds a pass of the gate.
@@ -168,6 +174,8 @@ public:
     virtual std::int64_t clock_shift() = 0;
     virtual CataloguePlace catalogue_place() { return {}; }
     virtual WriteCount write_count() { return {}; }
+    // See remote::detail::DriverBackend. Other stores return false.
+    virtual Result<bool> take_first(const Range&, const SchemaCheck&, AcceptRecord) { return false; }
 
     virtual Result<void> sync() = 0;
     virtual Result<void> flush() = 0;

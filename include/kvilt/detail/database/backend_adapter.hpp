@@ -220,6 +220,11 @@ public:
     std::int64_t clock_shift() override { return detail::clock_shift(backend_); }
     CataloguePlace catalogue_place() override { return detail::catalogue_place(backend_); }
     WriteCount write_count() override { return detail::write_count(backend_); }
+    Result<bool> take_first([[maybe_unused]] const Range& range, [[maybe_unused]] const SchemaCheck& schema_check,
+                            [[maybe_unused]] AcceptRecord accept) override {
+        if constexpr (TakesFirst<B>) return backend_.take_first(range, schema_check, accept);
+        return false;
+    }
 
     // A sharded store's catalogue needs these two functions, regardless of the handle's capabilities.
     Result<void> sync() override {

@@ -181,6 +181,10 @@ public:
     }
 
     std::shared_ptr<void>& collections_in_use() { return owner().collections_in_use(); }
+    // Not for a transaction.
+    Result<bool> take_first(const Range& range, const SchemaCheck& schema_check, AcceptRecord accept) {
+        return owner().take_first(range, schema_check, accept);
+    }
 
     Result<void> sync() { return owner().sync(); }
     Result<void> flush() { return owner().flush(); }

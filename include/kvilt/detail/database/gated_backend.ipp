@@ -190,6 +190,10 @@ public:
         if (const CallGate::Pass pass{gate}) return real_->write_count();
         return last_write_count_;
     }
+    Result<bool> take_first(const Range& range, const SchemaCheck& schema_check, AcceptRecord accept) final {
+        if (const CallGate::Pass pass{gate}) return real_->take_first(range, schema_check, accept);
+        return store_is_closed();
+    }
     Result<void> sync() final {
         if (const CallGate::Pass pass{gate}) return real_->sync();
         return store_is_closed();

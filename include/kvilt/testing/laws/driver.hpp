@@ -19,8 +19,6 @@ namespace kvilt::inline KVILT_ABI::testing::laws {
 struct DriverTest {
     /// How often to run each kind of race between two clients. More races find rarer anomalies.
     std::size_t races = 30;
-    /// Whether to check that commits become visible in their serial order. Turn this off only to see what else fails.
-    bool commit_order = true;
 };
 
 namespace detail {
@@ -194,8 +192,9 @@ private:
 /// Checks that the driver `D` keeps the promises of remote::ext::Driver, and of remote::ext::HasFeed if it has a feed.
 ///
 /// The checks cover reads, pages, snapshots, deadlines, every kind of guard and the store's cursors. Two clients then
-/// race for lost updates, write skew, phantoms, half-applied commits and commits that become visible out of order. The
-/// suite injects no faults, so test failovers and Errc::outcome_unknown separately.
+/// race for lost updates, write skew, phantoms, half-applied commits, commits that become visible out of order, and
+/// expiries with skewed clocks and late commits. The suite injects no faults, so test failovers and
+/// Errc::outcome_unknown separately.
 ///
 /// `new_store()` is called about ten times. Each time it must return options for a new, empty store, which two drivers
 /// then open.
@@ -211,7 +210,7 @@ std::string check_driver(const std::function<typename D::Options()>& new_store, 
         if constexpr (remote::ext::HasFeed<D>) Laws(new_store()).reports_changes();
         auto store = remote::DriverStore<D>::open(new_store()).value();
         if (std::string broken = check_scans(store, {.cursors = 8}); !broken.empty()) return broken;
-        detail::DriverRaces<D>(new_store()).run(test.races, test.commit_order);
+        detail::DriverRaces<D>(new_store()).run(test.races);
         return {};
     } catch (const std::bad_optional_access&) {
         return "an entry or a commit that was written is missing";

@@ -30,6 +30,8 @@ namespace kvilt::inline KVILT_ABI::remote::detail {
 //   1. A commit succeeds only through guards that imply the caller's condition.
 //   2. A comparison fails, and a schema check breaks, only on the evidence of a read.
 //   3. Every key and value is checked against the driver's limits before the driver sees any of them.
+//   4. An entry that a commit takes for expired is among its guards, so that the driver makes the expiry final. A late
+//      commit, or one from a client whose clock is behind, then finds the entry gone.
 //
 // A kvilt::ext::Backend: see docs/design/backend.md. Thread-safe.
 template <class D>
@@ -104,6 +106,25 @@ public:
 
     Result<void> erase_ranges(const Batch& ranges, const WriteOptions& options) {
         return commit(ranges, Always(), options);
+    }
+
+    // Erases the first entry in `range` that no other client is taking, if accept(const Record&) returns true. That may
+    // be called again if the entry has changed. A result of false does not prove that the range is empty.
+    template <class Accept>
+    Result<bool> take_first(const Range& range, const detail::SchemaCheck& schema_check, Accept accept)
+        requires requires(D& driver, typename D::Snapshot& at) { driver.claim_first(range, at); }
+    {
+        const detail::RunningCallback running(this);
+        for (const Batch checked = schema_checks_of(schema_check);;) {
+            typename D::Snapshot at;
+            KVILT_TRY_ASSIGN(claimed, driver_.claim_first(range, at));
+            if (claimed.empty()) return false;
+            const Entry& entry = claimed.front();
+            if (!accept(Record{.key = entry.key, .cell = {.value = entry.value}})) return false;
+            KVILT_TRY_ASSIGN(is_taken, send({{guard_of(entry.key, entry)}}, checked, {{{entry.key}}}, &at));
+            if (is_taken) return true;
+            KVILT_TRY(read_rejected({}, checked));
+        }
     }
 
     Result<Deadline> deadline_of(const PutOptions& options) const {
@@ -219,6 +240,9 @@ private:
         return checked;
     }
 
+    static KeyGuard guard_of(Bytes key, const Entry& entry) {
+        return {key, KeyGuard::Wants::version, entry.version, {}, entry.deadline};
+    }
     static KeyGuard guess(Bytes key, std::optional<Bytes> value, Deadline deadline) {
         if (!value) return {key};
         const Deadline likely = is_in_catalogue(key) ? no_deadline : deadline;
@@ -268,17 +292,18 @@ private:
             Result<bool> committed = send(guards, checked, writes, nullptr);
             if (!committed.ok() || *committed) return committed;
             KVILT_TRY_ASSIGN(entries, read_rejected(keys, checked));
-            if (!matches(condition, entries, writes)) return false;
+            guards.now = now();
+            if (!matches(condition, entries, guards.now, writes)) return false;
             for (KeyGuard& guard : guards.keys) {
                 const Entry* const entry = find(entries, guard.key);
-                guard = entry ? KeyGuard{guard.key, KeyGuard::Wants::version, entry->version} : KeyGuard{guard.key};
+                guard = entry ? guard_of(guard.key, *entry) : KeyGuard{guard.key};
             }
         }
     }
 
     // Returns whether the condition holds for `entries`, and passes on an inherited deadline.
-    bool matches(const Condition& condition, const std::vector<Entry>& entries, Mutations& writes) const {
-        const Deadline time = now();
+    bool matches(const Condition& condition, const std::vector<Entry>& entries, Deadline time,
+                 Mutations& writes) const {
         for (const ExpectedValue& expected : condition.values) {
             const Entry* const entry = find(entries, expected.key);
             const bool is_present = entry != nullptr && entry->deadline > time;
@@ -370,12 +395,12 @@ public:
 
 private:
     static KeyGuard unchanged(SeenVersions::const_iterator seen) {
-        return {seen->first, KeyGuard::Wants::version, seen->second};
+        return {seen->first, KeyGuard::Wants::version, seen->second.first, {}, seen->second.second};
     }
 
     Guards guards_of(engine::ReadSet& reads) const {
         reads.sort();
-        Guards guards;
+        Guards guards{.now = at_.shared != nullptr ? at_.shared->now.value_or(0) : 0};
         for (const Bytes key : reads.keys())
             if (const auto seen = seen_.find(key); seen != seen_.end())
                 guards.keys.push_back(unchanged(seen));

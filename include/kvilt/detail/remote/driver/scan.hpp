@@ -17,8 +17,8 @@
 
 namespace kvilt::inline KVILT_ABI::remote::detail {
 
-// The version of each entry that a transaction has come across, including the expired ones.
-using SeenVersions = std::map<std::string, Version, std::less<>>;
+// The version and deadline of each entry that a transaction has come across, including the expired ones.
+using SeenVersions = std::map<std::string, std::pair<Version, Deadline>, std::less<>>;
 
 template <class D>
 struct DriverReadPoint {
@@ -48,7 +48,7 @@ struct DriverReadPoint {
 
     // Records that the entry was read, and returns false if it has expired.
     bool note(const Entry& entry) const {
-        if (seen != nullptr) seen->insert_or_assign(entry.key, entry.version);
+        if (seen != nullptr) seen->insert_or_assign(entry.key, std::pair(entry.version, entry.deadline));
         if (entry.deadline <= *shared->now) return false;
         if (first_deadline != nullptr) *first_deadline = std::min(*first_deadline, entry.deadline);
         return true;

@@ -30,6 +30,7 @@ enum class Method : std::uint8_t {
     status,
     watch,
     member_list,
+    revoke_lease,
     count_
 };
 
@@ -37,7 +38,7 @@ inline constexpr const char* method_paths[] = {"/etcdserverpb.KV/Range",        
                                                "/etcdserverpb.KV/DeleteRange",     "/etcdserverpb.KV/Txn",
                                                "/etcdserverpb.Lease/LeaseGrant",   "/etcdserverpb.Auth/Authenticate",
                                                "/etcdserverpb.Maintenance/Status", "/etcdserverpb.Watch/Watch",
-                                               "/etcdserverpb.Cluster/MemberList"};
+                                               "/etcdserverpb.Cluster/MemberList", "/etcdserverpb.Lease/LeaseRevoke"};
 
 // Connects on first use, and reconnects after a failure. Thread-safe.
 //

@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/remote/driver/backend.hpp>
+#include <kvilt/detail/remote/driver/deadlines.hpp>
 #include <kvilt/detail/remote/etcd/change_feed.hpp>
 #include <kvilt/detail/remote/etcd/key_space.hpp>
 #include <kvilt/detail/remote/etcd/transaction_request.hpp>
@@ -118,6 +119,8 @@ public:
 
     Result<bool> commit(const Guards& guards, const Mutations& writes, const Snapshot* at) const {
         for (const Mutation& write : writes.keys) KVILT_TRY(keys_.check_key(write.key));
+        for (const Deadline deadline : deadlines_in(guards))
+            if (deadline <= guards.now) KVILT_TRY(keys_.revoke_lease(deadline));
         const bool is_plain =
             guards.keys.empty() && guards.ranges.empty() && writes.erased_ranges.empty() && writes.keys.size() == 1;
         for (;;) {
@@ -208,10 +211,10 @@ private:
 
     Result<bool> transact(const Guards& guards, const Mutations& writes, const Snapshot* at) const {
         TransactionRequest request(keys_.prefix());
-        for (const KeyGuard& guard : guards.keys) add_guard(request, guard);
+        for (const KeyGuard& guard : guards.keys) add_guard(request, guard, guards.now);
         for (const RangeGuard& guard : guards.ranges) {
-            for (const KeyGuard& entry : guard.entries) add_guard(request, entry); // finds changed and erased keys
-            if (const auto range = stored_part(keys_.prefix(), guard.range))       // finds inserted keys
+            for (const KeyGuard& entry : guard.entries) add_guard(request, entry, guards.now); // finds changed keys
+            if (const auto range = stored_part(keys_.prefix(), guard.range))                   // finds inserted keys
                 request.compare([&](pbf_writer& to) { write_bound(to, *range, Target::changed_at, at->revision + 1); });
         }
         KVILT_TRY(add_writes(request, writes));
@@ -225,12 +228,13 @@ private:
         return unknown_outcome("commit", "the reply is malformed");
     }
 
-    void add_guard(TransactionRequest& request, const KeyGuard& guard) const {
+    // Entries that had expired by `time` are gone with their leases.
+    void add_guard(TransactionRequest& request, const KeyGuard& guard, Deadline time) const {
         const StoredKey key = keys_.stored(guard.key);
         const auto compare = [&](Target target, std::int64_t wanted) {
             request.compare([&](pbf_writer& to) { write_comparison(to, key, target, wanted); });
         };
-        if (guard.wants == KeyGuard::Wants::absence) return compare(Target::changed_at, 0);
+        if (guard.wants == KeyGuard::Wants::absence || guard.deadline <= time) return compare(Target::changed_at, 0);
         if (guard.wants == KeyGuard::Wants::version)
             return compare(Target::changed_at, static_cast<Revision>(guard.version));
         request.compare([&](pbf_writer& to) { write_comparison(to, key, guard.value); });

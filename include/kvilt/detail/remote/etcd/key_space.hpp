@@ -145,6 +145,14 @@ public:
         return lease;
     }
 
+    // Erases all keys with this deadline at once, as etcd itself will a little later.
+    Result<void> revoke_lease(Deadline deadline) const {
+        const auto write = [&](pbf_writer& to) { to.add_int64(1, lease_of(deadline)); };
+        auto revoked = send(Method::revoke_lease, "revoke lease", write, false);
+        if (!revoked && revoked.error() != Errc::not_found) return std::unexpected(std::move(revoked).error());
+        return {};
+    }
+
     // Returns the parts of a range that may be erased. It skips the keys of other stores that use KeyLayout::terminated
     // and whose prefixes start with ours. Fails with Errc::incompatible if the range contains a store that uses
     // KeyLayout::plain, because its keys are indistinguishable from ours.

@@ -5,6 +5,7 @@
 #include <kvilt/detail/env/os/scheduling.hpp>
 #include <kvilt/detail/remote/postgres/connector.hpp>
 #include <kvilt/detail/remote/postgres/pool.hpp>
+#include <kvilt/detail/remote/postgres/store_clock.hpp>
 
 #include <algorithm>
 #include <atomic>
@@ -20,6 +21,7 @@ namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 struct Client {
     Connector connector;
     Pool pool;
+    StoreClock clock;
     const Timeout request_timeout;
     std::atomic<std::uint64_t> requests = 0;
     std::atomic<std::uint64_t> retries = 0;
@@ -27,7 +29,17 @@ struct Client {
     std::atomic<std::uint64_t> time_us = 0;
 
     const Statements& sql() const noexcept { return connector.sql(); }
+    // The time that one statement may spend on deleting the rows of a range.
+    std::uint64_t step_ms() const noexcept {
+        return std::min<std::uint64_t>(static_cast<std::uint64_t>(request_timeout.count()) / 16, 250);
+    }
 };
+
+// The argument that makes a procedure configure its transaction. The server gives up first, so that a commit that is
+// stuck behind a lock has a known outcome.
+inline Parameter lock_timeout_ms(const Connection& connection, const TimeLimit& limit) {
+    return connection.is_pooled ? Parameter(static_cast<std::uint64_t>(limit.left_ms()) / 4 * 3 + 1) : Parameter();
+}
 
 class Call {
 public:
@@ -44,8 +56,8 @@ public:
         return result;
     }
 
-    Result<void> take_slot(bool is_snapshot) {
-        KVILT_TRY_ASSIGN(taken, client_.pool.take(is_snapshot, limit_));
+    Result<void> take_slot(SlotUse use) {
+        KVILT_TRY_ASSIGN(taken, client_.pool.take(use, limit_));
         slot.emplace(std::move(taken));
         return {};
     }
@@ -53,7 +65,9 @@ public:
     // Gives the slot a connection that is outside any transaction. An established store waits for a failover, whereas
     // open() waits only for hosts that are silent.
     Result<void> connect(bool is_opening = false) {
-        if (slot->connection != nullptr && !slot->connection->end_transaction()) disconnect();
+        if (slot->connection != nullptr &&
+            (!slot->connection->end_transaction() || !client_.connector.is_current(*slot->connection)))
+            disconnect();
         for (std::chrono::seconds patience(2); slot->connection == nullptr; patience = std::min(2 * patience, 64s)) {
             auto made = client_.connector.connect(limit_, patience);
             if (made) {
@@ -70,16 +84,33 @@ public:
         return {};
     }
 
+    // Like connect(), but fails unless the server accepts writes. One that has refused them before is asked again.
+    Result<void> connect_to_write() {
+        if (slot->connection != nullptr && !slot->connection->may_write) slot->connection.reset();
+        KVILT_TRY(connect());
+        return slot->connection->may_write;
+    }
+
+    const TimeLimit& limit() const noexcept { return limit_; }
+
     void disconnect() {
         slot->connection.reset();
         client_.pool.close_idle();
     }
 
-    // Requires a connection. Closes it if it is of no further use.
+    // Requires a connection, and closes it if it is of no further use. The last query must return a row unless it has
+    // not found the store on a suitable server. If its second column has eight bytes, that is the server's time.
     Reply run(std::span<const Statement> script) {
+        const Deadline sent = client_.clock.local_time();
         Reply reply = slot->connection->run(script, limit_);
+        if (const auto time = reply.rows.number(0, 1); time && reply.ok()) client_.clock.adjust(sent, *time);
+        if (reply.ok() && reply.rows.size() == 0) reply = wrong_server();
         if (needs_new_connection(reply)) disconnect();
         return reply;
+    }
+
+    static Reply wrong_server() {
+        return {.state = "25006", .message = "the server has become read-only, or no longer has the store"};
     }
 
     // Runs a script that may safely run more than once.
@@ -95,7 +126,8 @@ public:
     // Waits before the next attempt. Fails if there is no time left for one, or if it would be rejected again.
     Result<void> pause_after(const Reply& reply) {
         if (reply.ok()) return pause("the wait for the synchronous standby was cancelled");
-        if (is_transient(reply)) return pause(reply.message);
+        const bool has_waited_enough = reply.state == "55P03" && limit_.left() < client_.request_timeout / 3;
+        if (is_transient(reply) && !has_waited_enough) return pause(reply.message);
         return rejection(operation_, reply);
     }
 

@@ -5,12 +5,15 @@
 #include <kvilt/core/result.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
+#include <kvilt/detail/env/thread.hpp>
 #include <kvilt/detail/remote/time_limit.hpp>
 
 #include <array>
 #include <bit>
+#include <condition_variable>
 #include <cstdint>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <poll.h>
 #include <span>
@@ -32,7 +35,9 @@ namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
 struct Sql {
     std::string text{};
-    std::string name{}; // empty unless every connection has prepared the statement
+    std::string name{};          // empty unless direct connections prepare the statement
+    std::string old_text{};      // for tables in format 1, if it differs
+    bool is_only_pooled = false; // direct connections skip it
 };
 
 // A bytea, text or int8 in the binary format, or NULL. Does not own its bytes.
@@ -54,8 +59,34 @@ private:
     int size_ = 0;
 };
 
+// Builds a bytea[] or an int8[] in the binary format.
+class Array {
+public:
+    enum Type : std::uint8_t { bytea = 17, int8 = 20 };
+
+    // The header has the number of dimensions, whether there may be NULLs, the type, the size and the first index.
+    explicit Array(Type type) {
+        for (const int field : {1, 1, int{type}, 0, 1}) append(field);
+    }
+
+    void add(const Parameter& element) {
+        append(element.data() == nullptr ? -1 : element.size());
+        if (element.data() != nullptr) bytes_.append(element.data(), static_cast<std::size_t>(element.size()));
+        coding::store(bytes_.data() + 12, std::byteswap(++count_));
+    }
+
+    const std::string& bytes() const noexcept { return bytes_; }
+    Parameter or_null() const noexcept { return count_ == 0 ? Parameter() : Parameter(bytes_); }
+
+private:
+    void append(int number) { coding::append(bytes_, std::byteswap(static_cast<std::uint32_t>(number))); }
+
+    std::string bytes_{};
+    std::uint32_t count_ = 0;
+};
+
 struct Statement {
-    static constexpr std::size_t parameters_max = 7;
+    static constexpr std::size_t parameters_max = 21;
 
     template <class... Parameters>
     Statement(const Sql& text, const Parameters&... values)
@@ -75,6 +106,10 @@ public:
 
     PGresult* get() const noexcept { return result_.get(); }
     int size() const noexcept { return PQntuples(get()); }
+    bool is_null(int row, int column) const noexcept {
+        return row >= size() || column >= PQnfields(get()) || PQgetisnull(get(), row, column) == 1;
+    }
+    bool is_true(int row, int column) const noexcept { return bytes(row, column) == "\1"; }
     Bytes bytes(int row, int column) const noexcept {
         if (row >= size() || column >= PQnfields(get())) return {};
         return {PQgetvalue(get(), row, column), static_cast<std::size_t>(PQgetlength(get(), row, column))};
@@ -94,8 +129,7 @@ private:
 
 // The outcome of a script. The server skips the statements after one that fails.
 struct Reply {
-    Rows rows{};               // of the last statement that returned any
-    std::size_t completed = 0; // the number of statements that succeeded
+    Rows rows{};       // of the last statement that returned any
     bool lost = false; // the connection failed or timed out, so any part of the script may have run or still run
     bool unreplicated = false; // a commit has stopped waiting for the synchronous standbys
     std::string state{};       // the SQLSTATE of the first error
@@ -144,6 +178,7 @@ public:
     }
 
     std::string endpoint() const { return std::string(PQhost(handle_)) + ":" + PQport(handle_); }
+    std::uint64_t process_id() const noexcept { return static_cast<std::uint64_t>(PQbackendPID(handle_)); }
     int server_version() const noexcept { return PQserverVersion(handle_); }
 
     // Finds out, without a round trip, whether the server has closed an idle connection. Its last message comes first.
@@ -153,11 +188,15 @@ public:
     Reply run(std::span<const Statement> script, const TimeLimit& limit) {
         is_ready_ = false;
         Reply reply;
-        bool is_alive = send(script, limit);
-        for (Reply ignored; is_alive && unread_ > 1; --unread_) is_alive = receive(ignored, limit);
+        const auto catch_up = [&] {
+            Reply ignored;
+            return !std::exchange(is_rolling_back_, false) || receive(ignored, limit);
+        };
+        // A pooler may hand the session to another client as soon as the rollback is complete.
+        const bool is_alive = (!is_pooled || catch_up()) && send(script, limit) && catch_up();
         unreplicated_ = false;
         reply.lost = !is_alive || !receive(reply, limit);
-        unread_ = 0;
+        if (reply.lost && limit.passed()) cancel();
         reply.unreplicated = unreplicated_;
         if (reply.lost && reply.message.empty())
             reply.message = limit.passed() ? endpoint() + " did not answer" : one_line(PQerrorMessage(handle_));
@@ -171,12 +210,43 @@ public:
         if (is_ready_ && std::exchange(in_transaction_, false)) {
             is_ready_ = PQsendQueryParams(handle_, "ROLLBACK", 0, nullptr, nullptr, nullptr, nullptr, 1) == 1 &&
                         PQpipelineSync(handle_) == 1 && PQflush(handle_) == 0;
-            ++unread_;
+            is_rolling_back_ = true;
         }
         return is_ready_;
     }
 
+    // Set by the Connector.
+    std::size_t host = 0;
+    bool is_pooled = false; // each transaction may run in another session, which other programs use too
+    bool has_old_format = false;
+    Result<void> may_write{};
+
 private:
+    // A server process does not notice that its client has left while it waits for a lock or a standby. PQcancel() has
+    // no timeout, so it gets a thread. A pooler ignores the request once this connection is closed.
+    void cancel() const {
+        struct Request {
+            std::unique_ptr<PGcancel, void (*)(PGcancel*)> target{nullptr, &PQfreeCancel};
+            std::mutex mutex{};
+            std::condition_variable ended{};
+            bool has_ended = false;
+        };
+        const auto request = std::make_shared<Request>();
+        request->target.reset(PQgetCancel(handle_));
+        if (request->target == nullptr) return;
+        const auto thread = detail::Thread::start([request] {
+            std::array<char, 256> error{};
+            PQcancel(request->target.get(), error.data(), static_cast<int>(error.size()));
+            const std::lock_guard lock(request->mutex);
+            request->has_ended = true;
+            request->ended.notify_one();
+        });
+        if (!thread) return;
+        thread->detach();
+        std::unique_lock lock(request->mutex);
+        request->ended.wait_for(lock, std::chrono::milliseconds(500), [&] { return request->has_ended; });
+    }
+
     std::unexpected<Error> refusal() const {
         const std::string message = one_line(PQerrorMessage(handle_));
         const auto has = [&](const char* state) { return message.contains(std::string(" ") + state + ": "); };
@@ -213,28 +283,27 @@ private:
     }
 
     bool send(std::span<const Statement> script, const TimeLimit& limit) {
-        constexpr std::array<int, Statement::parameters_max> binary{1, 1, 1, 1, 1, 1, 1};
-        std::size_t buffered = 0;
+        std::array<int, Statement::parameters_max> binary{};
+        binary.fill(1);
         for (const Statement& one : script) {
+            if (one.sql->is_only_pooled && !is_pooled) continue;
             std::array<const char*, Statement::parameters_max> values{};
             std::array<int, Statement::parameters_max> sizes{};
             for (std::size_t n = 0; n < one.count; ++n) {
                 values[n] = one.parameters[n].data();
                 sizes[n] = one.parameters[n].size();
-                buffered += static_cast<std::size_t>(sizes[n]) + 32;
             }
             const char* const name = one.sql->name.c_str();
-            const char* const text = one.sql->text.c_str();
+            const char* const text =
+                (has_old_format && !one.sql->old_text.empty() ? one.sql->old_text : one.sql->text).c_str();
             const auto count = static_cast<int>(one.count);
             const int sent =
                 one.prepares ? PQsendPrepare(handle_, name, text, 0, nullptr)
-                : *name != 0
+                : *name != 0 && !is_pooled
                     ? PQsendQueryPrepared(handle_, name, count, values.data(), sizes.data(), binary.data(), 1)
                     : PQsendQueryParams(handle_, text, count, nullptr, values.data(), sizes.data(), binary.data(), 1);
             if (sent != 1) return false;
-            if (buffered >= 64_KiB && (buffered = 0, !flush(limit))) return false; // or libpq would copy everything
         }
-        ++unread_;
         return PQpipelineSync(handle_) == 1 && flush(limit);
     }
 
@@ -248,7 +317,6 @@ private:
             if (is_between) continue;
             const ExecStatusType status = PQresultStatus(result.get());
             if (status == PGRES_PIPELINE_SYNC) return true;
-            if (status == PGRES_COMMAND_OK || status == PGRES_TUPLES_OK) ++reply.completed;
             if (status == PGRES_TUPLES_OK) std::swap(reply.rows, result);
             if (status != PGRES_FATAL_ERROR) continue;
             const char* const state = PQresultErrorField(result.get(), PG_DIAG_SQLSTATE);
@@ -261,8 +329,8 @@ private:
     }
 
     PGconn* handle_;
-    std::size_t unread_ = 0; // the scripts whose results have not been read
-    bool is_ready_ = true;   // false after a lost reply or an exception
+    bool is_rolling_back_ = false; // the reply to end_transaction() has not been read
+    bool is_ready_ = true;         // false after a lost reply or an exception
     bool in_transaction_ = false;
     bool unreplicated_ = false;
 };

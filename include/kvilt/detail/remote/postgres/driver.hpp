@@ -2,13 +2,11 @@
 // docs/guides/postgres.md
 #pragma once
 
-#include <kvilt/conflict/expiring.hpp>
 #include <kvilt/detail/core/process/brief_scan.hpp>
 #include <kvilt/detail/remote/postgres/committer.hpp>
 #include <kvilt/detail/remote/postgres/sweeper.hpp>
 #include <kvilt/remote/driver.hpp>
 
-#include <bit>
 #include <limits>
 #include <memory>
 #include <mutex>
@@ -29,7 +27,8 @@ public:
     struct Snapshot {
         std::mutex mutex{};
         bool is_pinned = false;
-        std::optional<Pool::Slot> slot{}; // empty again once a read has failed, which ends the transaction
+        std::optional<Pool::Slot> slot{};     // empty again once a read has failed, which ends the transaction
+        std::optional<std::uint64_t> claim{}; // the lock that claim_first() has taken
     };
 
     static Result<std::unique_ptr<Driver>> open(const Options& options) {
@@ -41,105 +40,139 @@ public:
         auto driver = std::make_unique<Driver>(options, std::move(hosts), std::move(tables));
         {
             Call call(driver->client_, "open store");
-            KVILT_TRY(call.take_slot(false));
+            KVILT_TRY(call.take_slot(SlotUse::read));
             KVILT_TRY(call.connect(true));
+            const Statement script[]{driver->client_.sql().configure, {driver->client_.sql().get.exact, Bytes()}};
+            KVILT_TRY(call.run_until_done(script)); // sets the clock
         }
         KVILT_TRY(driver->sweeper_.start());
         return driver;
     }
     Driver(const Options& options, Hosts hosts, Tables tables)
-        : client_{Connector(std::move(hosts), std::move(tables), options.request_timeout),
-                  Pool(options.connections_max), options.request_timeout},
-          clock_(options.clock == nullptr ? conflict::Expiring::system_clock() : *options.clock), committer_(client_),
-          sweeper_(client_, clock_, options.sweep_interval) {}
+        : client_{Connector(std::move(hosts), std::move(tables), options), Pool(options.connections_max),
+                  StoreClock(options.clock), options.request_timeout},
+          is_read_only_(options.read_only), committer_(client_),
+          sweeper_(client_, options.read_only ? Timeout() : options.sweep_interval) {}
 
     static Limits limits() noexcept {
         return {key_bytes_max, value_bytes_max, std::numeric_limits<std::int64_t>::max()};
     }
-    Deadline now() const { return to_us(clock_.wall_time()); }
+    Deadline now() const { return client_.clock.now(); }
+    bool shares_connections() const noexcept { return client_.connector.is_pooled(); }
     Stats stats() const {
         return {client_.requests.load(),         client_.retries.load(),       client_.errors.load(),
                 from_us(client_.time_us.load()), client_.connector.endpoint(), client_.pool.connections()};
     }
 
     Result<void> snapshot(Snapshot& at) {
-        KVILT_TRY(read("take snapshot", {client_.sql().get, Bytes()}, &at)); // BEGIN alone does not pin it
+        KVILT_TRY(read("take snapshot", client_.sql().get, &at, Bytes())); // BEGIN alone does not pin it
         return {};
     }
 
     Result<std::vector<Entry>> get_many(std::span<const Bytes> keys, Snapshot* at) {
-        if (keys.size() == 1) return read("get", {client_.sql().get, keys.front()}, at);
-        std::size_t bytes = 0;
-        for (const Bytes key : keys) bytes += key.size() + 4;
-        if (bytes > value_bytes_max)
+        if (keys.size() == 1) return entries_in(read("get", client_.sql().get, at, keys.front()));
+        Array wanted(Array::bytea);
+        for (const Bytes key : keys) wanted.add(key);
+        if (wanted.bytes().size() > value_bytes_max)
             return failure(Errc::invalid_argument, "get", "the keys have over 256 MiB in total: read fewer at once");
-        return read("get", {client_.sql().get_many, array_of(keys)}, at);
+        return entries_in(read("get", client_.sql().get_many, at, wanted.bytes()));
     }
 
+    // A request visits a limited number of rows, so it takes several to pass a large range that has yet to be swept.
     Result<Page> scan_page(const PageRequest& request, Snapshot& at) {
-        const Sql& scan = request.reverse ? client_.sql().scan_down : client_.sql().scan_up;
-        std::string end;
-        KVILT_TRY_ASSIGN(
-            entries, read("scan", {scan, request.range.from, end_of(request.range, end), request.entries_max}, &at));
-        std::size_t bytes = 0;
-        for (const Entry& entry : entries) bytes += entry.value.size();
-        const bool more = entries.size() == request.entries_max || bytes >= page_value_bytes;
-        return Page{std::move(entries), more};
+        const Read& scan = request.reverse ? client_.sql().scan_down : client_.sql().scan_up;
+        std::string low = request.range.from;
+        std::string high = end_of(request.range);
+        for (std::size_t limit = request.entries_max;; limit = std::min<std::size_t>(8 * limit, 32'768)) {
+            const Result<Rows> rows = read("scan", scan, &at, low, high, limit);
+            KVILT_TRY_ASSIGN(entries, entries_in(rows));
+            const int last = rows->size() - 1;
+            const bool is_cut =
+                !rows->is_null(last, key_column) && (static_cast<std::size_t>(rows->size()) == limit ||
+                                                     rows->number(last, extra_column) >= page_value_bytes);
+            const bool more = is_cut || entries.size() > request.entries_max;
+            entries.resize(std::min(entries.size(), request.entries_max));
+            if (!entries.empty() || !more) return Page{std::move(entries), more};
+            if (request.reverse) high = rows->bytes(last, key_column);
+            if (!request.reverse) low.assign(rows->bytes(last, key_column)).push_back('\0');
+        }
     }
 
-    // A transaction commits on the connection of its snapshot, so it never waits for a second one.
+    // The claim is an advisory lock that nobody waits for. It ends with `at`, or if this client is silent for too long.
+    Result<std::vector<Entry>> claim_first(const Range& range, Snapshot& at) {
+        const Result<Rows> rows = run("scan", {client_.sql().claim_first, range.from, end_of(range), now()}, &at);
+        if (rows) at.claim = rows->number(0, extra_column);
+        return entries_in(rows);
+    }
+
     Result<bool> commit(const Guards& guards, const Mutations& writes, Snapshot* at) {
-        Call call(client_, "commit");
-        const bool in_snapshot = at != nullptr && at->slot;
-        if (in_snapshot) hand_over(at->slot, call.slot);
-        return call.counted([&]() -> Result<bool> {
-            if (!in_snapshot) KVILT_TRY(call.take_slot(false));
-            return committer_.commit(call, guards, writes, in_snapshot);
-        }());
+        if (is_read_only_) return Connector::opened_read_only();
+        const TimeLimit sweep_limit(client_.request_timeout / 2);
+        KVILT_TRY_ASSIGN(status, send_commit(guards, writes, at));
+        if (status == CommitStatus::applied_with_tombstone) sweeper_.reclaim_ranges(sweep_limit);
+        return status != CommitStatus::rejected;
     }
 
 private:
+    // A transaction commits on the connection of its snapshot, so it never waits for a second one.
+    Result<CommitStatus> send_commit(const Guards& guards, const Mutations& writes, Snapshot* at) {
+        Call call(client_, "commit");
+        const bool in_snapshot = at != nullptr && at->slot;
+        if (in_snapshot) hand_over(at->slot, call.slot);
+        return call.counted([&]() -> Result<CommitStatus> {
+            const CommitCall arguments(client_, guards, writes, at != nullptr ? at->claim : std::nullopt);
+            KVILT_TRY(arguments.check_size());
+            if (!in_snapshot) KVILT_TRY(call.take_slot(SlotUse::write));
+            return committer_.commit(call, arguments, in_snapshot);
+        }());
+    }
+
     static void hand_over(std::optional<Pool::Slot>& from, std::optional<Pool::Slot>& to) noexcept {
         to.emplace(std::move(*from));
         from.reset();
     }
 
-    // Returns a bytea[] in the binary format.
-    static std::string array_of(std::span<const Bytes> keys) {
-        constexpr std::size_t bytea_oid = 17;
-        std::string array;
-        const auto add = [&](std::size_t n) { coding::append(array, std::byteswap(static_cast<std::uint32_t>(n))); };
-        // The number of dimensions, whether there are NULLs, the type, the size and the first index.
-        for (const std::size_t field : {std::size_t{1}, std::size_t{0}, bytea_oid, keys.size(), std::size_t{1}})
-            add(field);
-        for (const Bytes key : keys) {
-            add(key.size());
-            array += key;
-        }
-        return array;
-    }
-
-    Result<std::vector<Entry>> read(const char* operation, const Statement& query, Snapshot* at) {
-        Call call(client_, operation);
-        KVILT_TRY_ASSIGN(rows, call.counted(at != nullptr ? read_in(*at, call, query) : read_latest(call, query)));
+    static Result<std::vector<Entry>> entries_in(const Result<Rows>& rows) {
+        if (!rows) return std::unexpected(rows.error());
         std::vector<Entry> entries;
-        entries.reserve(static_cast<std::size_t>(rows.size()));
-        for (int row = 0; row < rows.size(); ++row)
-            entries.push_back({std::string(rows.bytes(row, 0)), std::string(rows.bytes(row, 1)),
-                               rows.number(row, 2).value_or(no_deadline), rows.number(row, 3).value_or(0)});
+        entries.reserve(static_cast<std::size_t>(rows->size()));
+        for (int row = 0; row < rows->size(); ++row)
+            if (!rows->is_null(row, value_column))
+                entries.push_back({std::string(rows->bytes(row, key_column)),
+                                   std::string(rows->bytes(row, value_column)),
+                                   rows->number(row, deadline_column).value_or(no_deadline),
+                                   rows->number(row, version_column).value_or(0)});
         return entries;
     }
 
-    static Result<Rows> read_latest(Call& call, const Statement& query) {
-        KVILT_TRY(call.take_slot(false));
-        return call.run_until_done({&query, 1});
+    // Once a quick read was in vain, the next ones are exact. A pooler may switch servers, so it gets only those.
+    template <class... Arguments>
+    Result<Rows> read(const char* operation, const Read& query, Snapshot* at, const Arguments&... arguments) {
+        constexpr std::uint64_t exact_requests = 1'000;
+        if (client_.requests >= quick_from_request_ && !shares_connections()) {
+            Result<Rows> rows = run(operation, {query.quick, arguments...}, at);
+            if (!rows || Read::is_valid_if_quick(*rows)) return rows;
+            quick_from_request_ = client_.requests + exact_requests;
+        }
+        return run(operation, {query.exact, arguments...}, at);
+    }
+
+    Result<Rows> run(const char* operation, const Statement& query, Snapshot* at) {
+        Call call(client_, operation);
+        return call.counted(at != nullptr ? read_in(*at, call, query) : read_latest(call, query));
+    }
+
+    Result<Rows> read_latest(Call& call, const Statement& query) const {
+        KVILT_TRY(call.take_slot(SlotUse::read));
+        const Statement script[]{client_.sql().configure, query};
+        return call.run_until_done(script);
     }
 
     Result<Rows> read_in(Snapshot& at, Call& call, const Statement& query) {
         const std::lock_guard lock(at.mutex);
         if (!at.is_pinned) {
-            KVILT_TRY(call.take_slot(!detail::BriefScan::is_running()));
-            const Statement script[]{client_.sql().begin_snapshot, query};
+            KVILT_TRY(call.take_slot(detail::BriefScan::is_running() ? SlotUse::read : SlotUse::snapshot));
+            const Statement script[]{client_.sql().begin_snapshot, client_.sql().configure, query};
             KVILT_TRY_ASSIGN(rows, call.run_until_done(script));
             at.is_pinned = true;
             hand_over(call.slot, at.slot);
@@ -160,7 +193,8 @@ private:
     }
 
     Client client_;
-    const Clock& clock_;
+    const bool is_read_only_;
+    std::atomic<std::uint64_t> quick_from_request_ = 0;
     Committer committer_;
     Sweeper sweeper_; // last, because its thread uses the other members
 };

@@ -8,14 +8,23 @@
 
 namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
-// Whether the connection leads to a server that is gone, is shutting down or has become a standby.
+// Whether the connection leads to a server that is gone, is shutting down or has become read-only, or on which the
+// store has another format (42703) or lacks a procedure (42883) by now.
 inline bool needs_new_connection(const Reply& reply) noexcept {
-    return reply.lost || reply.state == "25006" || reply.state.starts_with("08") || reply.state.starts_with("57P");
+    return reply.lost || reply.state == "25006" || reply.state.starts_with("08") || reply.state.starts_with("57P") ||
+           reply.state == "42703" || reply.state == "42883";
 }
 
-// Class 40 has serialization failures and deadlocks, and 55P03 is the server's lock_timeout.
+// Class 40 has serialization failures and deadlocks, 55P03 is lock_timeout, and 72000 is old_snapshot_threshold.
 inline bool is_transient(const Reply& reply) noexcept {
-    return needs_new_connection(reply) || reply.state.starts_with("40") || reply.state == "55P03";
+    return needs_new_connection(reply) || reply.state.starts_with("40") || reply.state == "55P03" ||
+           reply.state == "72000";
+}
+
+// Whether a procedure may have committed. A cancellation or a lack of memory can also strike just after its COMMIT.
+inline bool is_in_doubt(const Reply& reply) noexcept {
+    return reply.lost || reply.unreplicated || reply.state.starts_with("08") || reply.state.starts_with("57") ||
+           reply.state.starts_with("58") || reply.state == "53200" || reply.state == "XX000";
 }
 
 struct ServerError {
@@ -26,7 +35,7 @@ struct ServerError {
 };
 
 inline constexpr const char* pooler_advice =
-    "a connection pooler has switched sessions: connect directly, or set PgBouncer's pool_mode to session";
+    "a connection pooler poses as the server, but has switched sessions: connect directly, or use PgBouncer";
 
 inline constexpr ServerError server_errors[] = {
     {"42501", Errc::io,
@@ -34,15 +43,14 @@ inline constexpr ServerError server_errors[] = {
      "table, and CREATE on the schema for the first open()",
      os::access_denied},
     {"3F000", Errc::invalid_option, "create the schema of .table first"},
-    {"42P01", Errc::io, "the store's table was dropped or renamed"},
+    {"42P01", Errc::io, "the store's table was dropped or renamed, or is being restored"},
     {"26000", Errc::incompatible, pooler_advice},
     {"42P05", Errc::incompatible, pooler_advice},
     {"53100", Errc::full, "the server's disk is full"},
     {"53200", Errc::full, "the server is out of memory, or max_locks_per_transaction is too low"},
     {"54", Errc::invalid_argument, "the request exceeds a limit of the server"},
     {"57014", Errc::unavailable,
-     "the request was cancelled, or waited for a lock or ran for too long: raise .request_timeout, or erase smaller "
-     "ranges"},
+     "the request was cancelled, or waited for a lock or ran for too long: raise .request_timeout"},
     {"XX001", Errc::corruption, "the server's data is damaged"},
     {"XX002", Errc::corruption, "an index on the server is damaged: REINDEX it"},
 };

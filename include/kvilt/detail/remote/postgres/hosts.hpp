@@ -40,8 +40,9 @@ public:
         if (!options.credentials.password.empty()) common["password"] = options.credentials.password;
         if (common["port"].find_first_not_of("0123456789,") != std::string::npos) return malformed();
 
-        if (common["host"].empty() && common["hostaddr"].empty()) // libpq may find several hosts in the environment
-            common.try_emplace("target_session_attrs", "read-write");
+        // libpq may find several hosts in the environment.
+        if (common["host"].empty() && common["hostaddr"].empty() && !options.read_only)
+            common.try_emplace("target_session_attrs", "primary");
 
         Hosts hosts;
         const std::size_t count = std::max(split(common["host"]).size(), split(common["hostaddr"]).size());

@@ -10,7 +10,9 @@
 //   3. A thread's first snapshot leaves three more slots for snapshots, its second two, and its third one. The thread
 //      that is nested most deeply can therefore always go on, up to a depth of four. Beyond that, and if threads hand
 //      snapshots to each other, a wait can end in a timeout.
-//   4. Waiters are served in order, as far as invariants 2 and 3 allow.
+//   4. Commits can wait for a standby until they time out. While one runs, further commits and snapshots leave a
+//      slot for reads.
+//   5. Waiters are served in order, as far as invariants 2 to 4 allow.
 #pragma once
 
 #include <kvilt/detail/env/thread.hpp>
@@ -27,10 +29,12 @@
 
 namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
+enum class SlotUse : std::uint8_t { read, write, snapshot };
+
 // Thread-safe. Must outlive its slots.
 class Pool {
     struct Claim {
-        bool is_snapshot = false;
+        SlotUse use = SlotUse::read;
         std::size_t reserve = 0; // the slots that snapshots must not hold once this claim is granted
         bool is_granted = false;
         detail::Thread thread = detail::Thread::current();
@@ -60,10 +64,11 @@ public:
 
     explicit Pool(std::size_t size) noexcept : size_(size) {}
 
-    Result<Slot> take(bool is_snapshot, const TimeLimit& limit) {
+    Result<Slot> take(SlotUse use, const TimeLimit& limit) {
         std::unique_lock lock(mutex_);
         idle_.reserve(idle_.size() + held_.size() + waiting_.size() + 1); // so that give_back() cannot throw
-        const auto claim = waiting_.emplace(waiting_.end(), is_snapshot, is_snapshot ? reserve_of_this_thread() : 0);
+        const auto claim =
+            waiting_.emplace(waiting_.end(), use, use == SlotUse::snapshot ? reserve_of_this_thread() : 0);
         grant();
         if (!claim->granted.wait_until(lock, limit.end(), [&] { return claim->is_granted; })) {
             waiting_.erase(claim);
@@ -104,7 +109,9 @@ private:
     }
 
     std::size_t reserve_of_this_thread() const {
-        const auto is_own = [](const Claim& claim) { return claim.is_snapshot && claim.thread.is_current(); };
+        const auto is_own = [](const Claim& claim) {
+            return claim.use == SlotUse::snapshot && claim.thread.is_current();
+        };
         const auto depth = static_cast<std::size_t>(std::ranges::count_if(held_, is_own));
         const std::size_t for_nesting = std::min<std::size_t>(3, size_ - 2);
         return 1 + for_nesting - std::min(depth, for_nesting);
@@ -113,8 +120,10 @@ private:
     void grant() noexcept {
         for (auto next = waiting_.begin(); next != waiting_.end() && held_.size() < size_;) {
             const auto claim = next++;
-            if (claim->is_snapshot && snapshots_ + claim->reserve >= size_) continue;
-            snapshots_ += claim->is_snapshot;
+            if (claim->use == SlotUse::snapshot && snapshots_ + claim->reserve >= size_) continue;
+            if (claim->use != SlotUse::read && writes_ != 0 && snapshots_ + writes_ + 1 >= size_) continue;
+            snapshots_ += claim->use == SlotUse::snapshot;
+            writes_ += claim->use == SlotUse::write;
             held_.splice(held_.end(), waiting_, claim);
             claim->is_granted = true;
             claim->granted.notify_one();
@@ -124,7 +133,8 @@ private:
     void give_back(Claims::iterator claim, std::unique_ptr<Connection> connection) noexcept {
         const std::lock_guard lock(mutex_);
         if (connection != nullptr) idle_.push_back(std::move(connection));
-        snapshots_ -= claim->is_snapshot;
+        snapshots_ -= claim->use == SlotUse::snapshot;
+        writes_ -= claim->use == SlotUse::write;
         held_.erase(claim);
         grant();
     }
@@ -134,6 +144,7 @@ private:
     Claims waiting_{};
     Claims held_{};
     std::size_t snapshots_ = 0; // among `held_`
+    std::size_t writes_ = 0;    // likewise
     std::vector<std::unique_ptr<Connection>> idle_{};
 };
 

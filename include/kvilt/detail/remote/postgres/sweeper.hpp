@@ -1,7 +1,7 @@
-// Deletes expired rows, and the sessions of clients that are gone.
+// Deletes erased ranges, expired rows, and the sessions of clients that are gone, in short steps: see procedures.hpp.
 //
 // Every client sweeps. They skip each other's rows, and those that a commit has locked. A row is deleted only once it
-// has been expired for a whole interval, which leaves room for clients whose clocks are a little behind.
+// has been expired for a whole interval, so that the sweeper rarely conflicts with a commit that replaces it.
 #pragma once
 
 #include <kvilt/detail/core/exceptions.hpp>
@@ -17,8 +17,7 @@ namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
 class Sweeper {
 public:
-    Sweeper(Client& client, const Clock& clock, Timeout interval) noexcept
-        : client_(client), clock_(clock), interval_(interval) {}
+    Sweeper(Client& client, Timeout interval) noexcept : client_(client), interval_(interval) {}
     Sweeper(const Sweeper&) = delete;
     Sweeper& operator=(const Sweeper&) = delete;
     ~Sweeper() {
@@ -33,50 +32,57 @@ public:
     // The first batch is deleted at once, so that short-lived programs do their share.
     Result<void> start() {
         if (interval_.count() <= 0) return {};
-        thread_ = detail::Thread::start([this, has_more = sweep()] { run(has_more); });
+        thread_ = detail::Thread::start([this, status = sweep(true)] { run(status); });
         if (thread_) return {};
         return failure(Errc::io, "start a background thread",
                        "raise the limit on threads (TasksMax, pids.max or ulimit -u), or set .sweep_interval to 0",
                        os::try_again);
     }
 
+    // Deletes the rows under range tombstones on the caller's thread, until `limit` has passed.
+    void reclaim_ranges(const TimeLimit& limit) {
+        for (auto status = SweepStatus::more; status != SweepStatus::done && !limit.passed(); status = sweep(false))
+            detail::os::pause_ns(to_us(pause_after(status)) * 1'000);
+    }
+
 private:
-    void run(bool has_more) {
+    Timeout pause_after(SweepStatus status) const {
+        return status == SweepStatus::done ? interval_ : status == SweepStatus::more ? Timeout() : Timeout(100ms);
+    }
+
+    void run(SweepStatus status) {
         std::unique_lock lock(mutex_);
-        while (!stopped_.wait_for(lock, has_more ? Timeout() : interval_, [this] { return stops_; })) {
+        while (!stopped_.wait_for(lock, pause_after(status), [this] { return stops_; })) {
             lock.unlock();
-            has_more = sweep();
+            status = sweep(true);
             lock.lock();
         }
     }
 
-    // Returns whether more rows have expired. After an error, such as a missing permission, the next sweep tries again.
-    // The time limit is short, because open() and close() wait for a sweep.
-    bool sweep() {
+    // After an error, the next sweep tries again. The time limit is short, because open() and close() wait for a sweep.
+    SweepStatus sweep(bool with_expired_rows) {
         KVILT_TRY_BLOCK {
             const TimeLimit limit = TimeLimit(client_.request_timeout).at_most(5s);
-            auto slot = client_.pool.take(false, limit);
-            if (!slot) return false;
-            if (slot->connection == nullptr) {
+            auto slot = client_.pool.take(SlotUse::write, limit);
+            if (!slot) return SweepStatus::done;
+            if (slot->connection == nullptr || !slot->connection->may_write) {
+                slot->connection.reset();
                 auto made = client_.connector.connect(limit, 2s);
-                if (!made) return false;
-                slot->connection = std::move(*made);
+                if (made) slot->connection = std::move(*made);
+                if (!made || !slot->connection->may_write) return SweepStatus::done;
             }
-            const Statements& sql = client_.sql();
-            const Statement script[]{sql.begin_commit,
-                                     sql.sweep_sessions,
-                                     {sql.sweep_rows, to_us(clock_.wall_time()), to_us(interval_)},
-                                     sql.commit};
-            const Reply reply = slot->connection->run(script, limit);
+            const Statement call(client_.sql().sweep, client_.sql().store(), lock_timeout_ms(*slot->connection, limit),
+                                 client_.step_ms(), with_expired_rows ? client_.clock.now() : Parameter(),
+                                 to_us(interval_));
+            const Reply reply = slot->connection->run({&call, 1}, limit);
             if (needs_new_connection(reply)) slot->connection.reset();
-            return reply.ok() && reply.rows.number(0, 0) == swept_rows_max;
+            if (reply.ok()) return static_cast<SweepStatus>(reply.rows.number(0, 0).value_or(0));
         }
         KVILT_CATCH(const std::bad_alloc&) {}
-        return false;
+        return SweepStatus::done;
     }
 
     Client& client_;
-    const Clock& clock_;
     const Timeout interval_;
     std::mutex mutex_{};
     std::condition_variable stopped_{};

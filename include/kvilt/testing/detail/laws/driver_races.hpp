@@ -42,7 +42,7 @@ protected:
         return entries.empty() ? std::nullopt : std::optional(std::move(entries.front()));
     }
     static remote::ext::KeyGuard unchanged(const remote::ext::Entry& entry) {
-        return {entry.key, remote::ext::KeyGuard::Wants::version, entry.version};
+        return {entry.key, remote::ext::KeyGuard::Wants::version, entry.version, {}, entry.deadline};
     }
 
     D& a = *first_;
@@ -57,14 +57,15 @@ class DriverRaces : DriverPair<D> {
 public:
     using Pair::Pair;
 
-    void run(std::size_t races, bool commit_order) {
+    void run(std::size_t races) {
         for (std::size_t n = 0; n < races; ++n) {
             skew_on_present_keys();
             skew_on_absent_keys();
             phantom();
             lost_update();
             blind_commits(n % 2 == 0);
-            if (commit_order) visible_in_order(n % 3);
+            visible_in_order(n % 3);
+            skewed_expiry(n % 4);
         }
     }
 
@@ -164,6 +165,26 @@ private:
             race([&] { return a.commit(guards, slowly({y_, ""}), &at).value(); },
                  [&] { return b.commit({}, {{{x_, "new"}}}, nullptr).value() && find(y_).has_value(); });
         insist(!committed || was_seen, "commit order: a commit became visible after a write that it had to precede");
+    }
+
+    // `x` is a row, and `y` its entry in a unique index. One client, for which they have not expired, erases or renews
+    // both. The other, whose clock is ahead, takes over `y`. In half of the races, the first commit is late.
+    void skewed_expiry(std::size_t kind) {
+        next_keys();
+        const Deadline deadline = a.now() + 3'600'000'000 + races_;
+        commit({}, {{{x_, "a", deadline}, {y_, "a", deadline}}});
+        const remote::ext::Entry x = find(x_).value();
+        const remote::ext::Entry y = find(y_).value();
+        const std::optional<Bytes> value = kind % 2 == 0 ? std::optional<Bytes>("a") : std::nullopt;
+        remote::ext::Mutations both = slowly({y_, value});
+        both.keys.insert(both.keys.begin(), {x_, value});
+        const auto in_time = [&] { return commit({{unchanged(x)}}, both); };
+        const auto take = [&] { return b.commit({{unchanged(y)}, {}, deadline}, {{{y_, "b"}}}, nullptr).value(); };
+        const bool is_taken = kind < 2 ? race(in_time, take).second : take();
+        if (kind >= 2) insist(is_taken && !in_time(), "expiry: a late commit used an entry whose expiry was final");
+        const std::optional<remote::ext::Entry> owner = find(y_);
+        insist(!is_taken || (!find(x_) && owner && owner->value == "b"),
+               "expiry: all entries with a deadline must be gone once a commit has taken one of them for expired");
     }
 
     std::size_t races_ = 0;

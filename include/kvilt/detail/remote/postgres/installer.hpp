@@ -1,0 +1,201 @@
+// Finds a store's tables on one PostgreSQL server, and creates or upgrades them.
+// docs/formats/remote.md
+//
+// Invariants:
+//   1. The tables and their header are created in one transaction, and only if neither table exists. Tables without a
+//      header or primary keys are therefore someone else's work, such as a running restore, and are never written to.
+//      While pg_restore is connected, neither is a store that is missing or has no rows.
+//   2. The two tables hold the whole store. The procedures are created again if a backup has left them out.
+//   3. The upgrade from format 1 renames a column of each table, so all statements of older clients fail from then on.
+#pragma once
+
+#include <kvilt/detail/env/system_random.hpp>
+#include <kvilt/detail/remote/postgres/errors.hpp>
+#include <kvilt/detail/remote/postgres/procedures.hpp>
+
+#include <optional>
+#include <string>
+#include <utility>
+
+namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
+
+// Returns a positive int8.
+inline std::uint64_t random_id() { return detail::SystemRandom().next() >> 1 | 1; }
+
+// Runs a script while a connection is being set up.
+inline Result<Rows> run_once(Connection& connection, const Script& script, const TimeLimit& limit) {
+    Reply reply = connection.run(script, limit);
+    if (!reply.ok()) return rejection("connect", reply);
+    return std::move(reply.rows);
+}
+
+inline std::unexpected<Error> unsupported(std::string why) {
+    return failure(Errc::incompatible, "connect", std::move(why));
+}
+
+class Installer {
+public:
+    struct Found {
+        std::uint64_t store = 0;
+        bool has_old_format = false;
+        bool has_procedures = false;
+    };
+
+    Installer(Connection& connection, Tables tables, const TimeLimit& limit)
+        : connection_(connection), tables_(std::move(tables)), limit_(limit) {}
+
+    const Tables& tables() const noexcept { return tables_; }
+
+    // Returns nothing if the store has yet to be created.
+    Result<std::optional<Found>> find() {
+        if (tables_.schema.empty()) KVILT_TRY(resolve_schema());
+        const Sql facts{
+            expand("SELECT relname = {table}, relkind = 'r' AND relpersistence = 'p' AND NOT relhassubclass, "
+                   "row_security_active(c.oid), (SELECT i.relname::text FROM pg_catalog.pg_index JOIN "
+                   "pg_catalog.pg_class i ON i.oid = indexrelid WHERE indrelid = c.oid AND indisprimary), "
+                   "{has_procedures} FROM {own_tables} ORDER BY 1 DESC")};
+        KVILT_TRY_ASSIGN(found, run_once(connection_, {facts}, limit_));
+        if (found.size() == 0) return std::nullopt;
+        KVILT_TRY(check_tables(found));
+        if (found.is_null(0, 3) || found.is_null(1, 3)) return incomplete();
+        tables_.primary_key = found.bytes(0, 3);
+        const Sql header{expand("SELECT n FROM {commits} WHERE id IN (-1, 0) AND CASE WHEN {is_restoring} THEN EXISTS "
+                                "(SELECT FROM {rows}) ELSE true END ORDER BY id")};
+        KVILT_TRY_ASSIGN(rows, run_once(connection_, {header}, limit_));
+        if (!rows.number(1, 0)) return incomplete();
+        if (rows.number(0, 0) != format_version && rows.number(0, 0) != 1U)
+            return unsupported("this version of kvilt does not know the format of " + tables_.rows() +
+                               ": use a newer one");
+        return Found{*rows.number(1, 0), rows.number(0, 0) == 1U, found.is_true(0, 4)};
+    }
+
+    Result<void> create() {
+        const Sql question{expand("SELECT {is_restoring}")};
+        KVILT_TRY_ASSIGN(is_restoring, run_once(connection_, {question}, limit_));
+        if (is_restoring.is_true(0, 0))
+            return failure(Errc::unavailable, "create store",
+                           "pg_restore is running in this database: wait for it to finish");
+        const Reply reply = change(R"(IF NOT EXISTS (SELECT FROM {own_tables}) THEN
+            CREATE TABLE {commits} (id int8 PRIMARY KEY, n int8 NOT NULL, used timestamptz NOT NULL,
+                gen int8, bounds bytea[], gens int8[]);
+            CREATE TABLE {rows} (k bytea PRIMARY KEY, v bytea NOT NULL, d int8, ver int8 NOT NULL, gen int8);
+            CREATE INDEX {deadlines} ON {rows} (d) WHERE d IS NOT NULL;
+            INSERT INTO {commits} (id, n, used) VALUES (-1, 2, now()), (0, {new_id}, now());
+            IF NOT {has_procedures} THEN {create_procedures} END IF;
+        END IF;)");
+        if (!reply.ok()) return rejection("create store", reply);
+        return {};
+    }
+
+    // Rewrites no row. The lock timeout is short, because all other clients queue behind ALTER TABLE.
+    Result<void> upgrade() {
+        const Bytes steps = R"(IF (SELECT n FROM {commits} WHERE id = -1) = 1 THEN
+            SET LOCAL lock_timeout = '2s';
+            ALTER TABLE {commits} RENAME t TO used;
+            ALTER TABLE {commits} ADD gen int8, ADD bounds bytea[], ADD gens int8[];
+            ALTER TABLE {rows} RENAME w TO ver;
+            ALTER TABLE {rows} ADD gen int8;
+            UPDATE {commits} SET n = 2 WHERE id = -1;
+        END IF;
+        IF NOT {has_procedures} THEN {create_procedures} END IF;)";
+        const Reply reply = change(steps);
+        if (reply.ok()) return {};
+        if (reply.state == "42501")
+            return failure(Errc::io, "upgrade store",
+                           "before this version of kvilt can write to " + tables_.rows() +
+                               ", its owner must open it once, with CREATE on the schema: " + reply.message,
+                           os::access_denied);
+        if (reply.state != "55P03" && reply.state != "40P01") return rejection("upgrade store", reply);
+        return failure(Errc::unavailable, "upgrade store",
+                       "the new format needs a brief lock on " + tables_.rows() +
+                           ": try again when no backup or long scan is running, or set .read_only");
+    }
+
+private:
+    // The catalogue is read with queries, because name lookups ignore the snapshot and may use stale caches. A
+    // procedure from before its schema was renamed does not count.
+    std::string expand(Bytes text, Tables::Fields fields = {}) const {
+        const auto names = [&](const char* first, const char* second) {
+            return " IN (" + literal(tables_.table + first) + ", " + literal(tables_.table + second) + ")";
+        };
+        const std::string in_schema =
+            " = (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = " + literal(tables_.schema) + ")";
+        fields.emplace_back("is_restoring", "EXISTS (SELECT FROM pg_catalog.pg_stat_activity WHERE application_name = "
+                                            "'pg_restore' AND datname = current_database())");
+        fields.emplace_back("table", literal(tables_.table));
+        fields.emplace_back("own_tables", "pg_catalog.pg_class c WHERE relname" + names("", "$commits") +
+                                              " AND relnamespace" + in_schema);
+        fields.emplace_back("has_procedures", "(SELECT count(*) = 2 FROM pg_catalog.pg_proc WHERE proname" +
+                                                  names("$apply", "$sweep") + " AND pronamespace" + in_schema +
+                                                  " AND strpos(prosrc, " + literal(tables_.rows()) + ") > 0)");
+        return tables_.expand(text, fields);
+    }
+
+    // Runs `steps` in one transaction, which commits without the client. Clients take turns.
+    Reply change(Bytes steps) {
+        const std::string body = expand(steps, {{"deadlines", identifier(tables_.table + "$deadlines")},
+                                                {"new_id", std::to_string(random_id())},
+                                                {"create_procedures", create_procedures(tables_)}});
+        const Sql block{"DO " + literal("BEGIN COMMIT; SET TRANSACTION ISOLATION LEVEL READ COMMITTED; "
+                                        "PERFORM pg_advisory_xact_lock(hashtextextended(" +
+                                        literal(tables_.rows()) + ", 0)); " + body + " COMMIT; END")};
+        return connection_.run(Script{block}, limit_);
+    }
+
+    // A store that the search_path merely hides must not be replaced with an empty one.
+    Result<void> resolve_schema() {
+        const Sql lookup{
+            "SELECT nspname::text, rank IS NOT NULL FROM (SELECT nspname, relname, "
+            "array_position(current_schemas(false), "
+            "nspname) AS rank FROM pg_catalog.pg_class c JOIN pg_catalog.pg_namespace s ON s.oid = relnamespace "
+            "WHERE relname IN ($1::text::name, $2::text::name)) found WHERE rank IS NOT NULL OR relname = $2::text "
+            "ORDER BY rank LIMIT 1"};
+        KVILT_TRY_ASSIGN(found, run_once(connection_, {{lookup, tables_.table, tables_.table + "$commits"}}, limit_));
+        tables_.schema = found.bytes(0, 0);
+        if (found.is_true(0, 1)) return {};
+        if (found.size() != 0)
+            return failure(Errc::invalid_option, "open store",
+                           "the store " + tables_.rows() +
+                               " is not on this user's search_path, or the user lacks USAGE on its schema: set .table "
+                               "to schema.name, either to open that store or to create another");
+        const Sql current{"SELECT current_schema()::text"};
+        KVILT_TRY_ASSIGN(first, run_once(connection_, {current}, limit_));
+        tables_.schema = first.bytes(0, 0);
+        if (!tables_.schema.empty()) return {};
+        return failure(Errc::invalid_option, "open store",
+                       "no schema on the search_path exists: create one, or set .table to schema.name");
+    }
+
+    Result<void> check_tables(const Rows& found) const {
+        for (int n = 0; n < found.size(); ++n) {
+            const std::string name = found.is_true(n, 0) ? tables_.rows() : tables_.commits();
+            if (!found.is_true(n, 1))
+                return unsupported(name + " is not an ordinary table. Foreign tables (postgres_fdw), partitioned or "
+                                          "unlogged tables and views are not supported: choose another .table");
+            if (found.is_true(n, 2))
+                return failure(Errc::io, "connect",
+                               "row-level security on " + name +
+                                   " could hide keys from this user: disable it, or connect as a user that bypasses it",
+                               os::access_denied);
+        }
+        if (found.size() == 2) return {};
+        if (found.is_true(0, 0))
+            return unsupported(tables_.rows() + " exists, but is not a kvilt store because there is no " +
+                               tables_.commits() + ": choose another .table, or restore both tables");
+        return unsupported(tables_.rows() + " was dropped: restore it, or drop " + tables_.commits() +
+                           " too to start with an empty store");
+    }
+
+    std::unexpected<Error> incomplete() const {
+        return failure(Errc::unavailable, "connect",
+                       "the store in " + tables_.rows() +
+                           " is incomplete: wait for its restore to finish, or drop it and " + tables_.commits() +
+                           " to start with an empty store");
+    }
+
+    Connection& connection_;
+    Tables tables_;
+    const TimeLimit& limit_;
+};
+
+} // namespace kvilt::inline KVILT_ABI::remote::postgres::detail

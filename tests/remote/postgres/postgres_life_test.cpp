@@ -1,0 +1,207 @@
+// The life of a store on PostgreSQL: large erases, backups, restores, schemas and the upgrade from format 1.
+#include <kvilt/map.hpp>
+#include <kvilt/postgres.hpp>
+#include <kvilt/transaction.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../../from_environment.hpp"
+#include "postgres_servers.hpp"
+#include <future>
+#include <map>
+#include <random>
+
+using namespace kvilt;
+using remote::Postgres;
+
+namespace {
+
+Postgres::Options store_in(const std::string& database, const std::string& table = "kvilt") {
+    return {.uri = shared_postgres().uri() + "?dbname=" + database, .table = table, .request_timeout = patience};
+}
+
+SqlSession new_database(const std::string& name) {
+    shared_postgres().sql("CREATE DATABASE " + name);
+    return SqlSession(store_in(name).uri);
+}
+
+// Makes the procedure's time for a step pass after one chunk, as if the table were huge.
+void shorten_steps(const SqlSession& sql, const std::string& procedure) {
+    sql.run(sql.run("SELECT replace(pg_get_functiondef('" + procedure + "'::regproc), 'step_ms *', '-1 *')"));
+}
+
+} // namespace
+
+TEST_CASE("large range erases on PostgreSQL take effect at once, and any client resumes their deletion") {
+    if (!PostgresServers::installed()) return;
+    const SqlSession sql = new_database("erases");
+    Postgres::Options options = store_in("erases");
+    options.sweep_interval = 0s;
+    Postgres store = Postgres::open(options).value();
+    for (const char* procedure : {"kvilt$apply", "kvilt$sweep"}) shorten_steps(sql, procedure);
+    const std::string stop_sweeps = "BEGIN; SELECT 1 FROM kvilt$commits WHERE id = -1 FOR UPDATE";
+    sql.run(stop_sweeps);
+    std::map<std::string, std::string> model;
+    std::mt19937_64 random(test_seed());
+    const auto any_key = [&] { return std::to_string(1'000 + random() % 3'000); };
+    int with_tombstones = 0;
+    for (int step = 0; step < 150; ++step) {
+        const auto [low, high] = std::minmax({any_key(), any_key()});
+        Batch batch;
+        if (step % 3 == 0)
+            detail::collections::add_range_tombstone(batch, range(low, high)),
+                model.erase(model.lower_bound(low), model.lower_bound(high));
+        for (int n = step % 6 == 1 ? 1'500 : 3; n > 0; --n) {
+            const std::string key = any_key();
+            batch.put(key, model[key] = std::to_string(step));
+        }
+        store.apply(batch).value();
+        REQUIRE(store.contains(low).value() == model.contains(low));
+        REQUIRE(store.put_if_absent(high, "").value() == model.emplace(high, "").second);
+        if (!model.contains(low)) REQUIRE(!store.compare_and_set(low, std::to_string(step / 6 * 6 + 1), "").value());
+        auto t = begin_transaction(store).value();
+        std::map<std::string, std::string> found;
+        for (const auto& [key, value] : t.scan()) found.emplace(key, value);
+        REQUIRE(found == model);
+        t.put(low, model[low]);
+        t.commit().value();
+        with_tombstones += sql.run("SELECT gens FROM kvilt$commits WHERE id = 0") != "";
+        options.sweep_interval = 1h;
+        sql.run("ROLLBACK");
+        if (step % 4 == 0) Postgres::open(options).value().close().value();
+        sql.run(stop_sweeps);
+    }
+    CHECK(with_tombstones > 50);
+    sql.run("ROLLBACK");
+    const Postgres sweeping = Postgres::open(options).value();
+    CHECK(wait_until([&] { return sql.run("SELECT gens FROM kvilt$commits WHERE id = 0") == ""; }));
+    CHECK(sql.run("SELECT count(*) FROM kvilt") == std::to_string(model.size()));
+    store.erase_range(all()).value();
+    CHECK(sql.run("SELECT count(*) FROM kvilt") == "0");
+
+    sql.run("ALTER TABLE kvilt ALTER v SET STORAGE EXTERNAL"); // without compression
+    for (const char* key : {"a", "b", "c"}) store.put(key, std::string(9_MiB, 'v')).value();
+    sql.run(stop_sweeps);
+    store.erase_range(all()).value();
+    CHECK(sql.run("SELECT count(*) FROM kvilt") == "1"); // a step is also limited in bytes
+}
+
+TEST_CASE("a PostgreSQL commit that has seen a range tombstone respects the rows written after its removal") {
+    if (!PostgresServers::installed()) return;
+    const SqlSession sql = new_database("stale");
+    Postgres::Options options = store_in("stale");
+    options.sweep_interval = 10ms;
+    Postgres store = Postgres::open(options).value();
+    shorten_steps(sql, "kvilt$apply");
+    store.put("a", "").value();
+    Batch batch;
+    for (int n = 0; n < 600; ++n) batch.put("k" + std::to_string(n), "");
+    store.apply(batch).value();
+    const SqlSession roadblock(options.uri);
+    roadblock.run("BEGIN; SELECT 1 FROM kvilt WHERE k = 'a' FOR UPDATE");
+    sql.run("BEGIN; SELECT 1 FROM kvilt$commits WHERE id = -1 FOR UPDATE");
+    store.erase_range(prefix("k")).value();
+
+    auto slow = begin_transaction(store).value();
+    slow.put("a", "");
+    for (char last = 'A'; last <= 'z'; ++last) CHECK(slow.put_if_absent(std::string{'k', last}, "slow").value());
+    auto commit = std::async(std::launch::async, [&] { return slow.commit(); });
+    CHECK(wait_until([&] { return sql.run("SELECT count(*) FROM pg_locks WHERE NOT granted") == "1"; }));
+    sql.run("ROLLBACK");
+    CHECK(wait_until([&] { return sql.run("SELECT gens FROM kvilt$commits WHERE id = 0") == ""; }));
+    CHECK(store.put_if_absent("kz", "fast").value());
+    roadblock.run("ROLLBACK");
+    CHECK(!commit.get().ok());
+    CHECK(store.get("kz").value() == "fast");
+}
+
+TEST_CASE("a store does not take PostgreSQL tables that pg_restore has yet to fill for empty") {
+    if (!PostgresServers::installed()) return;
+    new_database("filling");
+    Postgres connected = Postgres::open(store_in("filling")).value();
+    connected.erase("a").value();
+    CHECK(!connected.get("a").value());
+    const SqlSession restore(store_in("filling").uri + "&application_name=pg_restore");
+    for (const char* table : {"kvilt", "missing"})
+        CHECK(Postgres::open(store_in("filling", table)).error() == Errc::unavailable);
+    restore.run("ALTER TABLE kvilt DROP CONSTRAINT kvilt_pkey"); // the first step of --clean
+    CHECK(connected.get("a").error().subject.contains("restored"));
+    CHECK(connected.erase("a").error().subject.contains("restored"));
+}
+
+TEST_CASE("open() leaves a running pg_restore alone, and two tables are a complete backup") {
+    if (!PostgresServers::installed()) return;
+    PostgresServers& server = shared_postgres();
+    new_database("dumped");
+    Postgres::open(store_in("dumped")).value().put("a", "1").value();
+    const std::string dump = server.processes().directory() + "/dump";
+    for (const std::string target : {"whole", "tables"}) {
+        server.run({"pg_dump", "-Fc", "-f" + dump, target == "whole" ? "-O" : "-tkvilt*", store_in("dumped").uri});
+        new_database(target);
+        Postgres::Options options = store_in(target);
+        options.create = false;
+        CHECK(Postgres::open(options).error() == Errc::not_found);
+        for (const std::string section : {"pre-data", "data", "post-data"}) {
+            server.run({"pg_restore", "--section=" + section, "-d" + options.uri, dump});
+            if (section != "post-data") CHECK(Postgres::open(store_in(target)).error() == Errc::unavailable);
+        }
+        CHECK(Postgres::open(options).value().compare_and_set("a", "1", "2").value());
+    }
+}
+
+TEST_CASE("neither the search_path, row-level security nor a replaced table makes PostgreSQL keys read as absent") {
+    if (!PostgresServers::installed()) return;
+    const SqlSession sql = new_database("hidden");
+    sql.run("CREATE SCHEMA shop; CREATE USER guest PASSWORD 'word'");
+    Postgres::open(store_in("hidden", "shop.kvilt")).value().put("a", "1").value();
+    CHECK(Postgres::open(store_in("hidden")).error().subject.contains("search_path"));
+    const std::string odd = R"("it's {a} \ $$")";
+    sql.run("ALTER SCHEMA shop RENAME TO " + odd + "; ALTER DATABASE hidden SET search_path = public, " + odd);
+    CHECK(Postgres::open(store_in("hidden")).value().compare_and_set("a", "1", "2").value());
+
+    Postgres::Options options = store_in("hidden", "public.kvilt");
+    Postgres owner = Postgres::open(options).value();
+    sql.run("GRANT ALL ON kvilt, kvilt$commits TO guest");
+    options.credentials = {"guest", "word"};
+    Postgres guest = Postgres::open(options).value();
+    guest.put("a", "1").value();
+    sql.run("ALTER TABLE kvilt ENABLE ROW LEVEL SECURITY");
+    CHECK(guest.get("a").error().subject.contains("row-level security"));
+    CHECK(Postgres::open(options).error().subject.contains("row-level security"));
+
+    sql.run("DROP TABLE kvilt, kvilt$commits");
+    Postgres::open(store_in("hidden", "public.kvilt")).value().close().value();
+    CHECK(owner.get("a").error() == Errc::incompatible);
+    CHECK(owner.put("a", "").error() == Errc::incompatible);
+}
+
+TEST_CASE("PostgreSQL tables of kvilt 0.21 to 0.30 open, and their upgrade locks those releases out") {
+    if (!PostgresServers::installed()) return;
+    const SqlSession old = new_database("format_1");
+    old.run("CREATE TABLE kvilt (k bytea, v bytea NOT NULL, d int8, w int8 NOT NULL, PRIMARY KEY (k));"
+            "CREATE INDEX kvilt$deadlines ON kvilt (d) WHERE d IS NOT NULL;"
+            "CREATE TABLE kvilt$commits (id int8 PRIMARY KEY, n int8 NOT NULL, t timestamptz NOT NULL);"
+            "INSERT INTO kvilt$commits VALUES (-1, 1, now()), (0, 77, now()), (5, 2, now());"
+            "INSERT INTO kvilt VALUES ('a', '1', NULL, 8), ('expired', '', 1000, 9);"
+            "CREATE USER tenant PASSWORD 'word'; GRANT ALL ON kvilt, kvilt$commits TO tenant;"
+            "PREPARE get AS SELECT k, v, d, w FROM kvilt; PREPARE claim AS UPDATE kvilt$commits SET t = now()");
+    Postgres::Options options = store_in("format_1");
+    options.credentials = {"tenant", "word"};
+    Postgres tenant = Postgres::open(options).value();
+    CHECK(tenant.put("a", "").error().subject.contains("owner"));
+    options.credentials = {};
+    options.read_only = true;
+    Postgres reader = Postgres::open(options).value();
+    CHECK((tenant.get("a").value() == "1" && reader.get("a").value() == "1" && !reader.get("expired").value()));
+    old.run("BEGIN; EXECUTE get; EXECUTE claim");
+    CHECK(Postgres::open(store_in("format_1")).error().subject.contains("brief lock"));
+    old.run("COMMIT");
+
+    Postgres owner = Postgres::open(store_in("format_1")).value();
+    Map<int, int>::open(owner, "numbers").value().put(1, 2).value();
+    CHECK(tenant.compare_and_set("a", "1", "2").value());
+    CHECK(reader.get("a").value() == "2");
+    CHECK(Map<int, int>::open(reader, "numbers").value().get(1).value() == 2);
+    CHECK(Map<int, int>::open(reader, "others").error() == Errc::read_only);
+    for (const char* statement : {"EXECUTE get", "EXECUTE claim"}) CHECK_THROWS(old.run(statement));
+}
