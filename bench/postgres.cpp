@@ -1,18 +1,25 @@
 // Compares a Database on PostgreSQL with hand-written prepared statements, and a small table with a large one.
 //
+//     bench_postgres clients [seconds per case = 5] [pooler]
 //     bench_postgres URI [operations per round = 1000] [rows of the large table = 10000000]
 //
-// It creates and drops the tables bench_*. All cases take turns in short rounds on one thread, and each ratio is the
-// median over the rounds, so that other load on the machine cancels out. CPU time includes the server's processes if
-// they run on this machine.
+// The first form starts a server in TMPDIR or /var/tmp, with fsync on and a standby that delays each commit. It prints
+// the rates of 1, 8 and 32 newly connected clients, with hand-written SQL and with kvilt.
+//
+// The second creates and drops the tables bench_*. All cases take turns in short rounds on one thread, and each ratio
+// is the median over the rounds, so that other load on the machine cancels out. CPU time includes the server's
+// processes if they run on this machine.
 #include <kvilt/database/handle.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/postgres.hpp>
+#include <kvilt/table.hpp>
 #include <kvilt/transaction.hpp>
 
+#include "../tests/remote/postgres/slow_standby.hpp"
 #include "measuring.hpp"
 #include <cstdio>
 #include <functional>
+#include <future>
 #include <random>
 #include <thread>
 
@@ -235,17 +242,150 @@ void compare(const char* uri, Sql& sql, int operations, Id few, Id many) {
         print_ratio(cases[one], cases[baseline]);
 }
 
+// ---- many clients
+
+struct User {
+    Id id = 0;
+    Id team = 0;
+    Id logins = 0;
+};
+using Users = kvilt::Table<User, kvilt::PrimaryKey<&User::id>, kvilt::Index<&User::team>>;
+using Orders = kvilt::Table<User, kvilt::PrimaryKey<&User::id>, kvilt::AutoIncrement>;
+using Numbers = kvilt::Map<Id, Id>;
+
+constexpr const char* operations_of_clients[]{"insert", "pop", "present_key", "absent_key", "by_id", "by_index"};
+
+// Both kinds of client run operations_of_clients[operation], and write no row that another client reads.
+struct KviltClient {
+    KviltClient(const std::string& uri, Id number) : db(kvilt::remote::Postgres::open(uri).value()), own(number) {
+        users.put({own, own}).value();
+    }
+
+    void run(std::size_t operation) {
+        if (operation == 0) return void(orders.insert({}).value());
+        if (operation == 1) return void(jobs.pop_first().value().value());
+        kvilt::transact(db, [&](kvilt::Transaction<>& t) {
+            if (operation <= 3) (void)t.in(flags).contains(operation).value();
+            User user = *(operation == 5 ? t.in(users).by<&User::team>(own).first() : t.in(users).get(own)).value();
+            ++user.logins;
+            t.in(users).put(user);
+        }).value();
+    }
+
+    kvilt::Database db;
+    Id own;
+    Users users = Users::open(db, "users").value();
+    Orders orders = Orders::open(db, "orders").value();
+    Numbers jobs = Numbers::open(db, "jobs").value();
+    Numbers flags = Numbers::open(db, "flags").value();
+};
+
+struct SqlClient {
+    SqlClient(const std::string& uri, Id number) : sql(uri.c_str()), own(number) {
+        sql.prepare("insert", "INSERT INTO orders (team, logins) VALUES (0, 0) RETURNING id");
+        sql.prepare("pop", "DELETE FROM jobs WHERE id = (SELECT id FROM jobs ORDER BY id LIMIT 1 FOR UPDATE SKIP "
+                           "LOCKED) RETURNING id");
+        sql.prepare("begin", "BEGIN ISOLATION LEVEL REPEATABLE READ");
+        sql.prepare("flag", "SELECT id FROM flags WHERE id = $1");
+        sql.prepare("by_id", "SELECT logins FROM users WHERE id = $1");
+        sql.prepare("by_index", "SELECT logins FROM users WHERE team = $1 LIMIT 1");
+        sql.prepare("set", "UPDATE users SET logins = $2 WHERE id = $1");
+        sql.prepare("commit", "COMMIT");
+    }
+
+    void run(std::size_t operation) {
+        if (operation == 0) return void(sql.execute("insert"));
+        if (operation == 1) return sql.execute("pop") != 0 ? void() : throw std::runtime_error("no job is left");
+        sql.execute("begin");
+        if (operation <= 3) sql.execute("flag", {operation});
+        sql.execute("set", {own, sql.execute(operation == 5 ? "by_index" : "by_id", {own}) + 1});
+        sql.execute("commit");
+    }
+
+    Sql sql;
+    Id own;
+};
+
+struct ClientsCase {
+    kvilt::SlowStandby& standby;
+    int delay_ms;
+    Id clients;
+    std::size_t operation;
+    double seconds;
+
+    template <class Client>
+    double rate(const std::string& uri) const {
+        std::deque<Client> all;
+        for (Id n = 1; n <= clients; ++n) all.emplace_back(uri, n);
+        standby.set_delay(std::chrono::milliseconds(delay_ms));
+        const bench::Stopwatch watch;
+        std::vector<std::future<double>> rates;
+        for (Client& client : all)
+            rates.push_back(std::async(std::launch::async, [&] {
+                double calls = 0;
+                for (; watch.seconds() < seconds; ++calls) client.run(operation);
+                return calls / watch.seconds();
+            }));
+        double total = 0;
+        for (auto& one : rates) total += one.get();
+        standby.set_delay({});
+        return total;
+    }
+
+    // Gives both queues as many jobs as the delay lets the clients take.
+    void fill_queues(KviltClient& client, Sql& sql) const {
+        const Id jobs = clients * static_cast<Id>(seconds * 1'000 / delay_ms + 2);
+        kvilt::Batch batch;
+        for (Id n = 1; n <= jobs; ++n) batch.in(client.jobs).put(n, n).value();
+        client.db.apply(batch).value();
+        sql.run("INSERT INTO jobs SELECT generate_series(1, " + std::to_string(jobs) + ") ON CONFLICT DO NOTHING");
+        sql.run("VACUUM ANALYZE jobs, kvilt");
+    }
+};
+
+// Only kvilt goes through the pooler, which would not keep the prepared statements of the comparison.
+void compare_clients(double seconds, bool is_pooled) {
+    ::setenv("TMPDIR", "/var/tmp", 0);
+    const kvilt::PostgresServers server({.fsync = true});
+    kvilt::SlowStandby standby(server);
+    const auto pooler = is_pooled ? std::make_unique<kvilt::Pooler>(server) : nullptr;
+    Sql sql(server.uri().c_str());
+    sql.run(
+        "CREATE TABLE orders (id serial8 PRIMARY KEY, team int8, logins int8); CREATE TABLE jobs (id int8 PRIMARY KEY);"
+        "CREATE TABLE flags AS SELECT 2::int8 AS id; CREATE TABLE users (LIKE orders INCLUDING INDEXES);"
+        "CREATE INDEX ON users (team); INSERT INTO users SELECT n, n, 0 FROM generate_series(1, 32) n");
+    KviltClient first(server.uri(), 1);
+    first.flags.put(2, 0).value();
+    std::printf("# %s\n# PostgreSQL %s, fsync %s\n# operation, delay in ms, clients, SQL and kvilt per second, ratio\n",
+                bench::machine().c_str(), sql.run("SHOW server_version")[0].c_str(), sql.run("SHOW fsync")[0].c_str());
+    for (std::size_t operation = 0; operation < std::size(operations_of_clients); ++operation)
+        for (const int delay_ms : {2, 40})
+            for (const Id clients : {1U, 8U, 32U}) {
+                const ClientsCase one{standby, delay_ms, clients, operation, seconds};
+                if (operation == 1) one.fill_queues(first, sql);
+                const double plain = one.rate<SqlClient>(server.uri());
+                const double own = one.rate<KviltClient>(is_pooled ? pooler->uri() : server.uri());
+                std::printf("%-11s %2d %2lu %7.1f %7.1f %.2f\n", operations_of_clients[operation], delay_ms, clients,
+                            plain, own, own / plain);
+                std::fflush(stdout);
+            }
+}
+
 } // namespace
 
 int main(int count, char** words) try {
-    if (count < 2) throw std::invalid_argument("usage: bench_postgres URI [operations per round] [rows]");
+    if (count < 2)
+        throw std::invalid_argument(
+            "usage: bench_postgres URI [operations per round] [rows], or bench_postgres clients");
+    if (words[1] == std::string("clients")) return compare_clients(count > 2 ? std::stod(words[2]) : 5, count > 3), 0;
     const char* const uri = words[1];
     const int operations = count > 2 ? std::stoi(words[2]) : 1'000;
     const Id many = count > 3 ? std::stoull(words[3]) : 10'000'000;
     const Id few = std::min<Id>(many / 2, 100'000);
     Sql sql(uri);
     const std::string drop =
-        "DROP TABLE IF EXISTS bench_plain, bench_small, bench_small$commits, bench_large, bench_large$commits";
+        "DROP TABLE IF EXISTS bench_plain, bench_small, bench_small$commits, bench_large, bench_large$commits;"
+        "DROP PROCEDURE IF EXISTS bench_small$apply, bench_small$sweep, bench_large$apply, bench_large$sweep";
     sql.run(drop);
     std::printf("%s\nPostgreSQL %s, fsync %s, shared_buffers %s; %lu and %lu rows\n", bench::machine().c_str(),
                 sql.run("SHOW server_version")[0].c_str(), sql.run("SHOW fsync")[0].c_str(),
