@@ -66,9 +66,7 @@ public:
         const std::lock_guard lock(server_->mutex);
         if (!hold(guards, *server_->entries)) return false;
         MemoryEntries next = *server_->entries;
-        erase_expired(next, guards.keys, guards.now);
-        for (const kvilt::remote::ext::RangeGuard& range : guards.ranges)
-            erase_expired(next, range.entries, guards.now);
+        std::erase_if(next, [&](const auto& one) { return guards.expired.contains(one.second.deadline); });
         for (const kvilt::Range& range : writes.erased_ranges) {
             const auto [first, last] = bounds(next, range);
             next.erase(first, last);
@@ -87,14 +85,6 @@ private:
 
     static std::pair<Iterator, Iterator> bounds(const MemoryEntries& entries, const kvilt::Range& range) {
         return {entries.lower_bound(range.from), range.to ? entries.lower_bound(*range.to) : entries.end()};
-    }
-
-    // The client has taken these entries for absent, so they must be gone for everyone, along with their index entries.
-    static void erase_expired(MemoryEntries& entries, const std::vector<kvilt::remote::ext::KeyGuard>& guards,
-                              kvilt::Deadline time) {
-        for (const kvilt::remote::ext::KeyGuard& guard : guards)
-            if (guard.deadline <= time)
-                std::erase_if(entries, [&](const auto& one) { return one.second.deadline == guard.deadline; });
     }
 
     static bool holds(const kvilt::remote::ext::KeyGuard& guard, const MemoryEntries& entries) {

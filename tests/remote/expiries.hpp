@@ -55,6 +55,15 @@ void pay_or_release(S& buyer, S& reaper) {
 }
 
 template <class S>
+void build_index(S& writer, S& builder) {
+    Table<Hold, PrimaryKey<&Hold::id>>::open(writer, "indexed").value().put({1, 7}, {.expires_in = 30min}).value();
+    Holds::open(builder, "indexed").value().put({2, 7}).value();
+    auto holds = Holds::open(writer, "indexed").value();
+    holds.erase(1).value();
+    CHECK(holds.verify().value() == 1);
+}
+
+template <class S>
 void compete_for_seats(S& store, std::uint64_t seed) {
     auto holds = Holds::open(store, "holds").value();
     std::mt19937_64 random(seed);
@@ -89,6 +98,7 @@ void check_skewed_clocks(Open open) {
     auto buyer = open(right);
     auto reaper = open(ahead);
     expiries::pay_or_release(buyer, reaper);
+    expiries::build_index(buyer, reaper);
     std::vector<std::future<void>> clients;
     for (const int n : {0, 1, 2, 3})
         clients.push_back(std::async(std::launch::async, [&, n] {

@@ -46,6 +46,7 @@ inline Code parse_code(Text line) {
 }
 
 inline bool is_errno_name(Text word) {
+    if (one_of(word, {"ELSE", "ELSIF", "END", "EXCEPTION", "EXISTS", "EXIT"})) return false; // SQL in raw strings
     return word == "errno" || (word.size() >= 3 && word.starts_with('E') &&
                                word.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ2") == Text::npos);
 }

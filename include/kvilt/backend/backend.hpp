@@ -227,6 +227,12 @@ namespace kvilt::inline KVILT_ABI::detail {
 template <class Store>
 class TransactionBackend;
 
+// Whether the backend can pass over entries that others are taking: see remote::detail::DriverBackend.
+template <class B>
+concept TakesFirst = requires(B& backend, const Range& range, const SchemaCheck& check, bool (*accept)(const Record&)) {
+    backend.take_first(range, check, accept);
+};
+
 } // namespace kvilt::inline KVILT_ABI::detail
 
 namespace kvilt::inline KVILT_ABI::ext {

@@ -15,6 +15,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -73,9 +74,9 @@ struct RangeGuard {
 struct Guards {
     std::vector<KeyGuard> keys{};     ///< In key order. A key may occur more than once.
     std::vector<RangeGuard> ranges{}; ///< In any order. They may overlap.
-    /// The caller has taken the guarded entries whose deadline is at most this time for absent. A commit that succeeds
-    /// must therefore also erase all stored entries with those deadlines.
-    Deadline now = 0;
+    /// The deadlines of the entries that the caller has taken for expired. A commit that succeeds must first erase all
+    /// stored entries that have one of them.
+    std::set<Deadline> expired{};
 };
 
 /// A put or an erase.
@@ -124,7 +125,7 @@ struct Limits {
 /// and is durable when the call returns. The latest state includes every commit that has returned.
 ///
 /// Expired entries with the same deadline must disappear together, because a row and its index entries share one. With
-/// Guards::now, this makes an expiry final once a commit has relied on it, whatever other clients' clocks say.
+/// Guards::expired, this makes an expiry final once a commit has relied on it, whatever other clocks say.
 ///
 /// A commit that may have been applied, or may still be applied later, must fail with Errc::outcome_unknown. Every
 /// other error means that nothing was written. Use Errc::unavailable if no server could be reached.

@@ -183,6 +183,7 @@ TEST_CASE("PostgreSQL tables of kvilt 0.21 to 0.30 open, and their upgrade locks
             "CREATE TABLE kvilt$commits (id int8 PRIMARY KEY, n int8 NOT NULL, t timestamptz NOT NULL);"
             "INSERT INTO kvilt$commits VALUES (-1, 1, now()), (0, 77, now()), (5, 2, now());"
             "INSERT INTO kvilt VALUES ('a', '1', NULL, 8), ('expired', '', 1000, 9);"
+            "CREATE ROLE landlord; ALTER TABLE kvilt OWNER TO landlord;"
             "CREATE USER tenant PASSWORD 'word'; GRANT ALL ON kvilt, kvilt$commits TO tenant;"
             "PREPARE get AS SELECT k, v, d, w FROM kvilt; PREPARE claim AS UPDATE kvilt$commits SET t = now()");
     Postgres::Options options = store_in("format_1");
@@ -199,6 +200,7 @@ TEST_CASE("PostgreSQL tables of kvilt 0.21 to 0.30 open, and their upgrade locks
 
     Postgres owner = Postgres::open(store_in("format_1")).value();
     Map<int, int>::open(owner, "numbers").value().put(1, 2).value();
+    CHECK(old.run("SELECT proowner::regrole FROM pg_proc WHERE proname = 'kvilt$apply'") == "landlord");
     CHECK(tenant.compare_and_set("a", "1", "2").value());
     CHECK(reader.get("a").value() == "2");
     CHECK(Map<int, int>::open(reader, "numbers").value().get(1).value() == 2);

@@ -48,7 +48,7 @@ struct BuggyDriver : MemoryDriver {
         if (bug == Bug::ignores_absence)
             std::erase_if(guards.keys,
                           [](const auto& one) { return one.wants == remote::ext::KeyGuard::Wants::absence; });
-        if (bug == Bug::keeps_expired) guards.now = 0;
+        if (bug == Bug::keeps_expired) guards.expired.clear();
         if (bug == Bug::ignores_ranges) guards.ranges.clear();
         if (bug == Bug::ignores_range_erases) writes.erased_ranges.clear();
         if (bug == Bug::checks_then_writes ? !guards.keys.empty() && guards.keys[0].deadline == no_deadline

@@ -157,10 +157,6 @@ public:
 };
 
 using AcceptRecord = FunctionRef<bool(const Record&)>;
-template <class B>
-concept TakesFirst = requires(B& backend, const Range& range, const SchemaCheck& schema_check, AcceptRecord accept) {
-    backend.take_first(range, schema_check, accept);
-};
 
 // Owns a store, and is its maintenance interface. Maintenance calls that do not apply to the store are no-ops if they
 // have no result to deliver, and otherwise fail. Results that point into the store are valid only while the caller

@@ -10,7 +10,8 @@
 #include "../../../from_environment.hpp"
 #include "../../../remote/joint_upgrades.hpp"
 
-namespace joint_upgrades {
+using namespace joint_upgrades;
+
 namespace {
 
 enum class Moment { before_read, before_commit, after_commit };
@@ -201,5 +202,3 @@ TEST_CASE("several instances upgrade a shared store at once") {
     instances_start_at_once_beside_a_writer(
         [&] { return Database(remote::DriverStore<HookedDriver>::open(server).value()); }, 20);
 }
-
-} // namespace joint_upgrades

@@ -5,6 +5,7 @@
 #include <kvilt/conflict/expiring.hpp>
 #include <kvilt/core/write_options.hpp>
 #include <kvilt/detail/backend/operations.hpp>
+#include <kvilt/detail/core/process/brief_scan.hpp>
 #include <kvilt/detail/remote/driver/mutations.hpp>
 #include <kvilt/detail/remote/driver/scan.hpp>
 #include <kvilt/detail/txn/transaction_backend.hpp>
@@ -30,7 +31,7 @@ namespace kvilt::inline KVILT_ABI::remote::detail {
 //   1. A commit succeeds only through guards that imply the caller's condition.
 //   2. A comparison fails, and a schema check breaks, only on the evidence of a read.
 //   3. Every key and value is checked against the driver's limits before the driver sees any of them.
-//   4. An entry that a commit takes for expired is among its guards, so that the driver makes the expiry final. A late
+//   4. An entry that a commit takes for expired is in Guards::expired, so that the driver makes that final. A late
 //      commit, or one from a client whose clock is behind, then finds the entry gone.
 //
 // A kvilt::ext::Backend: see docs/design/backend.md. Thread-safe.
@@ -165,7 +166,7 @@ public:
 
     // Scans are linearizable at every consistency level.
     ScanCursor cursor(const Range& range, ReadAt<ReadPoint> at, KeySpace keys) const {
-        return ScanCursor(driver_, range, at.snapshot, keys);
+        return ScanCursor(driver_, range, at.snapshot, keys, detail::BriefScan::is_running() ? &skipped_ : nullptr);
     }
 
     Result<RemainingTtl> ttl(Bytes key, ReadAt<ReadPoint> at) const {
@@ -254,6 +255,8 @@ private:
         for (const auto& schema_check : checked.schema_checks())
             guards.keys.push_back(guess(schema_check->key, schema_check->value, no_deadline));
         std::ranges::sort(guards.keys, {}, &KeyGuard::key);
+        const auto changes_catalogue = [](const Mutation& write) { return is_in_catalogue(write.key); };
+        if (std::ranges::any_of(writes.keys, changes_catalogue)) KVILT_TRY(skipped_.make_final(driver_));
         return driver_.commit(guards, writes, at);
     }
 
@@ -292,12 +295,13 @@ private:
             Result<bool> committed = send(guards, checked, writes, nullptr);
             if (!committed.ok() || *committed) return committed;
             KVILT_TRY_ASSIGN(entries, read_rejected(keys, checked));
-            guards.now = now();
-            if (!matches(condition, entries, guards.now, writes)) return false;
+            const Deadline time = now();
+            if (!matches(condition, entries, time, writes)) return false;
             for (KeyGuard& guard : guards.keys) {
                 const Entry* const entry = find(entries, guard.key);
                 guard = entry ? guard_of(guard.key, *entry) : KeyGuard{guard.key};
             }
+            guards.expired = deadlines_in(guards, time);
         }
     }
 
@@ -320,6 +324,7 @@ private:
     std::unique_ptr<D> owned_{}; // null while a driver uses a backend on itself
     D& driver_;
     MutationBuilder mutations_;
+    mutable SkippedDeadlines skipped_{};
     std::shared_ptr<void> collections_in_use_{};
 };
 
@@ -400,7 +405,7 @@ private:
 
     Guards guards_of(engine::ReadSet& reads) const {
         reads.sort();
-        Guards guards{.now = at_.shared != nullptr ? at_.shared->now.value_or(0) : 0};
+        Guards guards;
         for (const Bytes key : reads.keys())
             if (const auto seen = seen_.find(key); seen != seen_.end())
                 guards.keys.push_back(unchanged(seen));
@@ -414,6 +419,7 @@ private:
                          seen != seen_.end() && guard.range.before_end(seen->first); ++seen)
                         guard.entries.push_back(unchanged(seen));
                 }
+        if (!seen_.empty()) guards.expired = deadlines_in(guards, at_.shared->now.value_or(0));
         return guards;
     }
 

@@ -4,6 +4,7 @@
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/remote/driver/deadlines.hpp>
 #include <kvilt/remote/driver.hpp>
 
 #include <algorithm>
@@ -71,8 +72,8 @@ template <class D>
 class DriverScan : public detail::CursorBase<DriverScan<D>> {
 public:
     // Without a read point, this reads the first page at once, so that the scan sees the state at its creation.
-    DriverScan(D& driver, Range range, const DriverReadPoint<D>* at, KeySpace keys)
-        : driver_(&driver), range_(std::move(range)), keys_(keys),
+    DriverScan(D& driver, Range range, const DriverReadPoint<D>* at, KeySpace keys, SkippedDeadlines* skipped)
+        : driver_(&driver), skipped_(skipped), range_(std::move(range)), keys_(keys),
           at_(at != nullptr ? *at : DriverReadPoint<D>::unpinned()), status_(at_.shared->taken) {
         if (at != nullptr) return;
         plan_pass(Direction::forward, std::nullopt);
@@ -123,8 +124,11 @@ private:
 
     bool advance(Direction) {
         while (status_) {
-            while (next_ < entries_.size())
-                if (at_.note(entries_[next_++])) return true;
+            while (next_ < entries_.size()) {
+                const Entry& entry = entries_[next_++];
+                if (at_.note(entry)) return true;
+                if (skipped_ != nullptr) skipped_->add(entry.deadline);
+            }
             if (parts_.empty()) return false;
             status_ = read_page();
             if (!status_) at_.note_failure(status_.error());
@@ -153,6 +157,7 @@ private:
     }
 
     D* driver_;
+    SkippedDeadlines* skipped_; // null in the scans of a user
     Range range_;
     KeySpace keys_;
     DriverReadPoint<D> at_;

@@ -3,7 +3,6 @@
 #pragma once
 
 #include <kvilt/detail/remote/driver/backend.hpp>
-#include <kvilt/detail/remote/driver/deadlines.hpp>
 #include <kvilt/detail/remote/etcd/change_feed.hpp>
 #include <kvilt/detail/remote/etcd/key_space.hpp>
 #include <kvilt/detail/remote/etcd/transaction_request.hpp>
@@ -119,8 +118,7 @@ public:
 
     Result<bool> commit(const Guards& guards, const Mutations& writes, const Snapshot* at) const {
         for (const Mutation& write : writes.keys) KVILT_TRY(keys_.check_key(write.key));
-        for (const Deadline deadline : deadlines_in(guards))
-            if (deadline <= guards.now) KVILT_TRY(keys_.revoke_lease(deadline));
+        for (const Deadline deadline : guards.expired) KVILT_TRY(keys_.revoke_lease(deadline));
         const bool is_plain =
             guards.keys.empty() && guards.ranges.empty() && writes.erased_ranges.empty() && writes.keys.size() == 1;
         for (;;) {
@@ -189,9 +187,10 @@ private:
         return {};
     }
 
-    // Returns the lease for a put, or nothing if the key is to be erased. Consecutive puts often share a deadline.
+    // Returns the lease for a put, or nothing if the key is to be erased. Consecutive puts often share a deadline. One
+    // that passes meanwhile is written nevertheless, or a row could lose some of its index entries.
     Result<std::optional<std::int64_t>> lease_for(const Mutation& write, Deadline& granted) const {
-        if (!write.value || (write.deadline != no_deadline && write.deadline <= now())) return std::nullopt;
+        if (!write.value) return std::nullopt;
         if (write.deadline != granted && write.deadline != no_deadline && !write.keeps_deadline) {
             KVILT_TRY(keys_.grant_lease(write.deadline));
             granted = write.deadline;
@@ -211,10 +210,10 @@ private:
 
     Result<bool> transact(const Guards& guards, const Mutations& writes, const Snapshot* at) const {
         TransactionRequest request(keys_.prefix());
-        for (const KeyGuard& guard : guards.keys) add_guard(request, guard, guards.now);
+        for (const KeyGuard& guard : guards.keys) add_guard(request, guard, guards);
         for (const RangeGuard& guard : guards.ranges) {
-            for (const KeyGuard& entry : guard.entries) add_guard(request, entry, guards.now); // finds changed keys
-            if (const auto range = stored_part(keys_.prefix(), guard.range))                   // finds inserted keys
+            for (const KeyGuard& entry : guard.entries) add_guard(request, entry, guards); // finds changed keys
+            if (const auto range = stored_part(keys_.prefix(), guard.range))               // finds inserted keys
                 request.compare([&](pbf_writer& to) { write_bound(to, *range, Target::changed_at, at->revision + 1); });
         }
         KVILT_TRY(add_writes(request, writes));
@@ -228,13 +227,14 @@ private:
         return unknown_outcome("commit", "the reply is malformed");
     }
 
-    // Entries that had expired by `time` are gone with their leases.
-    void add_guard(TransactionRequest& request, const KeyGuard& guard, Deadline time) const {
+    // Expired entries are gone with their leases.
+    void add_guard(TransactionRequest& request, const KeyGuard& guard, const Guards& all) const {
         const StoredKey key = keys_.stored(guard.key);
         const auto compare = [&](Target target, std::int64_t wanted) {
             request.compare([&](pbf_writer& to) { write_comparison(to, key, target, wanted); });
         };
-        if (guard.wants == KeyGuard::Wants::absence || guard.deadline <= time) return compare(Target::changed_at, 0);
+        if (guard.wants == KeyGuard::Wants::absence || all.expired.contains(guard.deadline))
+            return compare(Target::changed_at, 0);
         if (guard.wants == KeyGuard::Wants::version)
             return compare(Target::changed_at, static_cast<Revision>(guard.version));
         request.compare([&](pbf_writer& to) { write_comparison(to, key, guard.value); });

@@ -98,7 +98,7 @@ private:
     static std::vector<Mutation> with_expired_keys(const Guards& guards, const Mutations& writes) {
         std::vector<Mutation> keys = writes.keys;
         for (const KeyGuard& guard : guards.keys)
-            if (guard.deadline <= guards.now && (keys.empty() || keys.back().key != guard.key) &&
+            if (guards.expired.contains(guard.deadline) && (keys.empty() || keys.back().key != guard.key) &&
                 !std::ranges::binary_search(writes.keys, guard.key, {}, &Mutation::key))
                 keys.push_back({guard.key});
         if (keys.size() != writes.keys.size()) std::ranges::sort(keys, {}, &Mutation::key);
@@ -160,9 +160,11 @@ private:
     // The ID of a marker is the complement of its deadline.
     void add_deadlines(const Guards& guards) {
         constexpr Deadline exact_in_double = Deadline{1} << 53;
+        for (const Deadline deadline : guards.expired) expired_.add(~deadline);
         for (const Deadline deadline : deadlines_in(guards)) {
-            (deadline <= guards.now ? expired_ : unexpired_).add(~deadline);
-            if (deadline > guards.now && valid_until_.size() == 0 && client_.clock.follows_server())
+            if (guards.expired.contains(deadline)) continue;
+            unexpired_.add(~deadline);
+            if (valid_until_.size() == 0 && client_.clock.follows_server())
                 valid_until_ = std::min(deadline, exact_in_double);
         }
     }

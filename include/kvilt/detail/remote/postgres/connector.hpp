@@ -72,7 +72,8 @@ public:
 
     static std::unexpected<Error> opened_read_only() {
         return failure(Errc::read_only, "commit",
-                       "the store was opened with .read_only: reopen it without that option");
+                       "the store was opened with .read_only: leave writes, new collections and migrations to a client "
+                       "without that option");
     }
 
 private:

@@ -102,8 +102,10 @@ public:
         if (reply.ok()) return {};
         if (reply.state == "42501")
             return failure(Errc::io, "upgrade store",
-                           "before this version of kvilt can write to " + tables_.rows() +
-                               ", its owner must open it once, with CREATE on the schema: " + reply.message,
+                           tables_.rows() +
+                               " has an old format or lacks its procedures: its owner must open it once, with CREATE "
+                               "on the schema: " +
+                               reply.message,
                            os::access_denied);
         if (reply.state != "55P03" && reply.state != "40P01") return rejection("upgrade store", reply);
         return failure(Errc::unavailable, "upgrade store",
@@ -154,10 +156,11 @@ private:
         tables_.schema = found.bytes(0, 0);
         if (found.is_true(0, 1)) return {};
         if (found.size() != 0)
-            return failure(Errc::invalid_option, "open store",
-                           "the store " + tables_.rows() +
-                               " is not on this user's search_path, or the user lacks USAGE on its schema: set .table "
-                               "to schema.name, either to open that store or to create another");
+            return failure(
+                Errc::invalid_option, "open store",
+                "the store " + tables_.rows() +
+                    " is not on this session's search_path, or the user lacks USAGE on its schema: set .table "
+                    "to schema.name, either to open that store or to create another");
         const Sql current{"SELECT current_schema()::text"};
         KVILT_TRY_ASSIGN(first, run_once(connection_, {current}, limit_));
         tables_.schema = first.bytes(0, 0);

@@ -275,7 +275,7 @@ BEGIN
     COMMIT;
 END)";
 
-// Returns the statements that create both procedures. They run with the permissions of their caller.
+// Returns the PL/pgSQL that creates both procedures for the tables' owner. They run with their caller's permissions.
 inline std::string create_procedures(const Tables& tables) {
     Tables::Fields parts{{"modulus", std::to_string(version_modulus)},
                          {"set_tombstone", tables.expand(set_tombstone, {{"to", "g"}})},
@@ -289,7 +289,9 @@ inline std::string create_procedures(const Tables& tables) {
     const auto create = [&](const char* suffix, Bytes parameters, Bytes body) {
         const std::string name = "PROCEDURE " + tables.named(suffix) + "(" + std::string(parameters) + ")";
         return "CREATE OR REPLACE " + name + " LANGUAGE plpgsql AS " + literal(tables.expand(body, parts)) +
-               "; GRANT EXECUTE ON " + name + " TO PUBLIC;";
+               "; GRANT EXECUTE ON " + name + " TO PUBLIC; BEGIN EXECUTE " + literal("ALTER " + name + " OWNER TO ") +
+               " || (SELECT relowner::regrole::text FROM pg_catalog.pg_class WHERE oid = " + literal(tables.rows()) +
+               "::regclass); EXCEPTION WHEN insufficient_privilege THEN NULL; END;";
     };
     return create("$apply", apply_parameters, apply_body) + create("$sweep", sweep_parameters, sweep_body);
 }

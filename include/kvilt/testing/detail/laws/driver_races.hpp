@@ -179,7 +179,7 @@ private:
         remote::ext::Mutations both = slowly({y_, value});
         both.keys.insert(both.keys.begin(), {x_, value});
         const auto in_time = [&] { return commit({{unchanged(x)}}, both); };
-        const auto take = [&] { return b.commit({{unchanged(y)}, {}, deadline}, {{{y_, "b"}}}, nullptr).value(); };
+        const auto take = [&] { return b.commit({{unchanged(y)}, {}, {deadline}}, {{{y_, "b"}}}, nullptr).value(); };
         const bool is_taken = kind < 2 ? race(in_time, take).second : take();
         if (kind >= 2) insist(is_taken && !in_time(), "expiry: a late commit used an entry whose expiry was final");
         const std::optional<remote::ext::Entry> owner = find(y_);
