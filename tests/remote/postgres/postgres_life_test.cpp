@@ -127,6 +127,24 @@ TEST_CASE("a store does not take PostgreSQL tables that pg_restore has yet to fi
     restore.run("ALTER TABLE kvilt DROP CONSTRAINT kvilt_pkey"); // the first step of --clean
     CHECK(connected.get("a").error().subject.contains("restored"));
     CHECK(connected.erase("a").error().subject.contains("restored"));
+    restore.run("DROP TABLE kvilt, kvilt$commits; SET application_name = psql");
+    CHECK(Postgres::open(store_in("filling")).error() == Errc::unavailable);
+}
+
+TEST_CASE("a PostgreSQL table may have the name of a variable, column or alias in kvilt's SQL") {
+    if (!PostgresServers::installed()) return;
+    new_database("names");
+    for (const char* table :
+         {"keys", "version", "steps", "session", "status", "head", "gone", "gen", "h", "i", "k", "r"}) {
+        CAPTURE(std::string(table));
+        Postgres store = Postgres::open(store_in("names", table)).value();
+        Batch batch;
+        for (char key = 'a'; key <= 'z'; ++key) batch.put(std::string(1, key), "");
+        batch.erase("absent");
+        store.apply(batch).value();
+        store.erase_range(from("b")).value();
+        CHECK((store.get("a").value() && !store.get("b").value()));
+    }
 }
 
 TEST_CASE("open() leaves a running pg_restore alone, and two tables are a complete backup") {

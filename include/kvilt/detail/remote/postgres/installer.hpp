@@ -70,11 +70,13 @@ public:
     }
 
     Result<void> create() {
-        const Sql question{expand("SELECT {is_restoring}")};
+        // A dump creates the procedures before the tables.
+        const Sql question{expand("SELECT ({is_restoring} OR ({has_procedures} AND EXISTS ({clients} = 'psql'))) AND "
+                                  "NOT EXISTS (SELECT FROM {own_tables})")};
         KVILT_TRY_ASSIGN(is_restoring, run_once(connection_, {question}, limit_));
         if (is_restoring.is_true(0, 0))
             return failure(Errc::unavailable, "create store",
-                           "pg_restore is running in this database: wait for it to finish");
+                           "pg_restore or psql may be restoring this database: wait until it has disconnected");
         const Reply reply = change(R"(IF NOT EXISTS (SELECT FROM {own_tables}) THEN
             CREATE TABLE {commits} (id int8 PRIMARY KEY, n int8 NOT NULL, used timestamptz NOT NULL,
                 gen int8, bounds bytea[], gens int8[]);
@@ -122,8 +124,10 @@ private:
         };
         const std::string in_schema =
             " = (SELECT oid FROM pg_catalog.pg_namespace WHERE nspname = " + literal(tables_.schema) + ")";
-        fields.emplace_back("is_restoring", "EXISTS (SELECT FROM pg_catalog.pg_stat_activity WHERE application_name = "
-                                            "'pg_restore' AND datname = current_database())");
+        const std::string clients =
+            "SELECT FROM pg_catalog.pg_stat_activity WHERE datname = current_database() AND application_name";
+        fields.emplace_back("clients", clients);
+        fields.emplace_back("is_restoring", "EXISTS (" + clients + " = 'pg_restore')");
         fields.emplace_back("table", literal(tables_.table));
         fields.emplace_back("own_tables", "pg_catalog.pg_class c WHERE relname" + names("", "$commits") +
                                               " AND relnamespace" + in_schema);

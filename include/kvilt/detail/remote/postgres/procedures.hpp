@@ -162,7 +162,8 @@ inline constexpr Bytes apply_parameters = R"(store int8, lock_ms int8, step_ms i
     new_values bytea[], new_deadlines int8[], guarded bytea[], sums int8[], erased bytea[], unexpired int8[],
     expired int8[], valid_until int8, contended_gates int8[], INOUT status int8, INOUT clock timestamptz)";
 
-inline constexpr Bytes apply_body = R"(
+// A table may have the name of a variable.
+inline constexpr Bytes apply_body = R"(#variable_conflict use_variable
 DECLARE
     h record; g int8; step int; ok bool; success int8; low bytea; middle bytea; high bytea; stop_at timestamptz;
 BEGIN
@@ -257,7 +258,7 @@ inline constexpr Bytes sweep_parameters =
     "store int8, lock_ms int8, step_ms int8, client_us int8, grace_us int8, INOUT status int8";
 
 // It changes nothing that clients can see, so it need not wait for a standby.
-inline constexpr Bytes sweep_body = R"(
+inline constexpr Bytes sweep_body = R"(#variable_conflict use_variable
 DECLARE
     h record; g int8; ok bool; first_key bytea; low bytea; middle bytea; high bytea; deadlines int8[];
 BEGIN
