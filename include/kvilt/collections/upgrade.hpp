@@ -159,15 +159,21 @@ template <class S, class... Declarations>
     if constexpr (detail::collections::upgrades_atomically<S>) {
         KVILT_TRY_ASSIGN(catalogue, detail::collections::catalogue_of(store));
         auto&& erased = detail::collections::erase_type(detail::BackendAccess::backend(store));
-        detail::collections::UpgradeList list;
-        Result<void> added;
-        static_cast<void>(((added = declarations.add_to(list, store, erased)).ok() && ...));
-        KVILT_TRY(std::move(added));
-        if constexpr ((detail::collections::declares_tenants<Declarations> || ...))
-            KVILT_TRY(detail::collections::open_with_tenants(catalogue, list));
-        else
-            KVILT_TRY(detail::collections::open_declared(catalogue, list.openings));
-        return std::tuple<decltype(declarations.result(store, list))...>{declarations.result(store, list)...};
+        for ([[maybe_unused]] int attempt = 1;; ++attempt) {
+            detail::collections::UpgradeList list;
+            Result<void> added;
+            static_cast<void>(((added = declarations.add_to(list, store, erased)).ok() && ...));
+            KVILT_TRY(std::move(added));
+            if constexpr ((detail::collections::declares_tenants<Declarations> || ...)) {
+                Result<void> opened = detail::collections::open_with_tenants(catalogue, list);
+                if (!opened && attempt < 10 && Bytes(opened.error().operation) == detail::collections::listing_tenants)
+                    continue;
+                KVILT_TRY(std::move(opened));
+            } else {
+                KVILT_TRY(detail::collections::open_declared(catalogue, list.openings));
+            }
+            return std::tuple<decltype(declarations.result(store, list))...>{declarations.result(store, list)...};
+        }
     } else {
         std::unreachable();
     }

@@ -7,6 +7,7 @@
 #include <kvilt/detail/backend/sequence_mode.hpp>
 #include <kvilt/detail/backend/work_timer.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
+#include <kvilt/detail/core/process/brief_scan.hpp>
 #include <kvilt/detail/txn/read_cache.hpp>
 #include <kvilt/detail/txn/transaction_scan.hpp>
 #include <kvilt/detail/txn/write_set.hpp>
@@ -186,7 +187,10 @@ public:
             if (is_present) use(Record{.key = key, .cell = own->cell()});
             return is_present;
         }
-        if (!is_remote_sequence(key)) reads_.add(key);
+        if constexpr (remote)
+            if (is_remote_sequence(key) || BriefScan::is_running())
+                return cache_.read(commit_.backend(), key, {&commit_.snapshot()}, use);
+        reads_.add(key);
         const auto note_and_use = [&](const Record& record) {
             if constexpr (expires) read_until_ = std::min(read_until_, DeadlineStamp::read(record.cell));
             if constexpr (replicated)
@@ -323,18 +327,26 @@ private:
             for (auto& shard : stored) shard.first_deadline = &read_until_;
         else if constexpr (expires)
             stored.first_deadline = &read_until_;
+        engine::ReadSet* reads = &reads_;
+        if constexpr (remote)
+            if (BriefScan::is_running()) {
+                stored.first_deadline = nullptr;
+                reads = unvalidated_ ? &*unvalidated_ : &unvalidated_.emplace();
+            }
         return Scan({&commit_.backend(), std::move(stored), &writes_,
                      own.snapshot != nullptr ? *own.snapshot : take_snapshot()},
-                    reads_, place, std::move(range));
+                    *reads, place, std::move(range));
     }
 
     [[KVILT_NO_UNIQUE_ADDRESS]] Monitor monitor_;
     const Store* store_;
-    // This field and the next three are mutable because reads update them.
+    // This field and the next four are mutable because reads update them.
     mutable typename Base::Committer commit_;
     mutable engine::ReadSet reads_{};
     mutable WriteSet writes_{};
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable Cache cache_{};
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable std::conditional_t<remote, std::optional<engine::ReadSet>, std::false_type>
+        unvalidated_{};
     Batch schema_checks_{};                     // holds only schema checks, never records
     mutable Deadline read_until_ = no_deadline; // the earliest deadline of any value that was read
     SequenceMode sequence_mode_ = SequenceMode::undecided;

@@ -202,3 +202,63 @@ TEST_CASE("several instances upgrade a shared store at once") {
     instances_start_at_once_beside_a_writer(
         [&] { return Database(remote::DriverStore<HookedDriver>::open(server).value()); }, 20);
 }
+
+TEST_CASE("a tenant that the old release creates at any request of a shared upgrade is migrated or refused") {
+    using Numbers = Map<int, int>;
+    const auto all = Numbers::declare("all");
+    const auto merge =
+        migration<1>([&](int value, Transaction<>& t) { return t.in(all).put(value, value), value; }).uses(all);
+    const auto start = [&](Database db) {
+        const auto tenants =
+            declare_each("t/*", [&](const std::string& name) { return Numbers::declare(name, merge); });
+        const auto scaled = Numbers::declare("all", migration<2>([](int value) { return 10 * value; }));
+        return std::get<1>(upgrade(db, tenants, scaled).value()).get(2).value();
+    };
+    const auto create = [](Database& db, int tenant) {
+        auto opened = Numbers::open(db, "t/" + std::to_string(tenant));
+        return opened.ok() && opened->put(0, tenant).ok();
+    };
+    // Either program runs as a whole between two requests of the other.
+    for (const bool pauses_creator : {false, true})
+        for (int chosen = 1, moments = 1; chosen <= moments; chosen += pauses_creator ? 1 : 3) {
+            CAPTURE(chosen);
+            const MemoryDriver::Options server;
+            const auto connect = [&](Hook hook) -> Database {
+                return remote::DriverStore<HookedDriver>::open({server, std::move(hook)}).value();
+            };
+            Database older = connect(nullptr);
+            REQUIRE(create(older, 1));
+            bool is_written = false;
+            moments = 0;
+            Database paused = connect([&](Moment) {
+                if (++moments == chosen)
+                    pauses_creator ? void(start(connect(nullptr))) : void(is_written = create(older, 2));
+                return Result<void>();
+            });
+            pauses_creator ? void(is_written = create(paused, 2)) : void(start(std::move(paused)));
+            CHECK(start(connect(nullptr)) == (is_written ? std::optional(20) : std::nullopt));
+        }
+}
+
+TEST_CASE("a shared upgrade finishes although the rows of a used collection keep expiring") {
+    using Numbers = Map<int, int>;
+    const auto tick = [](Moment) { return ++HookedDriver::time_us, Result<void>(); };
+    Database db = remote::DriverStore<HookedDriver>::open({.hook = tick}).value();
+    {
+        Numbers::open(db, "source").value().put(1, 1).value();
+        auto sessions = Numbers::open(db, "sessions").value();
+        Batch batch;
+        for (int n = 1; n <= 1'000; ++n)
+            batch.in(sessions).put(n, n, {.expires_in = std::chrono::microseconds(2 * n)}).value();
+        batch.in(sessions).put(1'000, 1'000, {.expires_in = 1h}).value();
+        db.apply(batch).value();
+    }
+    int calls = 0;
+    const auto used = Numbers::declare("sessions");
+    const auto add = migration<1>([&](int value, Transaction<>& t) { return t.in(used).put(0, ++calls), value; });
+    const auto negate = migration<2>([](int value) { return -value; });
+    const auto [source, sessions] =
+        upgrade(db, Numbers::declare("source", add.uses(used)), Numbers::declare("sessions", negate)).value();
+    CHECK(sessions.get(0).value() == -1);
+    CHECK(sessions.get(1'000).value() == -1'000);
+}

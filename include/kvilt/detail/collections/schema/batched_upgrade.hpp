@@ -118,6 +118,9 @@ private:
         chunk_.clear();
         at_ = 0;
         detail::engine::WorkMemory::Loan memory(detail::work_memory_of(backend_)); // a remote store has no budget
+        std::optional<std::string> unused; // a transaction's snapshot must not begin as a brief one
+        if (collections::in_transaction(backend_)) KVILT_TRY(detail::copy_value(backend_, first_, unused));
+        const detail::BriefScan brief;
         KVILT_TRY_ASSIGN(rows, scan_chunk(backend_, memory, first_, from));
         if (collections::in_transaction(backend_)) KVILT_TRY(read_deadlines(rows));
         chunk_ = std::move(rows);

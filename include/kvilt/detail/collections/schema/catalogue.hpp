@@ -80,6 +80,9 @@ public:
     // Returns the sorted names of all collections of this kind.
     KVILT_DECL Result<std::vector<std::string>> names(std::string_view kind) const;
 
+    // Returns every name that has had an entry, in any order and possibly repeated.
+    KVILT_DECL Result<std::vector<std::string>> listed_names() const;
+
     struct StoredRoot {
         CatalogueRoot root{};
         Value bytes{};
@@ -144,9 +147,6 @@ private:
 
     KVILT_DECL Catalogue(void* backend, const Calls& calls, std::shared_ptr<void>& in_use,
                          const detail::CataloguePlace& place);
-
-    // Returns every name that has had an entry, in any order and possibly repeated.
-    KVILT_DECL Result<std::vector<std::string>> listed_names() const;
 
     // Records an entry, and the id sequence of its table, in the CatalogueCopy.
     [[KVILT_COLD]] KVILT_DECL void protect(const StoredEntry& stored) const;

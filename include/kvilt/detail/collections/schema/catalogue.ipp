@@ -164,7 +164,9 @@ Catalogue::replace_all(std::span<Replacement> changes,
 KVILT_DECL Result<void> Catalogue::prepare(const StoredEntry& stored) const {
     KVILT_TRY(stored.required.check_write(stored.entry.name));
     if (stored.bytes) return check_not_replica();
-    return change_root([&](CatalogueRoot& root) { root.names.push_back(stored.entry.name); });
+    return change_root([&](CatalogueRoot& root) {
+        if (root.names.empty() || root.names.back() != stored.entry.name) root.names.push_back(stored.entry.name);
+    });
 }
 
 KVILT_DECL std::uint64_t Catalogue::next_generation(std::uint64_t stored, std::uint64_t number) const {

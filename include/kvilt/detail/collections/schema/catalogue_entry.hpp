@@ -96,6 +96,7 @@ inline constexpr const char* sequence_note = "#sequence";
 inline constexpr const char* renamed_note = "#renamed";
 inline constexpr const char* reserved_note = "#reserved";
 inline constexpr const char* retired_pattern_note = "#retired";
+inline constexpr const char* upgraded_pattern_note = "#pattern";
 
 // The name of an entry that is no collection. It holds the used_note of each migration that writes plain keys, and
 // each retired_pattern_note.

@@ -23,6 +23,9 @@ template <class S>
 inline constexpr bool upgrades_atomically = rewrites_rows<S> && Provides<BackendOf<S>, Capability::transactions> &&
                                             !Provides<BackendOf<S>, ext::Trait::partition_commits>;
 
+// The operation of the error with which an upgrade asks to be repeated, because it has missed a new tenant.
+inline constexpr const char* listing_tenants = "list tenants";
+
 // The leases of all collections in a running upgrade of a shared store: see UpgradeLease.
 class Leases {
 public:

@@ -450,8 +450,37 @@ private:
         }
     }
 
+    // Keeps an older release from creating a tenant that would miss its place in the order of the migrations. The name
+    // must be listed already: see invariant 9 of Upgrade.
+    Result<void> check_not_late_tenant() const {
+        KVILT_TRY_ASSIGN(store, catalogue_.find(store_notes_name));
+        const CatalogueDefault* closest = nullptr;
+        for (const CatalogueDefault& note : store.entry.defaults)
+            if (note.field == upgraded_pattern_note && matches_pattern(note.shape, program_->name) &&
+                (closest == nullptr || note.shape.size() > closest->shape.size()))
+                closest = &note;
+        if (closest == nullptr || closest->migration <= program_->migration) return {};
+        for (bool has_ended = closest->value.empty(); !has_ended;) {
+            KVILT_TRY_ASSIGN(member, catalogue_.find(closest->value));
+            if (member.entry.upgrader.empty()) break;
+            KVILT_TRY_ASSIGN(lapsed, has_lapsed(catalogue_, member.entry));
+            if (!lapsed) return named({Errc::locked, 0, "", closest->shape + " is being migrated: try again later"});
+            CatalogueEntry cancelled = member.entry;
+            cancelled.cancel_upgrade();
+            KVILT_TRY_ASSIGN(replaced, catalogue_.replace(member, std::move(cancelled)));
+            has_ended = replaced;
+        }
+        KVILT_TRY_ASSIGN(probe, catalogue_.find(closest->shape));
+        if (probe.entry.stage().first <= program_->migration) return {};
+        return unlike_tenants(program_->name, closest->shape);
+    }
+
     // Writes the entry without new indexes, which are built afterwards.
     Result<void> record() {
+        if (program_->is_shared && program_->upgrades_jointly && !exists() && !is_absent()) {
+            KVILT_TRY(catalogue_.prepare(stored_));
+            KVILT_TRY(check_not_late_tenant());
+        }
         KVILT_TRY(catalogue_.replace(stored_, target_));
         return {};
     }

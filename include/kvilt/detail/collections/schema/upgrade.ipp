@@ -631,6 +631,9 @@ private:
 //      migrations. That keeps writers out, so it is built as in a local store, and cannot make the transaction fail.
 //   8. In a shared store, step 1 is one commit, and every attempt ends by releasing what it holds. A process that waits
 //      therefore holds nothing.
+//   9. In a shared store, no tenant is created behind the back of its pattern's upgrade. After step 1, the upgrader
+//   notes
+//      the pattern, and then lists the names again. A creator lists its name, and then reads the note.
 template <class Backend>
 class Upgrade final : Leases {
 public:
@@ -690,6 +693,8 @@ private:
     Result<void> build_and_publish() {
         KVILT_TRY_ASSIGN(is_current, begin());
         if (!is_current) return {};
+        for (const Opener& one : all_)
+            if (is_shared() && one.is_probe() && one.must_change()) KVILT_TRY(fence_tenants(*one.program_));
         for (Member& member : members_) // before the transaction, which should be short
             if (member.has_begun && is_resumable(member.opener)) KVILT_TRY(build(member.opener));
         if (const RowWork* const work = ordered_work(all_)) KVILT_TRY(work->run_in_order(all_, *work, transaction_));
@@ -700,6 +705,50 @@ private:
             publish_upgrade(one.target_, *one.program_);
         }
         return publish();
+    }
+
+    // See invariant 9. The note has the last migration with a transaction, because a tenant can catch up with others.
+    // It names a collection whose lease shows whether the upgrade is still running.
+    Result<void> fence_tenants(const Declaration& probe) {
+        CatalogueDefault note{0, upgraded_pattern_note, probe.pattern};
+        for (const Conversion& migration : probe.conversions)
+            if (migration.takes_transaction) note.migration = migration.number;
+        for (const Member& member : members_)
+            if (member.has_begun) note.value = member.opener.stored_.entry.name;
+        for (bool is_noted = false; !is_noted;) {
+            KVILT_TRY_ASSIGN(store, catalogue_.find(store_notes_name));
+            CatalogueEntry next = store.entry;
+            next.number = derive_number({.name = store_notes_name}, "notes");
+            erase_where(next.defaults, [&](const CatalogueDefault& old) {
+                const bool is_replaced = old.field == note.field && old.shape == note.shape;
+                if (is_replaced) note.migration = std::max(note.migration, old.migration);
+                return is_replaced;
+            });
+            next.add_note(note);
+            KVILT_TRY_ASSIGN(replaced, catalogue_.replace(store, std::move(next)));
+            is_noted = replaced;
+        }
+        return note.migration == 0 ? Result<void>() : check_no_new_tenant(probe.pattern);
+    }
+
+    // Rewrites the vacant entries, so that a creation which has not seen the note fails its compare-and-set.
+    Result<void> check_no_new_tenant(const std::string& pattern) {
+        std::set<std::string> seen{store_notes_name};
+        for (const Opener& one : all_) {
+            seen.insert(one.program_->name);
+            for (const std::string& former : one.program_->former_names) seen.insert(former);
+        }
+        KVILT_TRY_ASSIGN(names, catalogue_.listed_names());
+        for (const std::string& name : names) {
+            if (!matches_pattern(pattern, name) || !seen.insert(name).second) continue;
+            KVILT_TRY_ASSIGN(stored, catalogue_.find(name));
+            CatalogueEntry vacant = stored.entry;
+            if (!stored.bytes) vacant.number = derive_number(vacant, "reserved");
+            KVILT_TRY_ASSIGN(is_vacant, vacant.kind.empty() ? catalogue_.replace(stored, vacant) : Result<bool>(false));
+            if (!is_vacant)
+                return failure(Errc::locked, listing_tenants, "other programs keep creating tenants: try again later");
+        }
+        return {};
     }
 
     bool is_resumable(const Opener& one) const noexcept { return is_shared() && !one.is_held_; }
@@ -815,6 +864,11 @@ private:
         for (Opener& one : all_)
             if (one.is_absent() && one.must_change()) changes.push_back({&one.stored_, one.target_});
         const auto commit = [&](Batch entries, const AllEqual& unchanged) -> Result<bool> {
+            bool has_patterns = false;
+            for (const Opener& one : all_) has_patterns |= one.is_probe();
+            for (const Member& member : members_)
+                if (is_shared() && !has_patterns && !member.opener.exists())
+                    KVILT_TRY(member.opener.check_not_late_tenant());
             for (const Member& member : members_)
                 if (is_shared() && member.has_begun)
                     entries.add({.key = UpgradeLease::key_of(member.opener.stored_.entry),

@@ -9,6 +9,9 @@ namespace kvilt::inline KVILT_ABI::detail {
 
 // While this object exists, its thread must not run user code, and must do nothing else in the store while it has a
 // scan open that it began meanwhile. Such a scan need not wait for the snapshots of other threads to end.
+//
+// A transaction does not validate what it reads meanwhile. These are the passes of an upgrade over rows that nobody
+// else may write, and that may expire without harm.
 class BriefScan {
 public:
     BriefScan() noexcept : was_running_(std::exchange(ThreadState::current().scans_briefly, true)) {}
