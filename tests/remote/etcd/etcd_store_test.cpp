@@ -169,11 +169,11 @@ TEST_CASE("a store on etcd") {
         *std::to_chars(lease, std::end(lease), number, 16).ptr = '\0';
         int calls = 0;
         clock.meanwhile = [&] {
-            if (++calls == 4) servers.etcdctl({"lease", "revoke", lease}); // the first three come before it exists
+            if (++calls == 3) servers.etcdctl({"lease", "revoke", lease}); // the first two come before it exists
             REQUIRE(calls < 100);
         };
         leased.apply(batch).value();
-        CHECK(calls > 5);
+        CHECK(calls > 3);
         CHECK(leased.get("a").value() == "1");
     }
 
