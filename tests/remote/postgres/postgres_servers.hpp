@@ -109,6 +109,7 @@ public:
                                          "--unix_socket_directories=",
                                          options_.fsync ? "--fsync=on" : "--fsync=off",
                                          "--wal_sender_timeout=0",
+                                         "--password_encryption=scram-sha-256",
                                          "--dynamic_shared_memory_type=mmap",
                                          "--wal_keep_size=256MB",
                                          "--log_min_error_statement=panic"};
