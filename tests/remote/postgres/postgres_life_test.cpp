@@ -187,7 +187,8 @@ TEST_CASE("neither the search_path, row-level security nor a replaced table make
     CHECK(guest.get("a").error().subject.contains("row-level security"));
     CHECK(Postgres::open(options).error().subject.contains("row-level security"));
 
-    sql.run("DROP TABLE kvilt, kvilt$commits");
+    sql.run("ALTER TABLE kvilt RENAME TO kept; ALTER TABLE kvilt$commits RENAME TO kept$commits");
+    CHECK(Postgres::open(store_in("hidden", "kept")).value().compare_and_set("a", "1", "2").value());
     Postgres::open(store_in("hidden", "public.kvilt")).value().close().value();
     CHECK(owner.get("a").error() == Errc::incompatible);
     CHECK(owner.put("a", "").error() == Errc::incompatible);

@@ -81,7 +81,7 @@ public:
             CREATE TABLE {commits} (id int8 PRIMARY KEY, n int8 NOT NULL, used timestamptz NOT NULL,
                 gen int8, bounds bytea[], gens int8[]);
             CREATE TABLE {rows} (k bytea PRIMARY KEY, v bytea NOT NULL, d int8, ver int8 NOT NULL, gen int8);
-            CREATE INDEX {deadlines} ON {rows} (d) WHERE d IS NOT NULL;
+            CREATE INDEX ON {rows} (d) WHERE d IS NOT NULL;
             INSERT INTO {commits} (id, n, used) VALUES (-1, 2, now()), (0, {new_id}, now());
             IF NOT {has_procedures} THEN {create_procedures} END IF;
         END IF;)");
@@ -139,9 +139,8 @@ private:
 
     // Runs `steps` in one transaction, which commits without the client. Clients take turns.
     Reply change(Bytes steps) {
-        const std::string body = expand(steps, {{"deadlines", identifier(tables_.table + "$deadlines")},
-                                                {"new_id", std::to_string(random_id())},
-                                                {"create_procedures", create_procedures(tables_)}});
+        const std::string body =
+            expand(steps, {{"new_id", std::to_string(random_id())}, {"create_procedures", create_procedures(tables_)}});
         const Sql block{"DO " + literal("BEGIN COMMIT; SET TRANSACTION ISOLATION LEVEL READ COMMITTED; "
                                         "PERFORM pg_advisory_xact_lock(hashtextextended(" +
                                         literal(tables_.rows()) + ", 0)); " + body + " COMMIT; END")};
