@@ -14,8 +14,7 @@ set grid y
 set key right bottom samplen 2 font "sans,10"
 
 array names = ["insert", "pop", "absent_key", "by_index"]
-array titles = ["AutoIncrement insert", "pop_first()", "Transaction that reads a shared absent key", \
-                "Transaction that finds its row by an index"]
+array titles = ["AutoIncrement insert", "pop_first()", "Read a shared absent key", "Find a row by an index"]
 do for [n = 1:4] {
     set title titles[n] offset 0, -0.7
     plot rows(names[n], 2) using 3:4 with linespoints dt 2 pt 6 lc rgb "#305090" title "SQL, 2 ms", \
