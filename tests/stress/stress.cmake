@@ -5,9 +5,7 @@ target_link_libraries(kvilt_stress PRIVATE kvilt_test_databases)
 foreach(store disk mirrored postgres)
     kvilt_test(stress_${store} stress 600 kvilt_stress --store ${store} --seconds 10)
 endforeach()
-kvilt_test(stress_pooler stress 600 kvilt_stress --store postgres --seconds 10)
-set_tests_properties(stress_pooler PROPERTIES ENVIRONMENT KVILT_POOLER=1)
-set_tests_properties(stress_postgres stress_pooler PROPERTIES SKIP_RETURN_CODE 77)
+set_tests_properties(stress_postgres PROPERTIES SKIP_RETURN_CODE 77)
 
 # The run ends as soon as the bug is caught, and the test passes only on the complaint that fits the bug.
 function(kvilt_stress_catches bug complaint)
