@@ -18,6 +18,9 @@ inline std::string empty_database() {
             server.sql("ALTER SYSTEM SET " + setting);
         server.kill(0);
         server.start(0);
+        // The server counts a prepared CALL only once, so count the statements inside it instead.
+        server.configure("pg_stat_statements.track", "all");
+        server.configure("pg_stat_statements.track_utility", "off");
     }
     server.sql("DROP SCHEMA public CASCADE; CREATE SCHEMA public; CREATE EXTENSION pg_stat_statements");
     return server.uri();
