@@ -159,11 +159,10 @@ private:
         tables_.schema = found.bytes(0, 0);
         if (found.is_true(0, 1)) return {};
         if (found.size() != 0)
-            return failure(
-                Errc::invalid_option, "open store",
-                "the store " + tables_.rows() +
-                    " is not on this session's search_path, or the user lacks USAGE on its schema: set .table "
-                    "to schema.name, either to open that store or to create another");
+            return failure(Errc::invalid_option, "open store",
+                           "the store " + tables_.rows() +
+                               " is not on the current search_path, or the user lacks USAGE on its schema: set .table "
+                               "to schema.name, either to open that store or to create another");
         const Sql current{"SELECT current_schema()::text"};
         KVILT_TRY_ASSIGN(first, run_once(connection_, {current}, limit_));
         tables_.schema = first.bytes(0, 0);
