@@ -111,6 +111,22 @@ TEST_CASE_TEMPLATE("an id in a client's block is not reused", S, PooledStore, Da
     for (const auto& [key, entry] : *server.server->entries) CHECK(!key.starts_with(detail::sequence_key_prefix));
 }
 
+TEST_CASE_TEMPLATE("an id that another client uses up during an insert is not reused", S, PooledStore, Database) {
+    for (const bool has_block : {false, true})
+        for (const bool in_transaction : {false, true})
+            for (const int commits_before : {0, 1}) { // the first one may reserve the id
+                const MemoryDriver::Options server;
+                Seller<S> ann(server), bob(server);
+                std::int64_t next = 1 + (has_block ? ann.lose_race_to(bob) : 0);
+                while (next < 4) next = ann.insert() + 1; // the fourth single id is reserved too
+                ann.before_commit = [&] { bob.tickets.put({next}).value(), bob.tickets.erase(next).value(); };
+                if (commits_before == 1 && !has_block)
+                    ann.before_commit = [&, then = ann.before_commit] { ann.before_commit = then; };
+                CHECK((in_transaction ? ann.insert_in_transaction() : ann.insert()) > next);
+                CHECK(ann.second_connections == 0);
+            }
+}
+
 TEST_CASE_TEMPLATE("a transaction validates its reads after it has reserved ids", S, PooledStore, Database) {
     const MemoryDriver::Options server;
     Seller<S> ann(server), bob(server);

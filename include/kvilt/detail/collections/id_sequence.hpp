@@ -43,10 +43,10 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 //      the mark reserves a relaxed block, which stays usable for a minute even if others raise the mark.
 //   7. A block is given up if the mark is below its end or if one of its ids is taken, as after a restore.
 //   8. A chosen id at or below the mark may lie in another client's block. The commit that creates such a row raises a
-//      second key, the floor, to that id or beyond. Every insert from a block reads the floor and skips the ids up to
-//      it.
-//   9. A transaction reads both keys from its snapshot, and validates only those that it writes. Its view may be old,
-//      so it reads them again outside before it gives up a block.
+//      second key, the floor, to that id or beyond. Every insert from a block skips the ids up to the floor, and
+//      commits only if the floor is unchanged, because that row may have been erased again.
+//   9. A transaction reads both keys from its snapshot, and validates the mark only if it writes it. Its view may be
+//      old, so it reads them again outside before it gives up a block.
 //
 // An object serves one attempt at a write, and must outlive the RowCommit's commit().
 template <class Backend>
@@ -88,7 +88,9 @@ public:
     // writer has taken it. With `guesses`, only the commit finds that out.
     Result<bool> cover(RowCommit<Backend>& commit, Bytes row_key, bool creates, const IdSequence* chosen,
                        bool guesses) {
-        if (chosen != nullptr && chosen->is_reserved_ && is_remote()) return true;
+        if constexpr (MayBeRemote<Backend>)
+            if (chosen != nullptr && chosen->is_reserved_ && is_remote())
+                return guard_floor(commit, id_in(row_key), guesses ? chosen : nullptr);
         if (chosen != nullptr && guesses) {
             chosen->add_raise(commit, id_in(row_key));
             return true;
@@ -230,6 +232,17 @@ private:
         return remote_ids().take(mark, floor, monotonic_us());
     }
 
+    // Returns false if the floor has reached `id`. With `earlier`, assumes that it has not changed since that read it.
+    [[KVILT_NOINLINE]] Result<bool> guard_floor(RowCommit<Backend>& commit, Bytes id, const IdSequence* earlier) {
+        floor_key_ = sequence_floor_key(current_.entry.number);
+        if (earlier != nullptr)
+            floor_ = earlier->floor_;
+        else
+            KVILT_TRY(read_mark_and_floor());
+        commit.expect(floor_key_, floor_);
+        return !floor_ || id > *floor_;
+    }
+
     // Every lost race means that a rival has got its block, so backing off would only leave the mark idle.
     template <class Id>
     Result<RemoteIds::Block> reserve_block(std::size_t losses, bool must_reserve) {
@@ -329,6 +342,8 @@ private:
     }
 
     Result<void> read_mark() {
+        if constexpr (MayBeRemote<Backend>)
+            if (is_remote()) return read_mark_and_floor();
         mark_.reset();
         KVILT_TRY(detail::copy_value(backend_, key_, mark_));
         return {};
