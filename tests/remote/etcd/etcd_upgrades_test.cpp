@@ -49,3 +49,34 @@ TEST_CASE("clients with skewed clocks break no invariant on etcd") {
             .value();
     });
 }
+
+TEST_CASE("a fast clock does not expire the values of another store on etcd") {
+    if (!EtcdServers::installed()) return;
+    const EtcdServers servers({.members = 1});
+    const expiries::SkewedClock right(0h), ahead(2h);
+    const auto open = [&](const char* prefix, const Clock& clock) {
+        return remote::Etcd::open(
+                   {.endpoints = servers.endpoints(), .prefix = prefix, .request_timeout = patience, .clock = &clock})
+            .value();
+    };
+    remote::Etcd other = open("shops", right), slow = open("shop", right), fast = open("shop", ahead);
+    auto holds = expiries::Holds::open(slow, "holds").value();
+    const remote::Etcd::PutOptions at_closing_time{.expires_at = right.wall_time() + 1h};
+    other.put("lock", "held", at_closing_time).value();
+    for (const unsigned count : {1U, 100U}) {
+        for (unsigned id = 0; id < count; ++id) holds.put({id, id, id}, at_closing_time).value();
+        expiries::Holds::open(fast, "holds").value().put({count, 0, 0}).value();
+        CHECK(holds.verify().value() == 1);
+        holds.clear().value();
+    }
+    auto expiring = std::async(std::launch::async, [&] {
+        auto same = expiries::Holds::open(fast, "holds").value();
+        for (unsigned n = 0; n < 60; ++n) same.put({n % 4, n % 4, 0}).value();
+    });
+    for (unsigned n = 4; expiring.wait_for(1ms * (n % 8)) != std::future_status::ready; ++n) {
+        holds.put({n % 4, n, n}, at_closing_time).value();
+        (void)holds.verify().value();
+    }
+    expiring.get();
+    CHECK(other.get("lock").value() == "held");
+}

@@ -31,14 +31,21 @@ enum class Method : std::uint8_t {
     watch,
     member_list,
     revoke_lease,
+    list_lease,
     count_
 };
 
-inline constexpr const char* method_paths[] = {"/etcdserverpb.KV/Range",           "/etcdserverpb.KV/Put",
-                                               "/etcdserverpb.KV/DeleteRange",     "/etcdserverpb.KV/Txn",
-                                               "/etcdserverpb.Lease/LeaseGrant",   "/etcdserverpb.Auth/Authenticate",
-                                               "/etcdserverpb.Maintenance/Status", "/etcdserverpb.Watch/Watch",
-                                               "/etcdserverpb.Cluster/MemberList", "/etcdserverpb.Lease/LeaseRevoke"};
+inline constexpr const char* method_paths[] = {"/etcdserverpb.KV/Range",
+                                               "/etcdserverpb.KV/Put",
+                                               "/etcdserverpb.KV/DeleteRange",
+                                               "/etcdserverpb.KV/Txn",
+                                               "/etcdserverpb.Lease/LeaseGrant",
+                                               "/etcdserverpb.Auth/Authenticate",
+                                               "/etcdserverpb.Maintenance/Status",
+                                               "/etcdserverpb.Watch/Watch",
+                                               "/etcdserverpb.Cluster/MemberList",
+                                               "/etcdserverpb.Lease/LeaseRevoke",
+                                               "/etcdserverpb.Lease/LeaseTimeToLive"};
 
 // Connects on first use, and reconnects after a failure. Thread-safe.
 //

@@ -5,6 +5,7 @@
 #include <kvilt/detail/remote/driver/backend.hpp>
 #include <kvilt/detail/remote/etcd/change_feed.hpp>
 #include <kvilt/detail/remote/etcd/key_space.hpp>
+#include <kvilt/detail/remote/etcd/lease_expiry.hpp>
 #include <kvilt/detail/remote/etcd/transaction_request.hpp>
 #include <kvilt/remote/driver.hpp>
 
@@ -118,7 +119,7 @@ public:
 
     Result<bool> commit(const Guards& guards, const Mutations& writes, const Snapshot* at) const {
         for (const Mutation& write : writes.keys) KVILT_TRY(keys_.check_key(write.key));
-        for (const Deadline deadline : guards.expired) KVILT_TRY(keys_.revoke_lease(deadline));
+        for (const Deadline deadline : guards.expired) KVILT_TRY(LeaseExpiry(keys_, deadline).run());
         const bool is_plain =
             guards.keys.empty() && guards.ranges.empty() && writes.erased_ranges.empty() && writes.keys.size() == 1;
         for (;;) {
@@ -227,7 +228,7 @@ private:
         return unknown_outcome("commit", "the reply is malformed");
     }
 
-    // Expired entries are gone with their leases.
+    // LeaseExpiry has erased the expired entries.
     void add_guard(TransactionRequest& request, const KeyGuard& guard, const Guards& all) const {
         const StoredKey key = keys_.stored(guard.key);
         const auto compare = [&](Target target, std::int64_t wanted) {

@@ -37,8 +37,8 @@ inline std::optional<StoredRange> stored_part(const std::string& prefix, const R
     return stored;
 }
 
-// The prefix of the keys that change feeds write for a moment. They cannot collide with row keys, in which the second
-// 0xFF would have to be followed by an eight-byte collection number.
+// The prefix of the keys that change feeds and LeaseExpiry write for a moment. They cannot collide with row keys, in
+// which the second 0xFF would have to be followed by an eight-byte collection number.
 inline constexpr Bytes marker_prefix{"\xffkvilt:m\xff"
                                      "f"};
 
@@ -143,14 +143,6 @@ public:
         auto granted = send(Method::grant_lease, "grant lease", write, false);
         if (!granted && granted.error() != Errc::exists) return std::unexpected(std::move(granted).error());
         return lease;
-    }
-
-    // Erases all keys with this deadline at once, as etcd itself will a little later.
-    Result<void> revoke_lease(Deadline deadline) const {
-        const auto write = [&](pbf_writer& to) { to.add_int64(1, lease_of(deadline)); };
-        auto revoked = send(Method::revoke_lease, "revoke lease", write, false);
-        if (!revoked && revoked.error() != Errc::not_found) return std::unexpected(std::move(revoked).error());
-        return {};
     }
 
     // Returns the parts of a range that may be erased. It skips the keys of other stores that use KeyLayout::terminated
