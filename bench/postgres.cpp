@@ -145,7 +145,8 @@ struct Bank {
         accounts.put(0, {"an owner", 0}).value();
         sql.run("INSERT INTO " + table +
                 " SELECT substr(k, 1, length(k) - 8) || int8send(n), v, d, (random() * 1e18)::int8 " +
-                "FROM (SELECT * FROM " + table + " ORDER BY k DESC LIMIT 1) first, generate_series(1::int8, " +
+                "FROM (SELECT * FROM " + table +
+                " WHERE v IS NOT NULL ORDER BY k DESC LIMIT 1) first, generate_series(1::int8, " +
                 std::to_string(rows - 1) + ") n");
         sql.run("VACUUM ANALYZE " + table);
     }

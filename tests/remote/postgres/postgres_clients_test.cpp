@@ -116,6 +116,60 @@ TEST_CASE("commits that share no data wait for PostgreSQL's standby together") {
     CHECK_MESSAGE((!server.log().contains("ERROR") && !server.log().contains("WARNING")), server.log());
 }
 
+TEST_CASE("each consumer of a queue on PostgreSQL gets its entries in order") {
+    if (!Pooler::installed()) return;
+    const PostgresServers server;
+    server.sql("ALTER DATABASE postgres SET default_transaction_isolation = serializable");
+    const Pooler pooler(server);
+    for (const std::string& uri : {server.uri(), pooler.uri()}) {
+        std::deque<App> apps = connect_apps(uri, 8);
+        std::atomic<long> count = 0;
+        const Work drain = [&](App& app, long) {
+            for (long last = -1; const auto job = app.numbers.pop_first().value(); ++count)
+                CHECK(std::exchange(last, job->first) < job->first);
+        };
+        for (int round = 0; round < 30; ++round) {
+            for (long key = 0; key < 30; ++key) apps[0].numbers.put(key, key).value();
+            for (auto& call : start_all(apps, drain)) call.get();
+        }
+        CHECK(count == 200 + 29 * 30);
+        CHECK(server.sql("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'") == "0");
+    }
+}
+
+TEST_CASE("a claim on PostgreSQL lasts until its commit, but neither hides an entry for good nor outlives an error") {
+    if (!Pooler::installed()) return;
+    using Driver = remote::postgres::detail::Driver;
+    const PostgresServers server;
+    const Pooler pooler(server);
+    for (const std::string& uri : {server.uri(), pooler.uri()}) {
+        App app(uri);
+        const auto driver = Driver::open({.uri = uri, .request_timeout = patience}).value();
+        const Range rows = from(std::string(detail::row_marker) + '\1');
+        for (const std::string story : {"slow", "frozen", "error"}) {
+            CAPTURE(story);
+            app.numbers.put(1, 1).value();
+            Driver::Snapshot at;
+            const std::string key = driver->claim_first(rows, at).value().at(0).key;
+            std::future<bool> rival;
+            if (story == "slow") {
+                const auto before = app.store.stats().requests;
+                rival = std::async(std::launch::async, [&] { return !app.numbers.pop_first().value(); });
+                CHECK(wait_until([&] { return app.store.stats().requests >= before + 4; }));
+            } else if (story == "frozen") {
+                Postgres hasty = Postgres::open({.uri = uri, .request_timeout = 16s}).value();
+                CHECK(Map<long, long>::open(hasty, "numbers").value().pop_first().value());
+            } else {
+                server.sql("DROP PROCEDURE kvilt$apply");
+            }
+            CHECK(driver->commit({}, {{{key}}}, &at).value());
+            if (rival.valid()) CHECK(rival.get());
+            CHECK(wait_until(
+                [&] { return server.sql("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'") == "0"; }));
+        }
+    }
+}
+
 TEST_CASE("on PostgreSQL, a commit that reads does not overtake a waiting writer") {
     if (!PostgresServers::installed()) return;
     const PostgresServers server;

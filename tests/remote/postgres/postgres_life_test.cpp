@@ -65,7 +65,7 @@ TEST_CASE("large range erases on PostgreSQL take effect at once, and any client 
         REQUIRE(found == model);
         t.put(low, model[low]);
         t.commit().value();
-        with_tombstones += sql.run("SELECT gens FROM kvilt$commits WHERE id = 0") != "";
+        with_tombstones += sql.run("SELECT gens FROM kvilt WHERE v IS NULL") != "";
         options.sweep_interval = 1h;
         sql.run("ROLLBACK");
         if (step % 4 == 0) Postgres::open(options).value().close().value();
@@ -74,16 +74,16 @@ TEST_CASE("large range erases on PostgreSQL take effect at once, and any client 
     CHECK(with_tombstones > 50);
     sql.run("ROLLBACK");
     const Postgres sweeping = Postgres::open(options).value();
-    CHECK(wait_until([&] { return sql.run("SELECT gens FROM kvilt$commits WHERE id = 0") == ""; }));
-    CHECK(sql.run("SELECT count(*) FROM kvilt") == std::to_string(model.size()));
+    CHECK(wait_until([&] { return sql.run("SELECT gens FROM kvilt WHERE v IS NULL") == ""; }));
+    CHECK(sql.run("SELECT count(v) FROM kvilt") == std::to_string(model.size()));
     store.erase_range(all()).value();
-    CHECK(sql.run("SELECT count(*) FROM kvilt") == "0");
+    CHECK(sql.run("SELECT count(v) FROM kvilt") == "0");
 
     sql.run("ALTER TABLE kvilt ALTER v SET STORAGE EXTERNAL"); // without compression
     for (const char* key : {"a", "b", "c"}) store.put(key, std::string(9_MiB, 'v')).value();
     sql.run(stop_sweeps);
     store.erase_range(all()).value();
-    CHECK(sql.run("SELECT count(*) FROM kvilt") == "1"); // a step is also limited in bytes
+    CHECK(sql.run("SELECT count(v) FROM kvilt") == "1"); // a step is also limited in bytes
 }
 
 TEST_CASE("a PostgreSQL commit that has seen a range tombstone respects the rows written after its removal") {
@@ -108,7 +108,7 @@ TEST_CASE("a PostgreSQL commit that has seen a range tombstone respects the rows
     auto commit = std::async(std::launch::async, [&] { return slow.commit(); });
     CHECK(wait_until([&] { return sql.run("SELECT count(*) FROM pg_locks WHERE NOT granted") == "1"; }));
     sql.run("ROLLBACK");
-    CHECK(wait_until([&] { return sql.run("SELECT gens FROM kvilt$commits WHERE id = 0") == ""; }));
+    CHECK(wait_until([&] { return sql.run("SELECT gens FROM kvilt WHERE v IS NULL") == ""; }));
     CHECK(store.put_if_absent("kz", "fast").value());
     roadblock.run("ROLLBACK");
     CHECK(!commit.get().ok());
@@ -122,8 +122,8 @@ TEST_CASE("a store does not take PostgreSQL tables that pg_restore has yet to fi
     connected.erase("a").value();
     CHECK(!connected.get("a").value());
     const SqlSession restore(store_in("filling").uri + "&application_name=pg_restore");
-    for (const char* table : {"kvilt", "missing"})
-        CHECK(Postgres::open(store_in("filling", table)).error() == Errc::unavailable);
+    CHECK(Postgres::open(store_in("filling")).ok()); // its header proves that it is really empty
+    CHECK(Postgres::open(store_in("filling", "missing")).error() == Errc::unavailable);
     restore.run("ALTER TABLE kvilt DROP CONSTRAINT kvilt_pkey"); // the first step of --clean
     CHECK(connected.get("a").error().subject.contains("restored"));
     CHECK(connected.erase("a").error().subject.contains("restored"));
@@ -131,11 +131,65 @@ TEST_CASE("a store does not take PostgreSQL tables that pg_restore has yet to fi
     CHECK(Postgres::open(store_in("filling")).error() == Errc::unavailable);
 }
 
+TEST_CASE("no PostgreSQL client reads or writes while a data-only restore has yet to load a table") {
+    if (!PostgresServers::installed()) return;
+    const SqlSession sql = new_database("reloaded");
+    Postgres::Options options = store_in("reloaded");
+    Postgres::open(options).value().put("a", "1").value();
+    sql.run("CREATE TABLE rows AS TABLE kvilt; CREATE TABLE commits AS TABLE kvilt$commits");
+    options.request_timeout = 2s;
+    const std::function<bool(Postgres&)> calls[]{
+        [](Postgres& store) { return store.get("a").ok(); },
+        [](Postgres& store) { return store.get_many(std::array{"a", "b"}).ok(); },
+        [](Postgres& store) { return store.scan(all(), [](Bytes, Bytes) {}).ok(); },
+        [](Postgres& store) { return store.put_if_absent("a", "2").ok(); },
+        [](Postgres& store) { return store.erase("b").ok(); },
+        [&](Postgres&) { return Postgres::open(options).ok(); }};
+    const std::string rows = "INSERT INTO kvilt SELECT * FROM rows",
+                      commits = "INSERT INTO kvilt$commits TABLE commits;";
+    const std::pair<std::string, std::string> halves[]{
+        {commits, rows}, {rows, commits}, {rows + " WHERE v IS NULL", commits + rows + " WHERE v IS NOT NULL"}};
+    for (const auto& [first, second] : halves) {
+        std::deque<Postgres> clients;
+        for (const auto& call : calls) {
+            clients.push_back(until_answered([&] { return Postgres::open(options); }));
+            CHECK(wait_until([&] { return call(clients.back()); }));
+        }
+        sql.run("DELETE FROM kvilt; DELETE FROM kvilt$commits;" + first);
+        std::vector<std::future<bool>> answers;
+        for (Postgres& client : clients)
+            answers.push_back(std::async(std::launch::async, calls[answers.size()], std::ref(client)));
+        for (auto& answer : answers) CHECK(!answer.get());
+        sql.run(second);
+        for (Postgres& client : clients) CHECK(until_answered([&] { return client.get("a"); }) == "1");
+    }
+}
+
+TEST_CASE("scans, guards and erases of all keys pass over the header of a PostgreSQL store") {
+    if (!PostgresServers::installed()) return;
+    using Driver = remote::postgres::detail::Driver;
+    const auto driver = Driver::open(store_in("postgres", new_table())).value();
+    CHECK(driver->commit({}, {{{"a", "1"}, {"\xff\xff", "2"}}}, nullptr).value());
+    remote::ext::Guards guards{.ranges = {{all()}}};
+    for (const bool reverse : {true, false}) {
+        Driver::Snapshot at;
+        const auto page =
+            driver
+                ->scan_page(
+                    {.range = reverse ? range("", "\xff\xff") : from("b"), .reverse = reverse, .entries_max = 1}, at)
+                .value();
+        REQUIRE(page.entries.size() == 1);
+        guards.ranges[0].entries.push_back({.version = page.entries[0].version});
+    }
+    CHECK(driver->commit(guards, {.erased_ranges = {all()}}, nullptr).value());
+    CHECK(driver->commit({.ranges = {{all()}}}, {}, nullptr).value());
+}
+
 TEST_CASE("a PostgreSQL table may have the name of a variable, column or alias in kvilt's SQL") {
     if (!PostgresServers::installed()) return;
     new_database("names");
     for (const char* table :
-         {"keys", "version", "steps", "session", "status", "head", "gone", "gen", "h", "i", "k", "r"}) {
+         {"keys", "version", "steps", "session", "status", "head", "gone", "gen", "claim", "h", "i", "k", "r"}) {
         CAPTURE(std::string(table));
         Postgres store = Postgres::open(store_in("names", table)).value();
         Batch batch;
@@ -225,4 +279,32 @@ TEST_CASE("PostgreSQL tables of kvilt 0.21 to 0.30 open, and their upgrade locks
     CHECK(Map<int, int>::open(reader, "numbers").value().get(1).value() == 2);
     CHECK(Map<int, int>::open(reader, "others").error() == Errc::read_only);
     for (const char* statement : {"EXECUTE get", "EXECUTE claim"}) CHECK_THROWS(old.run(statement));
+}
+
+TEST_CASE("PostgreSQL tables of kvilt 0.31 keep their range tombstones and expiry markers") {
+    if (!PostgresServers::installed()) return;
+    const SqlSession old = new_database("format_2");
+    old.run("CREATE TABLE kvilt (k bytea PRIMARY KEY, v bytea NOT NULL, d int8, ver int8 NOT NULL, gen int8);"
+            "CREATE TABLE kvilt$commits (id int8 PRIMARY KEY, n int8 NOT NULL, used timestamptz NOT NULL,"
+            "gen int8, bounds bytea[], gens int8[]);"
+            "INSERT INTO kvilt$commits VALUES (-1, 2, now()), (~9000000000000000, 0, now());"
+            "INSERT INTO kvilt$commits VALUES (0, 77, now(), 1, '{b, d}', '{1, 0}');"
+            "INSERT INTO kvilt VALUES ('a', '', 9000000000000000, 7, 0), ('b', '', NULL, 8, 0), ('c', '', NULL, 9, 1);"
+            "CREATE PROCEDURE kvilt$apply() LANGUAGE sql AS ''; CREATE PROCEDURE kvilt$sweep() LANGUAGE sql AS '';"
+            "PREPARE get AS SELECT gens FROM kvilt$commits");
+    Postgres::Options options = store_in("format_2");
+    options.sweep_interval = 0s;
+    old.run("SET application_name = pg_restore; CREATE TABLE rows AS TABLE kvilt; TRUNCATE kvilt");
+    CHECK(Postgres::open(options).error() == Errc::unavailable);
+    old.run("INSERT INTO kvilt TABLE rows");
+    std::deque<Postgres> clients;
+    for (const bool read_only : {true, false}) {
+        options.read_only = read_only;
+        clients.push_back(Postgres::open(options).value());
+        for (Postgres& client : clients)
+            for (const Bytes key : {"a", "b", "c"}) CHECK(client.contains(key).value() == (key == "c"));
+    }
+    CHECK(clients.back().put_if_absent("b", "new").value());
+    CHECK(clients.front().get("b").value() == "new");
+    for (const char* statement : {"EXECUTE get", "CALL kvilt$apply()"}) CHECK_THROWS(old.run(statement));
 }

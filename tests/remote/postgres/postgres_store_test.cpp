@@ -125,7 +125,7 @@ TEST_CASE("open() refuses PostgreSQL tables that are not its own, postgres_fdw a
 
     for (const char* table : {"spread", "newer", "dropped"})
         Postgres::open({.uri = uri, .table = table, .request_timeout = patience}).value().close().value();
-    sql.run("UPDATE newer$commits SET n = 3 WHERE id = -1; DROP TABLE dropped, spread");
+    sql.run("UPDATE newer$commits SET n = 4 WHERE id = -1; DROP TABLE dropped, spread");
     CHECK(refusal("newer").contains("format"));
     CHECK(refusal("dropped").contains("was dropped"));
     sql.run("CREATE EXTENSION postgres_fdw; CREATE SERVER shard FOREIGN DATA WRAPPER postgres_fdw;"
@@ -145,7 +145,7 @@ TEST_CASE("many clients can create the same PostgreSQL store at once") {
     for (std::uint64_t round = 0; round < from_environment("KVILT_RACES", 10); ++round) {
         const Postgres::Options options = new_store();
         on_threads(6, [&](int n) { Postgres::open(options).value().put(std::to_string(n), "").value(); });
-        CHECK(shared_postgres().sql("SELECT count(*) FROM " + options.table) == "6");
+        CHECK(shared_postgres().sql("SELECT count(v) FROM " + options.table) == "6");
     }
 }
 
@@ -289,13 +289,13 @@ TEST_CASE("expired rows and idle sessions are deleted from PostgreSQL, and nothi
     clock.advance(2h);
     CHECK(!store.get("1").value());
     CHECK(store.put_if_absent("0", "written over an expired row").value());
-    CHECK(count("") == "2502");
+    CHECK(count(" WHERE v IS NOT NULL") == "2502");
 
     shared_postgres().sql("UPDATE " + options.table + "$commits SET used = now() - interval '2 days'");
     clock.advance(24h * 365 * 200); // far ahead of the server's clock
     options.sweep_interval = 20ms;
     const Postgres sweeping = Postgres::open(options).value();
-    CHECK(wait_until([&] { return count("") == "3"; }));
+    CHECK(wait_until([&] { return count(" WHERE v IS NOT NULL") == "3"; }));
     CHECK(wait_until([&] { return count("$commits") == "2"; }));
     store.put("a", "in a new session").value();
     CHECK(count("$commits") == "3");

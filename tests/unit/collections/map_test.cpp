@@ -229,8 +229,7 @@ TEST_CASE_ON(every_store, "each queue entry is taken by exactly one thread") {
     run_threads(4, [&] {
         std::uint64_t last = 0;
         while (const auto job = queue.pop_first().value()) {
-            // On PostgreSQL, a thread can still get an entry that it has passed over while another was taking it.
-            if (site.kind() != databases::postgres) REQUIRE(job->first >= last);
+            REQUIRE(job->first >= last);
             last = job->first;
             sum += job->second;
             ++count;

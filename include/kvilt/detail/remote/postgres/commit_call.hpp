@@ -21,13 +21,12 @@ struct Attempt {
     std::optional<std::uint64_t> session{};
     std::uint64_t next_session = 0;
     std::uint64_t number = 0;
+    Parameter claim{}; // the lock of Statements::keep_claim, which the procedure takes over
 };
 
 class CommitCall {
 public:
-    // `claim` is the lock of Driver::claim_first(). The commit is rejected if another client has taken that over.
-    CommitCall(const Client& client, const Guards& guards, const Mutations& writes, std::optional<std::uint64_t> claim)
-        : client_(client) {
+    CommitCall(const Client& client, const Guards& guards, const Mutations& writes) : client_(client) {
         const std::vector<Range> erased = joined(writes);
         const std::vector<Mutation> keys = with_expired_keys(guards, writes);
         Gates gates(client.sql().store());
@@ -50,7 +49,7 @@ public:
         gates.end_writes();
         add_keys(guards, keys, gates,
                  guards.keys.empty() && guards.ranges.empty() && erased.empty() && keys.size() == 1);
-        if (claim) gates_.add(*claim | Gates::exclusive_or_fail);
+
         const Gates::Lists lists = gates.finish();
         for (const std::uint64_t gate : lists.usual) gates_.add(gate);
         for (const std::uint64_t gate : lists.contended) contended_gates_.add(gate);
@@ -78,7 +77,8 @@ public:
                          mix(attempt.next_session, attempt.number) % version_modulus, gates_.bytes(), steps_,
                          keys_.bytes(), old_values_.bytes(), old_numbers_.bytes(), new_values_.bytes(),
                          new_deadlines_.bytes(), guarded_.or_null(), sums_.or_null(), erased_.or_null(),
-                         unexpired_.or_null(), expired_.or_null(), valid_until_, contended_gates_.or_null());
+                         unexpired_.or_null(), expired_.or_null(), valid_until_, contended_gates_.or_null(),
+                         attempt.claim);
     }
 
 private:
@@ -148,6 +148,7 @@ private:
 
     void add(KeyStep step, const KeyGuard& guard, const Mutation& write = {}) {
         static_assert(static_cast<std::int64_t>(no_deadline) == -1);
+        KVILT_ASSERT(guard.key != header_key);
         const bool by_value = guard.wants == KeyGuard::Wants::value;
         steps_.push_back(static_cast<char>(step));
         keys_.add(guard.key);

@@ -22,47 +22,71 @@
 #include <kvilt/detail/remote/postgres/commit_call.hpp>
 #include <kvilt/detail/remote/unknown_outcome.hpp>
 
+#include <list>
 #include <mutex>
 #include <optional>
 #include <string>
-#include <vector>
+#include <utility>
 
 namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
 // Thread-safe.
 class Committer {
-public:
-    explicit Committer(Client& client) noexcept : client_(client) {}
-
-    // `call` has a slot. With `in_snapshot`, its connection is still in the transaction of a snapshot. The result says
-    // that the commit was applied or rejected.
-    Result<CommitStatus> commit(Call& call, const CommitCall& arguments, bool in_snapshot) {
-        Session session = take_session();
-        Result<CommitStatus> status = commit_in(session, call, arguments, in_snapshot);
-        if (status.ok() || status.error() != Errc::outcome_unknown) {
-            const std::lock_guard lock(mutex_);
-            idle_.push_back(session);
-        }
-        return status;
-    }
-
-private:
     struct Session {
         std::uint64_t id = 0; // 0 if it has no row
         std::uint64_t number = 0;
         std::uint64_t commits = 0;
     };
-    static constexpr std::uint64_t commits_per_id = 32;
 
-    Session take_session() {
-        const std::lock_guard lock(mutex_);
-        if (idle_.empty()) return {};
-        const Session session = idle_.back();
-        idle_.pop_back();
-        return session;
+public:
+    // Holds the session for one commit. Must be destroyed before the Committer.
+    class Ticket {
+    public:
+        explicit Ticket(Committer& committer) : committer_(committer) {
+            const std::lock_guard lock(committer_.mutex_);
+            if (committer_.idle_.empty()) committer_.idle_.emplace_back();
+            held_.splice(held_.begin(), committer_.idle_, committer_.idle_.begin());
+        }
+        Ticket(const Ticket&) = delete;
+        Ticket& operator=(const Ticket&) = delete;
+        ~Ticket() {
+            const std::lock_guard lock(committer_.mutex_);
+            if (session().id != 0) committer_.idle_.splice(committer_.idle_.begin(), held_);
+        }
+
+        Session& session() noexcept { return held_.front(); }
+
+        Parameter claim{}; // the lock that Driver::claim_first() has taken in the commit's snapshot
+
+    private:
+        Committer& committer_;
+        std::list<Session> held_{};
+    };
+
+    explicit Committer(Client& client) noexcept : client_(client) {}
+
+    // Creates the session in advance, so that the commit can follow its snapshot without a pause.
+    Result<void> prepare(Ticket& ticket) const {
+        if (ticket.session().id != 0) return {};
+        Call call(client_, "commit");
+        KVILT_TRY(call.take_slot(SlotUse::write));
+        return add_session(ticket.session(), call);
     }
 
-    Result<CommitStatus> commit_in(Session& session, Call& call, const CommitCall& arguments, bool in_snapshot) {
+    // `call` has a slot. With `in_snapshot`, its connection is still in the transaction of a snapshot. The result says
+    // that the commit was applied or rejected.
+    Result<CommitStatus> commit(Ticket& ticket, Call& call, const CommitCall& arguments, bool in_snapshot) {
+        Session session = std::exchange(ticket.session(), {});
+        Result<CommitStatus> status = commit_in(session, call, arguments, in_snapshot, ticket.claim);
+        if (status.ok() || status.error() != Errc::outcome_unknown) ticket.session() = session;
+        return status;
+    }
+
+private:
+    static constexpr std::uint64_t commits_per_id = 32;
+
+    Result<CommitStatus> commit_in(Session& session, Call& call, const CommitCall& arguments, bool in_snapshot,
+                                   const Parameter& claim) {
         // Nothing is in doubt if the server has gone away before the commit is sent.
         const std::unique_ptr<Connection>& connection = call.slot->connection;
         if (connection != nullptr && connection->is_closed()) call.disconnect();
@@ -71,7 +95,8 @@ private:
             if (session.id == 0) KVILT_TRY(add_session(session, call));
             if (!in_snapshot) KVILT_TRY(call.connect_to_write());
             const bool moves = (session.commits + 1) % commits_per_id == 0;
-            const Attempt attempt{session.id, moves ? random_id() : session.id, session.number += 2};
+            const Attempt attempt{session.id, moves ? random_id() : session.id, session.number += 2,
+                                  in_snapshot ? claim : Parameter()};
             auto [reply, status] = send(call, arguments, attempt, in_snapshot);
             if (is_in_doubt(reply)) {
                 KVILT_TRY_ASSIGN(is_applied, settle(attempt, call));
@@ -92,9 +117,11 @@ private:
     // Returns no status after an error.
     std::pair<Reply, std::optional<CommitStatus>> send(Call& call, const CommitCall& arguments, const Attempt& attempt,
                                                        bool ends_snapshot) const {
-        const Statement script[]{client_.sql().commit,
+        const Statement script[]{{client_.sql().keep_claim, attempt.claim},
+                                 client_.sql().commit,
                                  arguments.statement(attempt, lock_timeout_ms(*call.slot->connection, call.limit()))};
-        Reply reply = call.run(std::span(script).subspan(ends_snapshot ? 0 : 1));
+        Reply reply = call.run(std::span(script).subspan(attempt.claim.size() != 0 ? 0 : ends_snapshot ? 1 : 2));
+        if (!reply.ok() && attempt.claim.size() != 0) call.slot->connection.reset(); // it may still have the lock
         const std::optional<std::uint64_t> number = reply.rows.number(0, 0);
         if (!reply.ok() || reply.unreplicated || !number) return {std::move(reply), std::nullopt};
         const auto status = static_cast<CommitStatus>(*number);
@@ -104,7 +131,7 @@ private:
     }
 
     Result<void> add_session(Session& session, Call& call) const {
-        const CommitCall nothing(client_, {}, {}, std::nullopt);
+        const CommitCall nothing(client_, {}, {});
         for (;;) {
             KVILT_TRY(call.connect_to_write());
             const std::uint64_t id = random_id(); // a new one for each attempt: see invariant 5
@@ -131,7 +158,7 @@ private:
 
     Client& client_;
     std::mutex mutex_{};
-    std::vector<Session> idle_{};
+    std::list<Session> idle_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::remote::postgres::detail

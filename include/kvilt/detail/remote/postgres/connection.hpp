@@ -35,9 +35,9 @@ namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
 struct Sql {
     std::string text{};
-    std::string name{};          // empty unless direct connections prepare the statement
-    std::string old_text{};      // for tables in format 1, if it differs
-    bool is_only_pooled = false; // direct connections skip it
+    std::string name{};                   // empty unless direct connections prepare the statement
+    std::vector<std::string> old_texts{}; // for tables in format 1 and 2, if they differ
+    bool is_only_pooled = false;          // direct connections skip it
 };
 
 // A bytea, text or int8 in the binary format, or NULL. Does not own its bytes.
@@ -86,7 +86,7 @@ private:
 };
 
 struct Statement {
-    static constexpr std::size_t parameters_max = 21;
+    static constexpr std::size_t parameters_max = 22;
 
     template <class... Parameters>
     Statement(const Sql& text, const Parameters&... values)
@@ -217,8 +217,8 @@ public:
 
     // Set by the Connector.
     std::size_t host = 0;
-    bool is_pooled = false; // each transaction may run in another session, which other programs use too
-    bool has_old_format = false;
+    bool is_pooled = false;   // each transaction may run in another session, which other programs use too
+    std::uint64_t format = 1; // of the tables
     Result<void> may_write{};
 
 private:
@@ -295,7 +295,7 @@ private:
             }
             const char* const name = one.sql->name.c_str();
             const char* const text =
-                (has_old_format && !one.sql->old_text.empty() ? one.sql->old_text : one.sql->text).c_str();
+                (format <= one.sql->old_texts.size() ? one.sql->old_texts[format - 1] : one.sql->text).c_str();
             const auto count = static_cast<int>(one.count);
             const int sent =
                 one.prepares ? PQsendPrepare(handle_, name, text, 0, nullptr)

@@ -125,11 +125,11 @@ private:
     Result<void> set_up(Connection& connection, const TimeLimit& limit) {
         Installer installer(connection, tables_, limit);
         KVILT_TRY_ASSIGN(found, find_or_create(installer, connection));
-        if (connection.may_write && (found.has_old_format || !found.has_procedures)) {
+        if (connection.may_write && (found.format != format_version || !found.has_procedures)) {
             connection.may_write = installer.upgrade();
             if (!connection.may_write && connection.may_write.error() == Errc::unavailable) return connection.may_write;
         }
-        connection.has_old_format = found.has_old_format && !connection.may_write;
+        connection.format = connection.may_write ? format_version : found.format;
         if (!sql_) sql_.emplace(tables_ = installer.tables(), found.store, is_read_only_, request_timeout_);
         if (!connection.is_pooled)
             KVILT_TRY(run_once(connection, sql_->set_up_session(connection.may_write.ok()), limit));

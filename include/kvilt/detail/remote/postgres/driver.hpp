@@ -27,8 +27,8 @@ public:
     struct Snapshot {
         std::mutex mutex{};
         bool is_pinned = false;
-        std::optional<Pool::Slot> slot{};     // empty again once a read has failed, which ends the transaction
-        std::optional<std::uint64_t> claim{}; // the lock that claim_first() has taken
+        std::optional<Pool::Slot> slot{}; // empty again once a read has failed, which ends the transaction
+        std::optional<Committer::Ticket> ticket{};
     };
 
     static Result<std::unique_ptr<Driver>> open(const Options& options) {
@@ -43,7 +43,8 @@ public:
             KVILT_TRY(call.take_slot(SlotUse::read));
             KVILT_TRY(call.connect(true));
             const Statement script[]{driver->client_.sql().configure, {driver->client_.sql().get.exact, Bytes()}};
-            KVILT_TRY(call.run_until_done(script)); // sets the clock
+            KVILT_TRY_ASSIGN(rows, call.run_until_done(script)); // sets the clock
+            driver->header_ = Read::header_in(rows);
         }
         KVILT_TRY(driver->sweeper_.start());
         return driver;
@@ -98,11 +99,22 @@ public:
         }
     }
 
-    // The claim is an advisory lock that nobody waits for. It ends with `at`, or if this client is silent for too long.
+    // The claim is an advisory lock. It ends with `at` or its commit, or if this client is silent for too long. If all
+    // entries are claimed, the caller would take one that it may have passed over, so their owners first get some time.
     Result<std::vector<Entry>> claim_first(const Range& range, Snapshot& at) {
-        const Result<Rows> rows = run("scan", {client_.sql().claim_first, range.from, end_of(range), now()}, &at);
-        if (rows) at.claim = rows->number(0, extra_column);
-        return entries_in(rows);
+        const TimeLimit patience(client_.request_timeout / 8);
+        Committer::Ticket& ticket = at.ticket.emplace(committer_);
+        if (is_read_only_) return Connector::opened_read_only();
+        KVILT_TRY(committer_.prepare(ticket));
+        for (std::uint64_t pause_ms = 1;; pause_ms = std::min<std::uint64_t>(2 * pause_ms, 32)) {
+            KVILT_TRY_ASSIGN(rows, run("scan", {client_.sql().claim_first, range.from, end_of(range), now()}, &at));
+            const std::optional<std::uint64_t> claim = rows.number(0, extra_column);
+            if (claim) ticket.claim = *claim;
+            if (claim || rows.is_null(0, key_column) || patience.passed()) return entries_in(std::move(rows));
+            at.slot.reset();
+            at.is_pinned = false;
+            detail::os::pause_ns(pause_ms * 1'000'000);
+        }
     }
 
     Result<bool> commit(const Guards& guards, const Mutations& writes, Snapshot* at) {
@@ -120,10 +132,12 @@ private:
         const bool in_snapshot = at != nullptr && at->slot;
         if (in_snapshot) hand_over(at->slot, call.slot);
         return call.counted([&]() -> Result<CommitStatus> {
-            const CommitCall arguments(client_, guards, writes, at != nullptr ? at->claim : std::nullopt);
+            const CommitCall arguments(client_, guards, writes);
             KVILT_TRY(arguments.check_size());
             if (!in_snapshot) KVILT_TRY(call.take_slot(SlotUse::write));
-            return committer_.commit(call, arguments, in_snapshot);
+            if (at != nullptr && at->ticket) return committer_.commit(*at->ticket, call, arguments, in_snapshot);
+            Committer::Ticket ticket(committer_);
+            return committer_.commit(ticket, call, arguments, in_snapshot);
         }());
     }
 
@@ -149,12 +163,15 @@ private:
     template <class... Arguments>
     Result<Rows> read(const char* operation, const Read& query, Snapshot* at, const Arguments&... arguments) {
         constexpr std::uint64_t exact_requests = 1'000;
-        if (client_.requests >= quick_from_request_ && !shares_connections()) {
+        if (const std::uint32_t header = header_;
+            header != 0 && client_.requests >= quick_from_request_ && !shares_connections()) {
             Result<Rows> rows = run(operation, {query.quick, arguments...}, at);
-            if (!rows || Read::is_valid_if_quick(*rows)) return rows;
+            if (!rows || (Read::header_in(*rows) == header && !Read::has_deadlines(*rows))) return rows;
             quick_from_request_ = client_.requests + exact_requests;
         }
-        return run(operation, {query.exact, arguments...}, at);
+        Result<Rows> rows = run(operation, {query.exact, arguments...}, at);
+        if (rows) header_ = Read::header_in(*rows);
+        return rows;
     }
 
     Result<Rows> run(const char* operation, const Statement& query, Snapshot* at) {
@@ -195,6 +212,7 @@ private:
     Client client_;
     const bool is_read_only_;
     std::atomic<std::uint64_t> quick_from_request_ = 0;
+    std::atomic<std::uint32_t> header_ = 0; // as the last exact read found it: see Read
     Committer committer_;
     Sweeper sweeper_; // last, because its thread uses the other members
 };

@@ -45,7 +45,6 @@ public:
         reading_side,
         both_sides,
         shared_if_contended, // held only if the commit had to wait for it
-        exclusive_or_fail,
     };
     static constexpr std::uint64_t mode_bits = 15;
 

@@ -2,11 +2,12 @@
 // docs/formats/remote.md
 //
 // Invariants:
-//   1. The tables and their header are created in one transaction, and only if neither table exists. Tables without a
-//      header or primary keys are therefore someone else's work, such as a running restore, and are never written to.
-//      While pg_restore is connected, neither is a store that is missing or has no rows.
+//   1. The tables are created in one transaction, and only if neither exists. Each gets a row with the store's ID.
+//      Tables without that row or their primary key are therefore someone else's work, such as a running restore, and
+//      are never written to. While pg_restore is connected, neither is a missing store, or an empty one of an old
+//      format.
 //   2. The two tables hold the whole store. The procedures are created again if a backup has left them out.
-//   3. The upgrade from format 1 renames a column of each table, so all statements of older clients fail from then on.
+//   3. Each upgrade renames or drops columns, so that all statements of older clients fail from then on.
 #pragma once
 
 #include <kvilt/detail/env/system_random.hpp>
@@ -37,7 +38,7 @@ class Installer {
 public:
     struct Found {
         std::uint64_t store = 0;
-        bool has_old_format = false;
+        std::uint64_t format = 0;
         bool has_procedures = false;
     };
 
@@ -59,30 +60,37 @@ public:
         KVILT_TRY(check_tables(found));
         if (found.is_null(0, 3) || found.is_null(1, 3)) return incomplete();
         tables_.primary_key = found.bytes(0, 3);
-        const Sql header{expand("SELECT n FROM {commits} WHERE id IN (-1, 0) AND CASE WHEN {is_restoring} THEN EXISTS "
-                                "(SELECT FROM {rows}) ELSE true END ORDER BY id")};
+        const Sql header{expand("SELECT n, CASE WHEN {is_restoring} THEN NOT EXISTS (SELECT FROM {rows}) END, "
+                                "(SELECT (to_jsonb(h) ->> 'ver')::int8 FROM {rows} h WHERE k = {header_key}) "
+                                "FROM {commits} WHERE id IN (-1, 0) ORDER BY id")};
         KVILT_TRY_ASSIGN(rows, run_once(connection_, {header}, limit_));
-        if (!rows.number(1, 0)) return incomplete();
-        if (rows.number(0, 0) != format_version && rows.number(0, 0) != 1U)
+        const std::optional<std::uint64_t> store = rows.number(1, 0);
+        const std::uint64_t format = rows.number(0, 0).value_or(0);
+        if (!store || rows.is_true(0, 1) || (format == format_version && rows.number(0, 2) != store))
+            return incomplete();
+        if (format == 0 || format > format_version)
             return unsupported("this version of kvilt does not know the format of " + tables_.rows() +
                                ": use a newer one");
-        return Found{*rows.number(1, 0), rows.number(0, 0) == 1U, found.is_true(0, 4)};
+        return Found{*store, format, found.is_true(0, 4)};
     }
 
     Result<void> create() {
         // A dump creates the procedures before the tables.
-        const Sql question{expand("SELECT ({is_restoring} OR ({has_procedures} AND EXISTS ({clients} = 'psql'))) AND "
-                                  "NOT EXISTS (SELECT FROM {own_tables})")};
+        const Sql question{expand(
+            "SELECT ({is_restoring} OR (EXISTS (SELECT FROM {own_procedures}) AND EXISTS ({clients} = 'psql'))) AND "
+            "NOT EXISTS (SELECT FROM {own_tables})")};
         KVILT_TRY_ASSIGN(is_restoring, run_once(connection_, {question}, limit_));
         if (is_restoring.is_true(0, 0))
             return failure(Errc::unavailable, "create store",
                            "pg_restore or psql may be restoring this database: wait until it has disconnected");
         const Reply reply = change(R"(IF NOT EXISTS (SELECT FROM {own_tables}) THEN
             CREATE TABLE {commits} (id int8 PRIMARY KEY, n int8 NOT NULL, used timestamptz NOT NULL,
+                gen int8, bounds bytea[]);
+            CREATE TABLE {rows} (k bytea PRIMARY KEY, v bytea, d int8, ver int8 NOT NULL,
                 gen int8, bounds bytea[], gens int8[]);
-            CREATE TABLE {rows} (k bytea PRIMARY KEY, v bytea NOT NULL, d int8, ver int8 NOT NULL, gen int8);
             CREATE INDEX ON {rows} (d) WHERE d IS NOT NULL;
-            INSERT INTO {commits} (id, n, used) VALUES (-1, 2, now()), (0, {new_id}, now());
+            INSERT INTO {commits} (id, n, used) VALUES (-1, 3, now()), (0, {new_id}, now());
+            INSERT INTO {rows} (k, ver) VALUES ({header_key}, {new_id});
             IF NOT {has_procedures} THEN {create_procedures} END IF;
         END IF;)");
         if (!reply.ok()) return rejection("create store", reply);
@@ -91,13 +99,20 @@ public:
 
     // Rewrites no row. The lock timeout is short, because all other clients queue behind ALTER TABLE.
     Result<void> upgrade() {
-        const Bytes steps = R"(IF (SELECT n FROM {commits} WHERE id = -1) = 1 THEN
-            SET LOCAL lock_timeout = '2s';
+        const Bytes steps = R"(SET LOCAL lock_timeout = '2s';
+        IF (SELECT n FROM {commits} WHERE id = -1) = 1 THEN
             ALTER TABLE {commits} RENAME t TO used;
             ALTER TABLE {commits} ADD gen int8, ADD bounds bytea[], ADD gens int8[];
             ALTER TABLE {rows} RENAME w TO ver;
             ALTER TABLE {rows} ADD gen int8;
-            UPDATE {commits} SET n = 2 WHERE id = -1;
+            END IF;
+        IF (SELECT n FROM {commits} WHERE id = -1) < 3 THEN
+            LOCK TABLE {commits};
+            ALTER TABLE {rows} ALTER v DROP NOT NULL, ADD bounds bytea[], ADD gens int8[];
+            INSERT INTO {rows} (k, ver, gen, bounds, gens)
+                SELECT {header_key}, n, gen, bounds, gens FROM {commits} WHERE id = 0;
+            ALTER TABLE {commits} DROP gens;
+            UPDATE {commits} SET n = CASE id WHEN 0 THEN n ELSE 3 END, gen = NULL, bounds = NULL WHERE id IN (-1, 0);
         END IF;
         IF NOT {has_procedures} THEN {create_procedures} END IF;)";
         const Reply reply = change(steps);
@@ -117,7 +132,7 @@ public:
 
 private:
     // The catalogue is read with queries, because name lookups ignore the snapshot and may use stale caches. A
-    // procedure from before its schema was renamed does not count.
+    // procedure of an old format, or from before its schema was renamed, does not count.
     std::string expand(Bytes text, Tables::Fields fields = {}) const {
         const auto names = [&](const char* first, const char* second) {
             return " IN (" + literal(tables_.table + first) + ", " + literal(tables_.table + second) + ")";
@@ -131,16 +146,22 @@ private:
         fields.emplace_back("table", literal(tables_.table));
         fields.emplace_back("own_tables", "pg_catalog.pg_class c WHERE relname" + names("", "$commits") +
                                               " AND relnamespace" + in_schema);
-        fields.emplace_back("has_procedures", "(SELECT count(*) = 2 FROM pg_catalog.pg_proc WHERE proname" +
-                                                  names("$apply", "$sweep") + " AND pronamespace" + in_schema +
-                                                  " AND strpos(prosrc, " + literal(tables_.rows()) + ") > 0)");
+        const std::string procedures =
+            "pg_catalog.pg_proc WHERE proname" + names("$apply", "$sweep") + " AND pronamespace" + in_schema;
+        fields.emplace_back("own_procedures", procedures);
+        fields.emplace_back("has_procedures", "(SELECT count(*) = 2 AND every(strpos(prosrc, " +
+                                                  literal(tables_.expand("{rows} WHERE k = {header_key}")) +
+                                                  ") > 0) FROM " + procedures + ")");
         return tables_.expand(text, fields);
     }
 
     // Runs `steps` in one transaction, which commits without the client. Clients take turns.
     Reply change(Bytes steps) {
-        const std::string body =
-            expand(steps, {{"new_id", std::to_string(random_id())}, {"create_procedures", create_procedures(tables_)}});
+        const std::string drop_procedures =
+            expand("EXECUTE coalesce((SELECT 'DROP PROCEDURE ' || "
+                   "string_agg(oid::regprocedure::text, ', ') FROM {own_procedures}), 'SELECT');");
+        const std::string body = expand(steps, {{"new_id", std::to_string(random_id())},
+                                                {"create_procedures", drop_procedures + create_procedures(tables_)}});
         const Sql block{"DO " + literal("BEGIN COMMIT; SET TRANSACTION ISOLATION LEVEL READ COMMITTED; "
                                         "PERFORM pg_advisory_xact_lock(hashtextextended(" +
                                         literal(tables_.rows()) + ", 0)); " + body + " COMMIT; END")};

@@ -4,9 +4,10 @@
 // A procedure starts once the server has all of its arguments, and commits by itself. No lock therefore ever waits for
 // the client or the network.
 //
-// A row is *live* unless one of two kinds of record in the $commits table hides it:
+// A row is *live* unless one of two kinds of record hides it:
 //   - A range tombstone. The header maps each key to a generation, and hides its row if that has a lower one.
-//   - An expiry marker, which hides all rows with one deadline. A table's row and its index entries share a deadline.
+//   - An expiry marker in the $commits table, which hides all rows with one deadline. A table's row and its index
+//     entries share a deadline.
 //
 // Invariants:
 //   1. A commit reads the header after it has taken its Gates, so the tombstones over its keys cannot grow meanwhile.
@@ -18,6 +19,8 @@
 //   4. A tombstone or marker is removed only after all rows that it hides.
 //   5. Locks are taken in this order: gates, rows by key, the header, markers by deadline, the session. The sweeper
 //      waits only for markers.
+//   6. Nothing changes while a restore has yet to load one of the tables. The header stands for the first, and the
+//      commit's session or the row 0 for the second.
 //
 // Existing stores keep the procedures that they have, so any change to them needs a new format_version.
 #pragma once
@@ -68,20 +71,17 @@ inline constexpr Bytes choose_gates = R"(IF contended_gates IS NOT NULL THEN
 // makes sure that none outlives an error.
 inline constexpr Bytes take_gates = R"(BEGIN
         FOREACH g IN ARRAY gates LOOP
-            ok := CASE g & 7
+            CONTINUE WHEN CASE g & 7
                 WHEN 2 THEN pg_advisory_xact_lock_shared(g - 2) IS NULL OR pg_advisory_lock(g + 6) IS NULL
                     OR pg_advisory_unlock(g + 6)
                 WHEN 0 THEN pg_advisory_xact_lock_shared(g) IS NOT NULL
                 WHEN 1 THEN pg_advisory_xact_lock(g - 1) IS NOT NULL END;
-            CONTINUE WHEN ok;
             ok := CASE g & 7
                 WHEN 3 THEN pg_advisory_lock(g - 3) IS NULL OR pg_advisory_xact_lock_shared(g + 5) IS NULL
                     OR pg_advisory_unlock(g - 3)
                 WHEN 4 THEN pg_advisory_xact_lock(g - 4) IS NULL OR pg_advisory_xact_lock(g + 4) IS NOT NULL
-                WHEN 5 THEN CASE WHEN pg_try_advisory_lock_shared(g - 5) THEN pg_advisory_unlock_shared(g - 5)
-                    ELSE pg_advisory_xact_lock_shared(g - 5) IS NOT NULL END
-                ELSE pg_try_advisory_xact_lock(g - 6) END;
-            EXIT attempt WHEN NOT ok;
+                ELSE CASE WHEN pg_try_advisory_lock_shared(g - 5) THEN pg_advisory_unlock_shared(g - 5)
+                    ELSE pg_advisory_xact_lock_shared(g - 5) IS NOT NULL END END;
         END LOOP;
     EXCEPTION WHEN query_canceled OR others THEN
         PERFORM pg_advisory_unlock(CASE g & 7 WHEN 2 THEN g + 6 WHEN 3 THEN g - 3 END);
@@ -128,13 +128,13 @@ inline constexpr Bytes end_of_chunk = R"(coalesce((SELECT k FROM (SELECT k, sum(
                     ORDER BY k LIMIT 257) head) sized WHERE total >= 256 * 65536 ORDER BY k LIMIT 1), high))";
 
 // Maps the keys from `low` to `high` to the generation {to}, unless theirs is newer than `g`.
-inline constexpr Bytes set_tombstone = R"(UPDATE {commits} c SET (bounds, gens) = (
+inline constexpr Bytes set_tombstone = R"(UPDATE {rows} c SET (bounds, gens) = (
                 SELECT array_agg(b ORDER BY b), array_agg(now ORDER BY b) FROM (
                     SELECT b, now, lag(now, 1, 0::int8) OVER (ORDER BY b) AS previous FROM (
                         SELECT b, CASE WHEN b >= low AND b < high AND was <= g THEN {to} ELSE was END AS now FROM (
                             SELECT DISTINCT b, coalesce(c.gens[width_bucket(b, c.bounds)], 0) AS was
                             FROM unnest(c.bounds || low || high) b) old_map) new_map) edges
-                WHERE now <> previous) WHERE id = 0)";
+                WHERE now <> previous) WHERE k = {header_key})";
 
 // The commit's own rows may lie in an erased range, and survive it.
 inline constexpr Bytes erase_ranges = R"(FOR i IN 1 .. cardinality(erased) BY 2 LOOP
@@ -143,12 +143,13 @@ inline constexpr Bytes erase_ranges = R"(FOR i IN 1 .. cardinality(erased) BY 2 
         stop_at := coalesce(stop_at, clock_timestamp() + step_ms * interval '1 ms');
         LOOP
             middle := {chunk};
-            DELETE FROM {rows} WHERE k >= low AND k < middle AND ver <> version;
+            DELETE FROM {rows} WHERE k >= low AND k < middle AND ver <> version AND v IS NOT NULL;
             low := middle;
             EXIT WHEN low = high OR clock_timestamp() > stop_at;
         END LOOP;
         IF low < high THEN
-            UPDATE {commits} SET gen = coalesce(gen, 0) + 1 WHERE id = 0 RETURNING gen INTO g;
+            UPDATE {rows} SET gen = greatest(gen, (SELECT gen FROM {commits} WHERE id = -1), 0) + 1
+                WHERE k = {header_key} RETURNING gen INTO g;
             {set_tombstone};
             UPDATE {rows} SET gen = g WHERE ver = version
                 AND k = ANY (ARRAY(SELECT own FROM unnest(keys) own WHERE own >= low AND own < high));
@@ -160,7 +161,7 @@ inline constexpr Bytes erase_ranges = R"(FOR i IN 1 .. cardinality(erased) BY 2 
 inline constexpr Bytes apply_parameters = R"(store int8, lock_ms int8, step_ms int8, session int8, next_session int8,
     number int8, version int8, gates int8[], steps bytea, keys bytea[], old_values bytea[], old_numbers int8[],
     new_values bytea[], new_deadlines int8[], guarded bytea[], sums int8[], erased bytea[], unexpired int8[],
-    expired int8[], valid_until int8, contended_gates int8[], INOUT status int8, INOUT clock timestamptz)";
+    expired int8[], valid_until int8, contended_gates int8[], claim int8, INOUT status int8, INOUT clock timestamptz)";
 
 // A table may have the name of a variable.
 inline constexpr Bytes apply_body = R"(#variable_conflict use_variable
@@ -169,9 +170,10 @@ DECLARE
 BEGIN
 <<attempt>> BEGIN
     {prologue}
+    IF claim IS NOT NULL THEN ok := pg_advisory_xact_lock(claim) IS NULL OR pg_advisory_unlock(claim); END IF;
     {choose_gates}
     {take_gates}
-    SELECT gen, bounds, gens INTO h FROM {commits} WHERE id = 0 AND n = store;
+    SELECT gen, bounds, gens INTO h FROM {rows} WHERE k = {header_key} AND ver = store;
     IF NOT FOUND OR current_setting('transaction_read_only') = 'on' THEN
         status := 4;
         EXIT attempt;
@@ -187,7 +189,7 @@ BEGIN
     IF coalesce(cardinality(erased), cardinality(expired), cardinality(unexpired)) > 0 THEN
         IF erased IS NOT NULL THEN {erase_ranges} END IF;
         IF expired IS NOT NULL THEN
-            INSERT INTO {commits} (id, n, used) SELECT unnest(expired), 0, now() ON CONFLICT DO NOTHING;
+            INSERT INTO {commits} (id, n, used) SELECT unnest(expired), 0, now() ON CONFLICT (id) DO NOTHING;
         END IF;
         EXIT attempt WHEN clock_timestamp() >= to_timestamp(0) + valid_until * interval '1 us'
             OR EXISTS (SELECT FROM {commits} WHERE id = ANY (unexpired));
@@ -196,7 +198,9 @@ BEGIN
     IF NOT FOUND THEN
         status := 3;
         EXIT attempt WHEN session IS NOT NULL;
-        INSERT INTO {commits} (id, n, used) VALUES (next_session, 0, now());
+        INSERT INTO {commits} (id, n, used) SELECT next_session, 0, now() FROM {commits} WHERE id = 0 AND n = store;
+        status := 4;
+        EXIT attempt WHEN NOT FOUND;
     END IF;
     status := coalesce(success, 0);
     clock := clock_timestamp();
@@ -227,8 +231,13 @@ inline constexpr Bytes sweep_tombstone = R"(SELECT h.bounds[i], h.bounds[i + 1],
                 WHERE id = -1 AND (gen, bounds[1]) IS DISTINCT FROM (g, low);
             IF low >= high THEN
                 low := first_key;
-                PERFORM FROM {commits} WHERE id = 0 FOR UPDATE SKIP LOCKED;
-                IF FOUND THEN {clear_tombstone}; ELSE status := 2; END IF;
+                PERFORM FROM {rows} WHERE k = {header_key} FOR UPDATE SKIP LOCKED;
+                IF FOUND THEN
+                    {clear_tombstone};
+                    UPDATE {commits} SET bounds = NULL WHERE id = -1;
+                ELSE
+                    status := 2;
+                END IF;
             END IF;
         END IF;)";
 
@@ -241,7 +250,7 @@ inline constexpr Bytes sweep_expired = R"(g := least(client_us, (extract(epoch F
                 FOR UPDATE SKIP LOCKED) head) sized WHERE total < 1 << 24)) RETURNING d, pg_column_size(v) AS size)
         SELECT array_agg(DISTINCT d ORDER BY d), count(*) = 1000 OR sum(size) >= 1 << 24 INTO deadlines, ok FROM gone;
         INSERT INTO {commits} (id, n, used) SELECT ~one, 0, now() FROM unnest(deadlines) one
-            WHERE (SELECT true FROM {rows} WHERE d = one LIMIT 1) ON CONFLICT DO NOTHING;
+            WHERE (SELECT true FROM {rows} WHERE d = one LIMIT 1) ON CONFLICT (id) DO NOTHING;
         WITH gone AS (DELETE FROM {commits} WHERE id = ANY (ARRAY(
             SELECT id FROM {commits} m WHERE id < -1 AND (SELECT true FROM {rows} WHERE d = ~m.id LIMIT 1) IS NULL
             ORDER BY id DESC LIMIT 1000 FOR UPDATE SKIP LOCKED)) RETURNING id)
@@ -264,7 +273,8 @@ DECLARE
 BEGIN
     {prologue}
     status := 0;
-    SELECT bounds, gens INTO h FROM {commits} WHERE id = 0 AND n = store AND has_table_privilege(tableoid, 'DELETE');
+    SELECT bounds, gens INTO h FROM {rows} WHERE k = {header_key} AND ver = store
+        AND has_table_privilege(tableoid, 'DELETE') AND EXISTS (SELECT FROM {commits} WHERE id = 0 AND n = store);
     IF NOT FOUND OR current_setting('transaction_read_only') = 'on' THEN RETURN; END IF;
     SET LOCAL synchronous_commit = local;
     IF h.gens IS NOT NULL THEN
@@ -289,7 +299,7 @@ inline std::string create_procedures(const Tables& tables) {
     for (const auto& [name, text] : pieces) parts.emplace_back(name, tables.expand(text, parts));
     const auto create = [&](const char* suffix, Bytes parameters, Bytes body) {
         const std::string name = "PROCEDURE " + tables.named(suffix) + "(" + std::string(parameters) + ")";
-        return "CREATE OR REPLACE " + name + " LANGUAGE plpgsql AS " + literal(tables.expand(body, parts)) +
+        return "CREATE " + name + " LANGUAGE plpgsql AS " + literal(tables.expand(body, parts)) +
                "; GRANT EXECUTE ON " + name + " TO PUBLIC; BEGIN EXECUTE " + literal("ALTER " + name + " OWNER TO ") +
                " || (SELECT relowner::regrole::text FROM pg_catalog.pg_class WHERE oid = " + literal(tables.rows()) +
                "::regclass); EXCEPTION WHEN insufficient_privilege THEN NULL; END;";

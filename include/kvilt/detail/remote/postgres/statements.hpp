@@ -15,28 +15,43 @@ namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 inline constexpr std::size_t page_value_bytes = 4_MiB; // a page ends after this many
 
 // The result of every read. The value is NULL unless the row is live, and the key is NULL too if no row matches.
-enum Column : std::uint8_t { key_column, clock_column, value_column, deadline_column, version_column, extra_column };
+enum Column : std::uint8_t {
+    key_column,
+    clock_column,
+    value_column,
+    deadline_column,
+    version_column,
+    header_column,
+    extra_column
+};
 
-// A read in two forms. The quick one saves a fifth of the time by ignoring tombstones and markers, and returns the
-// tombstones in place of the clock. Its result is valid if there are none, and if no row has a deadline.
+// A read in two forms. The quick one saves time by ignoring tombstones and the $commits table. Its
+// result is valid if no row has a deadline, and if the header is still the one in which an exact read found no
+// tombstones. The header is identified by its xmin, which a restore changes too.
 struct Read {
     Sql exact;
     Sql quick;
 
-    static bool is_valid_if_quick(const Rows& rows) noexcept {
+    // Returns 0 if the header is missing, or if an exact read has found tombstones.
+    static std::uint32_t header_in(const Rows& rows) noexcept {
         for (int row = 0; row < rows.size(); ++row)
-            if (!rows.is_null(row, deadline_column)) return false;
-        return rows.is_null(0, clock_column);
+            if (const Bytes xmin = rows.bytes(row, header_column); xmin.size() == sizeof(std::uint32_t))
+                return coding::load<std::uint32_t>(xmin.data());
+        return 0;
+    }
+    static bool has_deadlines(const Rows& rows) noexcept {
+        for (int row = 0; row < rows.size(); ++row)
+            if (!rows.is_null(row, deadline_column)) return true;
+        return false;
     }
 };
 
 // Reads need no procedure, so they also work where none can be created. Each one joins the header, so it returns
-// nothing at all if the store was replaced, or if a pooler has switched to a standby.
+// nothing at all if the store was replaced or is being restored, or if a pooler has switched to a standby.
 class Statements {
 public:
     Statements(const Tables& tables, std::uint64_t store, bool accepts_standby, Timeout request_timeout)
-        : tables_(tables), store_(store), header_("{is_complete} AND h.id = 0 AND h.n = " + std::to_string(store)),
-          on_primary_(accepts_standby ? "" : " AND NOT pg_is_in_recovery()"),
+        : tables_(tables), store_(store), on_primary_(accepts_standby ? "" : " AND NOT pg_is_in_recovery()"),
           timeout_ms_(std::to_string(std::clamp<std::int64_t>(request_timeout.count() / 4 * 3, 1, 2'000'000'000))) {}
     Statements(const Statements&) = delete;
     Statements& operator=(const Statements&) = delete;
@@ -49,27 +64,48 @@ public:
         for (const Sql* one : {&begin_snapshot, &commit, &claim_first}) script.emplace_back(*one).prepares = true;
         for (const Read* one : {&get, &get_many, &scan_up, &scan_down})
             for (const Sql* form : {&one->exact, &one->quick}) script.emplace_back(*form).prepares = true;
-        if (may_write) script.emplace_back(apply).prepares = true;
+        for (const Sql* one : {&keep_claim, &apply})
+            if (may_write) script.emplace_back(*one).prepares = true;
         return script;
     }
 
 private:
-    static Sql prepared(std::string text, std::string old_text = {}) {
+    static Sql prepared(std::string text, std::vector<std::string> old_texts = {}) {
         std::string name = "kvilt_" + std::to_string(checksum64(text, 0));
-        return {std::move(text), std::move(name), std::move(old_text)};
+        return {std::move(text), std::move(name), std::move(old_texts)};
     }
 
     // `source` is a table or subquery `r` with its join condition.
     Read read(const std::string& source, const std::string& extra = {}) const {
-        const std::string rest =
-            ", r.d, r.{version}" + extra + " FROM {commits} h LEFT JOIN " + source + " WHERE " + header_;
-        const auto in_both_formats = [&](const std::string& text) {
-            return prepared(tables_.expand(text, {{"version", "ver"}, {"tombstones", "h.gens"}}),
-                            tables_.expand(text, {{"version", "w"}, {"tombstones", "NULL"}, {"live", "true"}}));
+        const std::string id = std::to_string(store_);
+        const std::string rest = ", r.d, r.{version}, {xmin}" + extra + " FROM {holder} h LEFT JOIN " + source +
+                                 " WHERE {is_complete} AND {header}";
+        const std::string exact =
+            "SELECT r.k, statement_timestamp(), CASE WHEN {live} THEN r.v END" + rest + on_primary_;
+        const auto with = [&](const std::string& text, Tables::Fields fields) {
+            fields.insert(fields.end(), {{"version", "ver"},
+                                         {"holder", tables_.rows()},
+                                         {"header", tables_.expand("h.k = {header_key} AND h.ver = " + id)}});
+            return tables_.expand(text, fields);
         };
-        return {
-            in_both_formats("SELECT r.k, statement_timestamp(), CASE WHEN {live} THEN r.v END" + rest + on_primary_),
-            in_both_formats("SELECT r.k, {tombstones}, r.v" + rest)};
+        const Tables::Fields format_2{
+            {"xmin", "NULL"}, {"holder", tables_.commits()}, {"header", "h.id = 0 AND h.n = " + id}};
+        Tables::Fields format_1 = format_2;
+        format_1.insert(format_1.end(), {{"version", "w"}, {"live", "true"}});
+        const std::vector<std::string> old{with(exact, format_1), with(exact, format_2)};
+        return {prepared(with(exact + " AND (SELECT n FROM {commits} WHERE id = 0) = " + id,
+                              {{"xmin", "CASE WHEN h.gens IS NULL THEN h.xmin END"}}),
+                         old),
+                prepared(with("SELECT r.k, NULL, r.v" + rest, {{"xmin", "h.xmin"}}), old)};
+    }
+    // The quick form finds the header in the same index scan, as one more row.
+    Read lookup(const std::string& keys, const std::string& keys_and_header) const {
+        Read both = read("{rows} r ON r.k " + keys);
+        both.quick = prepared(tables_.expand("SELECT k, NULL, v, d, ver, CASE WHEN v IS NULL THEN xmin END FROM {rows} "
+                                             "WHERE {is_complete} AND k " +
+                                             keys_and_header),
+                              both.exact.old_texts);
+        return both;
     }
     static std::string head(const std::string& order, const std::string& limit) {
         return "(SELECT * FROM {rows} WHERE k >= $1::bytea AND k < $2::bytea ORDER BY " + order + " LIMIT " + limit +
@@ -77,18 +113,20 @@ private:
     }
     Read page(const std::string& order) const {
         return read("(SELECT *, sum(length(v)) OVER (ORDER BY " + order + " ROWS UNBOUNDED PRECEDING) AS total FROM " +
-                        head(order, "$3::int8") + " head ORDER BY " + order + ") r ON total - length(v) < " +
-                        std::to_string(page_value_bytes),
+                        head(order, "$3::int8") + " head ORDER BY " + order +
+                        ") r ON coalesce(total, 0) - coalesce(length(r.v), 0) < " + std::to_string(page_value_bytes),
                     ", total");
     }
 
     const Tables tables_;
     const std::uint64_t store_;
-    const std::string header_;
+
     const std::string on_primary_;
     // The server gives up first. Inside a procedure, the timeout also ends the wait for a standby.
     const std::string timeout_ms_;
-    const std::string claim_ = "hashtextextended(encode(r.k, 'hex'), h.n) & -16";
+    const std::string claim_ = "hashtextextended(encode(r.k, 'hex'), r.{version})";
+    const std::string candidates_ =
+        " FROM " + head("k", "262144") + " r WHERE CASE WHEN (r.d <= $3::int8) IS NOT TRUE AND {live} THEN ";
     // The keepalives end the snapshots of a client whose machine has died.
     const Sql configure_session_{tables_.expand(
         "SELECT {session_settings}, set_config('statement_timeout', '" + timeout_ms_ +
@@ -103,20 +141,24 @@ public:
     const Sql begin_snapshot = prepared("BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY");
     const Sql commit = prepared("COMMIT");
 
-    const Read get = read("{rows} r ON r.k = $1::bytea");
-    const Read get_many = read("{rows} r ON r.k = ANY ($1::bytea[])");
+    const Read get = lookup("= $1::bytea", "IN ($1::bytea, {header_key})");
+    const Read get_many = lookup("= ANY ($1::bytea[])", "= ANY ($1::bytea[] || {header_key})");
     const Read scan_up = page("k");
     const Read scan_down = page("k DESC");
+    // The extra column is the claim. It is NULL if others have claimed all entries, of which the first is returned.
     const Sql claim_first =
-        read("LATERAL (SELECT * FROM " + head("k", "262144") +
-                 " r WHERE CASE WHEN (r.d <= $3::int8) IS NOT TRUE AND {live} THEN pg_try_advisory_xact_lock(" +
-                 claim_ + ") END LIMIT 1) r ON true",
-             ", " + claim_ + ", set_config('idle_in_transaction_session_timeout', '" + timeout_ms_ + "', true)")
+        read("LATERAL (SELECT *, " + claim_ + " AS claim" + candidates_ + "pg_try_advisory_xact_lock(" + claim_ +
+                 ") END UNION ALL SELECT *, NULL" + candidates_ + "true END LIMIT 1) r ON true",
+             ", claim, set_config('idle_in_transaction_session_timeout', '" + timeout_ms_ + "', true)")
             .exact;
+    // Carries a claim from the end of its snapshot to the start of the CALL in the same pipeline. Only a session lock
+    // can do that, so this fails first if the CALL would, and would leave the lock behind.
+    const Sql keep_claim = prepared("SELECT pg_advisory_lock($1::int8) FROM pg_catalog.pg_proc WHERE oid = " +
+                                    literal(tables_.named("$apply")) + "::regproc");
 
-    const Sql apply = prepared(tables_.expand("CALL {apply}(CASE WHEN {is_complete} THEN $1::int8 END, "
+    const Sql apply = prepared(tables_.expand("CALL {apply}(CASE WHEN {is_complete} THEN $1::int8 END,"
                                               " $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, "
-                                              "$14, $15, $16, $17, $18, $19, $20, $21, NULL, NULL)"));
+                                              "$14, $15, $16, $17, $18, $19, $20, $21, $22, NULL, NULL)"));
     const Sql sweep{tables_.expand("CALL {sweep}($1, $2, $3, $4, $5, NULL)")};
 
     // See Committer. Takes the session's ID, its next ID and the attempt's number.

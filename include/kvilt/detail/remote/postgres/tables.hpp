@@ -15,8 +15,12 @@
 
 namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
-inline constexpr std::uint64_t format_version = 2;
+inline constexpr std::uint64_t format_version = 3;
 inline constexpr std::uint64_t version_modulus = (std::uint64_t{1} << 61) - 1; // a prime
+
+// The header is a row of the store's main table, so it is missing whenever that has been emptied or is being loaded.
+// It is the only row without a value. In a row key, the second 0xFF would be followed by an eight-byte number.
+inline constexpr Bytes header_key{"\xffkvilt:m\xffheader"};
 
 // Encloses `text` in the first of the `special` characters, and doubles each of them inside.
 inline std::string enclosed(Bytes text, Bytes special) {
@@ -31,7 +35,7 @@ inline std::string literal(Bytes text) { return "E" + enclosed(text, "'\\"); }
 inline constexpr Bytes covering_generation = "h.gens[width_bucket(r.k, h.bounds)]";
 
 // Unlike NOT EXISTS, a scalar subquery is never planned as a hash of the whole table.
-inline constexpr Bytes row_is_live = R"((({covering} > coalesce(r.gen, 0)) IS NOT TRUE
+inline constexpr Bytes row_is_live = R"((r.v IS NOT NULL AND ({covering} > coalesce(r.gen, 0)) IS NOT TRUE
     AND (r.d IS NULL OR (SELECT true FROM {commits} m WHERE m.id = ~r.d) IS NULL)))";
 
 // Statistics of a small or new table would lead to plans that get slower as it grows. Without row_security, a policy
@@ -89,6 +93,7 @@ private:
         // True, and free at run time, but an error until a restore has loaded all rows and built their index.
         if (name == "is_complete")
             return literal(identifier(schema) + "." + identifier(primary_key)) + "::regclass IS NOT NULL";
+        if (name == "header_key") return R"(E'\\377kvilt:m\\377header'::bytea)";
         if (name == "live") return expand(row_is_live);
         if (name == "covering") return std::string(covering_generation);
         if (name == "local_settings") return expand(required_settings, {{"local", "true"}});
