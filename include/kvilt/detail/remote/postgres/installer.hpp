@@ -105,7 +105,7 @@ public:
             ALTER TABLE {commits} ADD gen int8, ADD bounds bytea[], ADD gens int8[];
             ALTER TABLE {rows} RENAME w TO ver;
             ALTER TABLE {rows} ADD gen int8;
-            END IF;
+        END IF;
         IF (SELECT n FROM {commits} WHERE id = -1) < 3 THEN
             LOCK TABLE {commits};
             ALTER TABLE {rows} ALTER v DROP NOT NULL, ADD bounds bytea[], ADD gens int8[];

@@ -25,14 +25,14 @@ enum Column : std::uint8_t {
     extra_column
 };
 
-// A read in two forms. The quick one saves time by ignoring tombstones and the $commits table. Its
-// result is valid if no row has a deadline, and if the header is still the one in which an exact read found no
-// tombstones. The header is identified by its xmin, which a restore changes too.
+// A read in two forms. The quick one ignores tombstones and the $commits table. Its result is valid if no row has a
+// deadline, if there are no tombstones, and if an exact read has seen the same header. That is identified by its xmin,
+// which a restore changes.
 struct Read {
     Sql exact;
     Sql quick;
 
-    // Returns 0 if the header is missing, or if an exact read has found tombstones.
+    // Returns 0 if the header is missing or has tombstones.
     static std::uint32_t header_in(const Rows& rows) noexcept {
         for (int row = 0; row < rows.size(); ++row)
             if (const Bytes xmin = rows.bytes(row, header_column); xmin.size() == sizeof(std::uint32_t))
@@ -84,6 +84,7 @@ private:
             "SELECT r.k, statement_timestamp(), CASE WHEN {live} THEN r.v END" + rest + on_primary_;
         const auto with = [&](const std::string& text, Tables::Fields fields) {
             fields.insert(fields.end(), {{"version", "ver"},
+                                         {"xmin", "CASE WHEN h.gens IS NULL THEN h.xmin END"},
                                          {"holder", tables_.rows()},
                                          {"header", tables_.expand("h.k = {header_key} AND h.ver = " + id)}});
             return tables_.expand(text, fields);
@@ -93,16 +94,14 @@ private:
         Tables::Fields format_1 = format_2;
         format_1.insert(format_1.end(), {{"version", "w"}, {"live", "true"}});
         const std::vector<std::string> old{with(exact, format_1), with(exact, format_2)};
-        return {prepared(with(exact + " AND (SELECT n FROM {commits} WHERE id = 0) = " + id,
-                              {{"xmin", "CASE WHEN h.gens IS NULL THEN h.xmin END"}}),
-                         old),
-                prepared(with("SELECT r.k, NULL, r.v" + rest, {{"xmin", "h.xmin"}}), old)};
+        return {prepared(with(exact + " AND (SELECT n FROM {commits} WHERE id = 0) = " + id, {}), old),
+                prepared(with("SELECT r.k, NULL, r.v" + rest, {}), old)};
     }
     // The quick form finds the header in the same index scan, as one more row.
     Read lookup(const std::string& keys, const std::string& keys_and_header) const {
         Read both = read("{rows} r ON r.k " + keys);
-        both.quick = prepared(tables_.expand("SELECT k, NULL, v, d, ver, CASE WHEN v IS NULL THEN xmin END FROM {rows} "
-                                             "WHERE {is_complete} AND k " +
+        both.quick = prepared(tables_.expand("SELECT k, NULL, v, d, ver, CASE WHEN v IS NULL AND gens IS NULL THEN "
+                                             "xmin END FROM {rows} WHERE {is_complete} AND k " +
                                              keys_and_header),
                               both.exact.old_texts);
         return both;
@@ -120,7 +119,6 @@ private:
 
     const Tables tables_;
     const std::uint64_t store_;
-
     const std::string on_primary_;
     // The server gives up first. Inside a procedure, the timeout also ends the wait for a standby.
     const std::string timeout_ms_;
@@ -152,7 +150,8 @@ public:
              ", claim, set_config('idle_in_transaction_session_timeout', '" + timeout_ms_ + "', true)")
             .exact;
     // Carries a claim from the end of its snapshot to the start of the CALL in the same pipeline. Only a session lock
-    // can do that, so this fails first if the CALL would, and would leave the lock behind.
+    // can do that. A CALL of a missing procedure would leave it behind, so this statement fails first. Opening pg_proc
+    // refreshes the cache for that lookup.
     const Sql keep_claim = prepared("SELECT pg_advisory_lock($1::int8) FROM pg_catalog.pg_proc WHERE oid = " +
                                     literal(tables_.named("$apply")) + "::regproc");
 
