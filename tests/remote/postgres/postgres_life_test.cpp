@@ -236,6 +236,9 @@ TEST_CASE("neither the search_path, row-level security nor a replaced table make
     sql.run("GRANT ALL ON kvilt, kvilt$commits TO guest");
     options.credentials = {"guest", "word"};
     Postgres guest = Postgres::open(options).value();
+    sql.run("GRANT CREATE ON SCHEMA public TO guest; DROP PROCEDURE public.kvilt$apply, public.kvilt$sweep");
+    CHECK(guest.put("a", "1").error().subject.contains("does not own"));
+    owner.put("a", "").value();
     guest.put("a", "1").value();
     sql.run("ALTER TABLE kvilt ENABLE ROW LEVEL SECURITY");
     CHECK(guest.get("a").error().subject.contains("row-level security"));
@@ -284,14 +287,15 @@ TEST_CASE("PostgreSQL tables of kvilt 0.21 to 0.30 open, and their upgrade locks
 TEST_CASE("PostgreSQL tables of kvilt 0.31 keep their range tombstones and expiry markers") {
     if (!PostgresServers::installed()) return;
     const SqlSession old = new_database("format_2");
-    old.run("CREATE TABLE kvilt (k bytea PRIMARY KEY, v bytea NOT NULL, d int8, ver int8 NOT NULL, gen int8);"
-            "CREATE TABLE kvilt$commits (id int8 PRIMARY KEY, n int8 NOT NULL, used timestamptz NOT NULL,"
-            "gen int8, bounds bytea[], gens int8[]);"
-            "INSERT INTO kvilt$commits VALUES (-1, 2, now()), (~9000000000000000, 0, now());"
-            "INSERT INTO kvilt$commits VALUES (0, 77, now(), 1, '{b, d}', '{1, 0}');"
-            "INSERT INTO kvilt VALUES ('a', '', 9000000000000000, 7, 0), ('b', '', NULL, 8, 0), ('c', '', NULL, 9, 1);"
-            "CREATE PROCEDURE kvilt$apply() LANGUAGE sql AS ''; CREATE PROCEDURE kvilt$sweep() LANGUAGE sql AS '';"
-            "PREPARE get AS SELECT gens FROM kvilt$commits");
+    const std::string dump =
+        "CREATE TABLE kvilt (k bytea PRIMARY KEY, v bytea NOT NULL, d int8, ver int8 NOT NULL, gen int8);"
+        "CREATE TABLE kvilt$commits (id int8 PRIMARY KEY, n int8 NOT NULL, used timestamptz NOT NULL,"
+        "gen int8, bounds bytea[], gens int8[]);"
+        "INSERT INTO kvilt$commits VALUES (-1, 2, now()), (~9000000000000000, 0, now());"
+        "INSERT INTO kvilt$commits VALUES (0, 77, now(), 1, '{b, d}', '{1, 0}');"
+        "INSERT INTO kvilt VALUES ('a', '', 9000000000000000, 7, 0), ('b', '', NULL, 8, 0), ('c', '', NULL, 9, 1);"
+        "CREATE PROCEDURE kvilt$apply() LANGUAGE sql AS ''; CREATE PROCEDURE kvilt$sweep() LANGUAGE sql AS '';";
+    old.run(dump + "PREPARE get AS SELECT gens FROM kvilt$commits");
     Postgres::Options options = store_in("format_2");
     options.sweep_interval = 0s;
     old.run("SET application_name = pg_restore; CREATE TABLE rows AS TABLE kvilt; TRUNCATE kvilt");
@@ -307,4 +311,9 @@ TEST_CASE("PostgreSQL tables of kvilt 0.31 keep their range tombstones and expir
     CHECK(clients.back().put_if_absent("b", "new").value());
     CHECK(clients.front().get("b").value() == "new");
     for (const char* statement : {"EXECUTE get", "CALL kvilt$apply()"}) CHECK_THROWS(old.run(statement));
+
+    old.run("DROP TABLE kvilt, kvilt$commits; DROP PROCEDURE kvilt$apply, kvilt$sweep;" + dump);
+    CHECK(clients.back().put("b", "").error() == Errc::incompatible);
+    CHECK((!clients.back().get("b").value() && clients.front().get("c").value()));
+    old.run("EXECUTE get");
 }

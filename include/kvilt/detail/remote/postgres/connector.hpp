@@ -4,6 +4,7 @@
 //   1. Every connection leads to a supported server. That is a primary, unless the store was opened read-only.
 //   2. The first connection pins the store's schema and random ID, and no later one is used unless it finds that ID.
 //   3. A pooled connection changes nothing in a session that lasts beyond its transaction.
+//   4. Tables that have gone back to an old format are not upgraded again, because that would undo a rollback.
 #pragma once
 
 #include <kvilt/detail/env/os/error_codes.hpp>
@@ -125,11 +126,16 @@ private:
     Result<void> set_up(Connection& connection, const TimeLimit& limit) {
         Installer installer(connection, tables_, limit);
         KVILT_TRY_ASSIGN(found, find_or_create(installer, connection));
+        if (connection.may_write && found.format != format_version && was_up_to_date_)
+            connection.may_write =
+                failure(Errc::incompatible, "commit",
+                        tables_.rows() + " has gone back to an old format: reopen the store to upgrade it");
         if (connection.may_write && (found.format != format_version || !found.has_procedures)) {
             connection.may_write = installer.upgrade();
             if (!connection.may_write && connection.may_write.error() == Errc::unavailable) return connection.may_write;
         }
         connection.format = connection.may_write ? format_version : found.format;
+        if (connection.format == format_version) was_up_to_date_ = true;
         if (!sql_) sql_.emplace(tables_ = installer.tables(), found.store, is_read_only_, request_timeout_);
         if (!connection.is_pooled)
             KVILT_TRY(run_once(connection, sql_->set_up_session(connection.may_write.ok()), limit));
@@ -146,6 +152,7 @@ private:
     const bool is_read_only_;
     const bool creates_;
     std::optional<Statements> sql_{};
+    std::atomic<bool> was_up_to_date_ = false;
 
     // These describe the last connection.
     std::atomic<std::size_t> host_ = 0;

@@ -39,8 +39,8 @@ inline constexpr const char* pooler_advice =
 
 inline constexpr ServerError server_errors[] = {
     {"42501", Errc::io,
-     "this user lacks a permission: GRANT it SELECT on the store's table and its $commits table to read, INSERT, "
-     "UPDATE and DELETE to write, or CREATE on the schema to create a store",
+     "this user lacks a permission: GRANT it USAGE on the schema and SELECT on the store's table and its $commits "
+     "table to read, INSERT, UPDATE and DELETE to write, or CREATE on the schema to create a store",
      os::access_denied},
     {"3F000", Errc::invalid_option, "create the schema of .table first"},
     {"42P01", Errc::io, "the store's table was dropped or renamed, or is being restored"},

@@ -97,9 +97,13 @@ public:
         return {};
     }
 
-    // Rewrites no row. The lock timeout is short, because all other clients queue behind ALTER TABLE.
+    // Rewrites no row. The lock timeout is short, because all other clients queue behind ALTER TABLE. The
+    // procedures run with their caller's permissions, so no user but the tables' owner may come to own them.
     Result<void> upgrade() {
         const Bytes steps = R"(SET LOCAL lock_timeout = '2s';
+        IF EXISTS (SELECT FROM {own_tables} AND NOT pg_has_role(relowner, 'USAGE')) THEN
+            RAISE insufficient_privilege USING MESSAGE = 'this user does not own the tables';
+        END IF;
         IF (SELECT n FROM {commits} WHERE id = -1) = 1 THEN
             ALTER TABLE {commits} RENAME t TO used;
             ALTER TABLE {commits} ADD gen int8, ADD bounds bytea[], ADD gens int8[];
@@ -120,8 +124,8 @@ public:
         if (reply.state == "42501")
             return failure(Errc::io, "upgrade store",
                            tables_.rows() +
-                               " has an old format or lacks its procedures: its owner must open it once, with CREATE "
-                               "on the schema: " +
+                               " has an old format or lacks its procedures: the owner of its tables and procedures "
+                               "must open it once, with CREATE on the schema: " +
                                reply.message,
                            os::access_denied);
         if (reply.state != "55P03" && reply.state != "40P01") return rejection("upgrade store", reply);
