@@ -146,7 +146,7 @@ TEST_CASE("a claim on PostgreSQL lasts until its commit, but neither hides an en
         App app(uri);
         const auto driver = Driver::open({.uri = uri, .request_timeout = patience}).value();
         const Range rows = from(std::string(detail::row_marker) + '\1');
-        for (const std::string story : {"slow", "frozen", "error"}) {
+        for (const std::string story : {"slow", "frozen", "restore", "error"}) {
             CAPTURE(story);
             app.numbers.put(1, 1).value();
             Driver::Snapshot at;
@@ -159,15 +159,21 @@ TEST_CASE("a claim on PostgreSQL lasts until its commit, but neither hides an en
             } else if (story == "frozen") {
                 Postgres hasty = Postgres::open({.uri = uri, .request_timeout = 16s}).value();
                 CHECK(Map<long, long>::open(hasty, "numbers").value().pop_first().value());
+            } else if (story == "restore") {
+                server.sql("ALTER INDEX kvilt_pkey RENAME TO away");
             } else {
                 server.sql("DROP PROCEDURE kvilt$apply");
             }
             CHECK(driver->commit({}, {{{key}}}, &at).value());
+            server.sql("ALTER INDEX IF EXISTS away RENAME TO kvilt_pkey");
             if (rival.valid()) CHECK(rival.get());
             CHECK(wait_until(
                 [&] { return server.sql("SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'") == "0"; }));
         }
+        app.numbers.put(1, 1).value();
+        CHECK(app.numbers.pop_first().value()); // with new procedures
     }
+    CHECK_MESSAGE(!server.log().contains("WARNING"), server.log());
 }
 
 TEST_CASE("on PostgreSQL, a commit that reads does not overtake a waiting writer") {

@@ -72,10 +72,11 @@ public:
 
     // The result points into this object.
     Statement statement(const Attempt& attempt, const Parameter& lock_ms) const {
-        return Statement(client_.sql().apply, client_.sql().store(), lock_ms, client_.step_ms(),
-                         attempt.session ? *attempt.session : Parameter(), attempt.next_session, attempt.number,
-                         mix(attempt.next_session, attempt.number) % version_modulus, gates_.bytes(), steps_,
-                         keys_.bytes(), old_values_.bytes(), old_numbers_.bytes(), new_values_.bytes(),
+        const Statements& sql = client_.sql();
+        return Statement(attempt.claim.size() != 0 ? sql.apply_claimed : sql.apply, sql.store(), lock_ms,
+                         client_.step_ms(), attempt.session ? *attempt.session : Parameter(), attempt.next_session,
+                         attempt.number, mix(attempt.next_session, attempt.number) % version_modulus, gates_.bytes(),
+                         steps_, keys_.bytes(), old_values_.bytes(), old_numbers_.bytes(), new_values_.bytes(),
                          new_deadlines_.bytes(), guarded_.or_null(), sums_.or_null(), erased_.or_null(),
                          unexpired_.or_null(), expired_.or_null(), valid_until_, contended_gates_.or_null(),
                          attempt.claim);

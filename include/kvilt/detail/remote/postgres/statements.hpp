@@ -64,7 +64,7 @@ public:
         for (const Sql* one : {&begin_snapshot, &commit, &claim_first}) script.emplace_back(*one).prepares = true;
         for (const Read* one : {&get, &get_many, &scan_up, &scan_down})
             for (const Sql* form : {&one->exact, &one->quick}) script.emplace_back(*form).prepares = true;
-        for (const Sql* one : {&keep_claim, &apply})
+        for (const Sql* one : {&keep_claim, &apply, &apply_claimed})
             if (may_write) script.emplace_back(*one).prepares = true;
         return script;
     }
@@ -106,6 +106,11 @@ private:
                               both.exact.old_texts);
         return both;
     }
+    Sql call(const std::string& store) const {
+        return prepared(tables_.expand("CALL {apply}(" + store +
+                                       ", $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18, "
+                                       "$19, $20, $21, $22, NULL, NULL)"));
+    }
     static std::string head(const std::string& order, const std::string& limit) {
         return "(SELECT * FROM {rows} WHERE k >= $1::bytea AND k < $2::bytea ORDER BY " + order + " LIMIT " + limit +
                ")";
@@ -122,7 +127,7 @@ private:
     const std::string on_primary_;
     // The server gives up first. Inside a procedure, the timeout also ends the wait for a standby.
     const std::string timeout_ms_;
-    const std::string claim_ = "hashtextextended(encode(r.k, 'hex'), r.{version})";
+    const std::string claim_ = "hashtextextended(encode(r.k, 'hex'), r.{version} # h.tableoid::int8)";
     const std::string candidates_ =
         " FROM " + head("k", "262144") + " r WHERE CASE WHEN (r.d <= $3::int8) IS NOT TRUE AND {live} THEN ";
     // The keepalives end the snapshots of a client whose machine has died.
@@ -153,11 +158,10 @@ public:
     // can do that. A CALL of a missing procedure would leave it behind, so this statement fails first. Opening pg_proc
     // refreshes the cache for that lookup.
     const Sql keep_claim = prepared("SELECT pg_advisory_lock($1::int8) FROM pg_catalog.pg_proc WHERE oid = " +
-                                    literal(tables_.named("$apply")) + "::regproc");
+                                    literal(tables_.named("$apply")) + "::text::regproc");
 
-    const Sql apply = prepared(tables_.expand("CALL {apply}(CASE WHEN {is_complete} THEN $1::int8 END,"
-                                              " $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, "
-                                              "$14, $15, $16, $17, $18, $19, $20, $21, $22, NULL, NULL)"));
+    const Sql apply = call("CASE WHEN {is_complete} THEN $1::int8 END");
+    const Sql apply_claimed = call("$1"); // must reach the procedure, even if a restore has just begun
     const Sql sweep{tables_.expand("CALL {sweep}($1, $2, $3, $4, $5, NULL)")};
 
     // See Committer. Takes the session's ID, its next ID and the attempt's number.
