@@ -95,6 +95,13 @@ TEST_CASE_TEMPLATE("an id in a client's block is not reused", S, PooledStore, Da
         CHECK(t.in(ann.tickets).insert({}).value() > 3);
         CHECK(t.commit().ok());
     }
+    SUBCASE("after a put that was first rolled back") {
+        {
+            auto t = begin_transaction(bob.store).value();
+            put_and_erase(t.in(bob.tickets));
+        }
+        put_and_erase(bob.tickets);
+    }
     SUBCASE("after a restore") {
         server.server->entries = backup;
         put_and_erase(bob.tickets);
@@ -125,6 +132,22 @@ TEST_CASE_TEMPLATE("an id that another client uses up during an insert is not re
                 CHECK((in_transaction ? ann.insert_in_transaction() : ann.insert()) > next);
                 CHECK(ann.second_connections == 0);
             }
+}
+
+TEST_CASE("rows with chosen ids do not starve a transaction that inserts") {
+    const MemoryDriver::Options server;
+    Seller<Database> ann(server), bob(server);
+    bob.tickets.put({1'000'000}).value();
+    int runs = 0;
+    transact(ann.store, [&](Transaction<>& t) {
+        t.in(ann.tickets).insert({}).value();
+        if (++runs == 10) return;
+        bob.tickets.put({1'000 * runs}).value();
+        const std::int64_t newest = bob.insert();
+        bob.tickets.erase(newest).value();
+        bob.tickets.put({newest}).value();
+    }).value();
+    CHECK(runs == 2);
 }
 
 TEST_CASE_TEMPLATE("a transaction validates its reads after it has reserved ids", S, PooledStore, Database) {

@@ -43,8 +43,9 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 //      the mark reserves a relaxed block, which stays usable for a minute even if others raise the mark.
 //   7. A block is given up if the mark is below its end or if one of its ids is taken, as after a restore.
 //   8. A chosen id at or below the mark may lie in another client's block. The commit that creates such a row raises a
-//      second key, the floor, to that id or beyond. Every insert from a block skips the ids up to the floor, and
-//      commits only if the floor is unchanged, because that row may have been erased again.
+//      second key, the floor, to the mark. Every insert from a block skips the ids up to the floor, and commits only if
+//      the floor is unchanged, because that row may have been erased again. The floor must therefore rarely move: it
+//      stays if a client puts back a row that it has just erased, whose id can be in no block.
 //   9. A transaction reads both keys from its snapshot, and validates the mark only if it writes it. Its view may be
 //      old, so it reads them again outside before it gives up a block.
 //
@@ -96,6 +97,8 @@ public:
             return true;
         }
         KVILT_TRY_ASSIGN(raised, raise(commit, row_key, creates && chosen == nullptr));
+        if constexpr (MayBeRemote<Backend>)
+            if (is_remote() && !creates && !raised) note_used(id_in(row_key));
         return raised || chosen == nullptr || chosen->is_reserved_;
     }
 
@@ -232,6 +235,13 @@ private:
         return remote_ids().take(mark, floor, monotonic_us());
     }
 
+    // A row at or below the floor, or below a transaction's own mark, may be that transaction's and be rolled back.
+    [[KVILT_NOINLINE]] void note_used(Bytes id) {
+        if constexpr (MayBeInTransaction<Backend>)
+            if (in_transaction() && backend_.sequence_mode() == Mode::inside) return;
+        if (!floor_ || id > *floor_) remote_ids().note_used(CatalogueCopy::id_number(id));
+    }
+
     // Returns false if the floor has reached `id`. With `earlier`, assumes that it has not changed since that read it.
     [[KVILT_NOINLINE]] Result<bool> guard_floor(RowCommit<Backend>& commit, Bytes id, const IdSequence* earlier) {
         floor_key_ = sequence_floor_key(current_.entry.number);
@@ -268,10 +278,9 @@ private:
             mark_ = id; // or more, because a rival may have reserved this id since the snapshot
         }
         if (!creates || (floor_ && id <= *floor_)) return false;
-        std::string floor(id);
-        floor.back() = '\xff'; // so that a run of puts rarely writes the key
+        if (remote_ids().forget_used(CatalogueCopy::id_number(id))) return false;
         commit.expect(floor_key_, floor_);
-        commit.put_without_deadline(floor_key_, std::min(floor, *mark_));
+        commit.put_without_deadline(floor_key_, *mark_);
         return false;
     }
 

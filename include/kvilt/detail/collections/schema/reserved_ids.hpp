@@ -9,6 +9,8 @@
 #include <cstdint>
 #include <memory>
 #include <mutex>
+#include <utility>
+#include <vector>
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
@@ -43,6 +45,17 @@ public:
     void discard(std::uint64_t last) {
         const std::lock_guard lock(mutex_);
         if (last == block_.last) skip(last);
+    }
+
+    // Remembers a few ids that rows have had. forget_used() returns whether `id` was among them.
+    void note_used(std::uint64_t id) {
+        const std::lock_guard lock(mutex_);
+        used_.resize(1'024);
+        used_[id % used_.size()] = id;
+    }
+    bool forget_used(std::uint64_t id) {
+        const std::lock_guard lock(mutex_);
+        return !used_.empty() && std::exchange(used_[id % used_.size()], 0) == id;
     }
 
     // Whether an insert should raise the mark in its own commit, which leaves no gap. A loop of such inserts
@@ -131,6 +144,7 @@ private:
     Block block_{};
     std::uint64_t run_ = 0; // the ids used since any was given up. It sizes the next block, and so bounds the waste.
     std::shared_ptr<Round> round_{};
+    std::vector<std::uint64_t> used_{};
 };
 
 // Holds one range of unused ids of a local store, as CatalogueCopy::id_number() numbers them. Thread-safe.
