@@ -166,7 +166,7 @@ private:
         if (const std::uint32_t header = header_;
             header != 0 && client_.requests >= quick_from_request_ && !shares_connections()) {
             Result<Rows> rows = run(operation, {query.quick, arguments...}, at);
-            if (!rows || (Read::header_in(*rows) == header && !Read::has_deadlines(*rows))) return rows;
+            if (!rows || Read::is_valid_if_quick(*rows, header)) return rows;
             quick_from_request_ = client_.requests + exact_requests;
         }
         Result<Rows> rows = run(operation, {query.exact, arguments...}, at);

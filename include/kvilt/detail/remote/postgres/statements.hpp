@@ -25,24 +25,25 @@ enum Column : std::uint8_t {
     extra_column
 };
 
-// A read in two forms. The quick one ignores tombstones and the $commits table. Its result is valid if no row has a
-// deadline, if there are no tombstones, and if an exact read has seen the same header. That is identified by its xmin,
-// which a restore changes.
+// A read in two forms. The quick one ignores the $commits table, and returns the tombstones in place of the clock. Its
+// result is valid if there are none, if no row has a deadline, and if an exact read has seen the same header. That is
+// identified by its xmin, which a restore changes.
 struct Read {
     Sql exact;
     Sql quick;
 
-    // Returns 0 if the header is missing or has tombstones.
-    static std::uint32_t header_in(const Rows& rows) noexcept {
-        for (int row = 0; row < rows.size(); ++row)
-            if (const Bytes xmin = rows.bytes(row, header_column); xmin.size() == sizeof(std::uint32_t))
-                return coding::load<std::uint32_t>(xmin.data());
-        return 0;
+    // Returns 0 if an exact read has found tombstones.
+    static std::uint32_t header_in(const Rows& rows, int row = 0) noexcept {
+        const Bytes xmin = rows.bytes(row, header_column);
+        return xmin.size() == sizeof(std::uint32_t) ? coding::load<std::uint32_t>(xmin.data()) : 0;
     }
-    static bool has_deadlines(const Rows& rows) noexcept {
-        for (int row = 0; row < rows.size(); ++row)
-            if (!rows.is_null(row, deadline_column)) return true;
-        return false;
+    static bool is_valid_if_quick(const Rows& rows, std::uint32_t header) noexcept {
+        int header_row = 0; // all rows of a page have the header's columns
+        for (int row = 0; row < rows.size(); ++row) {
+            if (!rows.is_null(row, deadline_column)) return false;
+            if (rows.is_null(row, value_column)) header_row = row;
+        }
+        return header_in(rows, header_row) == header && rows.is_null(header_row, clock_column);
     }
 };
 
@@ -95,15 +96,14 @@ private:
         format_1.insert(format_1.end(), {{"version", "w"}, {"live", "true"}});
         const std::vector<std::string> old{with(exact, format_1), with(exact, format_2)};
         return {prepared(with(exact + " AND (SELECT n FROM {commits} WHERE id = 0) = " + id, {}), old),
-                prepared(with("SELECT r.k, NULL, r.v" + rest, {}), old)};
+                prepared(with("SELECT r.k, h.gens, r.v" + rest, {{"xmin", "h.xmin"}}), old)};
     }
     // The quick form finds the header in the same index scan, as one more row.
     Read lookup(const std::string& keys, const std::string& keys_and_header) const {
         Read both = read("{rows} r ON r.k " + keys);
-        both.quick = prepared(tables_.expand("SELECT k, NULL, v, d, ver, CASE WHEN v IS NULL AND gens IS NULL THEN "
-                                             "xmin END FROM {rows} WHERE {is_complete} AND k " +
-                                             keys_and_header),
-                              both.exact.old_texts);
+        both.quick = prepared(
+            tables_.expand("SELECT k, gens, v, d, ver, xmin FROM {rows} WHERE {is_complete} AND k " + keys_and_header),
+            both.exact.old_texts);
         return both;
     }
     Sql call(const std::string& store) const {
