@@ -137,6 +137,19 @@ TEST_CASE("each consumer of a queue on PostgreSQL gets its entries in order") {
     }
 }
 
+TEST_CASE("a pop on PostgreSQL passes over an entry whose commit is in progress") {
+    if (!PostgresServers::installed()) return;
+    const PostgresServers server;
+    std::deque<App> apps = connect_apps(server.uri(), 1);
+    const SqlSession roadblock(server.uri());
+    roadblock.run("BEGIN; SELECT 1 FROM kvilt$commits WHERE id > 0 FOR UPDATE"); // the sessions so far
+    auto slow = std::async(std::launch::async, [&] { return apps[0].numbers.pop_first().value()->first; });
+    CHECK(are_waiting(server, 1, "Lock"));
+    CHECK(App(server.uri()).numbers.pop_first().value()->first == 1);
+    roadblock.run("ROLLBACK");
+    CHECK(slow.get() == 0);
+}
+
 TEST_CASE("a claim on PostgreSQL lasts until its commit, but neither hides an entry for good nor outlives an error") {
     if (!Pooler::installed()) return;
     using Driver = remote::postgres::detail::Driver;
