@@ -2,6 +2,7 @@
 #pragma once
 
 #include "../server_process.hpp"
+#include <algorithm>
 #include <filesystem>
 #include <libpq-fe.h>
 #include <memory>
@@ -132,6 +133,7 @@ public:
         for (const int signal : {SIGSTOP, SIGKILL})
             for (const pid_t child : children) ::kill(child, signal);
         processes_.kill(n);
+        wait_until([&] { return std::ranges::none_of(children, is_alive); }); // until then, their sockets are open
         ::shmctl(std::stoi(lines[6].substr(lines[6].rfind(' '))), IPC_RMID, nullptr);
     }
 
@@ -173,6 +175,12 @@ private:
                 if (line == "PPid:\t" + parent) children.push_back(pid);
         }
         return children;
+    }
+
+    static bool is_alive(pid_t pid) {
+        std::string line;
+        std::getline(std::ifstream("/proc/" + std::to_string(pid) + "/stat"), line);
+        return !line.empty() && !line.contains(") Z ");
     }
 
     std::string data(std::size_t n) const { return processes_.directory_of(n); }
