@@ -147,15 +147,23 @@ TEST_CASE("no PostgreSQL client reads or writes while a data-only restore has ye
         [&](Postgres&) { return Postgres::open(options).ok(); }};
     const std::string rows = "INSERT INTO kvilt SELECT * FROM rows",
                       commits = "INSERT INTO kvilt$commits TABLE commits;";
+    const std::string header = rows + " WHERE v IS NULL;", others = rows + " WHERE v IS NOT NULL;";
+    const std::string empty = "DELETE FROM kvilt$commits;", as_restore = "SET application_name = pg_restore;";
     const std::pair<std::string, std::string> halves[]{
-        {commits, rows}, {rows, commits}, {rows + " WHERE v IS NULL", commits + rows + " WHERE v IS NOT NULL"}};
+        {empty + commits, rows},
+        {empty + rows, commits},
+        {empty + header, commits + others},
+        {empty + as_restore + commits + header, others + "RESET application_name"},
+        {as_restore + header, others + "RESET application_name"},
+        {header + "COMMIT; BEGIN;" + others, "COMMIT"}};
     for (const auto& [first, second] : halves) {
+        CAPTURE(first);
         std::deque<Postgres> clients;
         for (const auto& call : calls) {
             clients.push_back(until_answered([&] { return Postgres::open(options); }));
             CHECK(wait_until([&] { return call(clients.back()); }));
         }
-        sql.run("DELETE FROM kvilt; DELETE FROM kvilt$commits;" + first);
+        sql.run("DELETE FROM kvilt;" + first);
         std::vector<std::future<bool>> answers;
         for (Postgres& client : clients)
             answers.push_back(std::async(std::launch::async, calls[answers.size()], std::ref(client)));
@@ -163,6 +171,64 @@ TEST_CASE("no PostgreSQL client reads or writes while a data-only restore has ye
         sql.run(second);
         for (Postgres& client : clients) CHECK(until_answered([&] { return client.get("a"); }) == "1");
     }
+}
+
+TEST_CASE("PostgreSQL clients wait for a parallel data-only restore that commits each row") {
+    if (!PostgresServers::installed()) return;
+    PostgresServers& server = shared_postgres();
+    const SqlSession sql = new_database("inserts");
+    const Postgres::Options options = store_in("inserts");
+    Postgres store = Postgres::open(options).value();
+    sql.run("INSERT INTO kvilt (k, v, ver) SELECT n::text::bytea, '', n FROM generate_series(1, 5000) n");
+    store.put("last", "1").value(); // the dump also has this session
+    const std::string dump = server.processes().directory() + "/inserts";
+    server.run({"pg_dump", "-Fc", "--inserts", "-f" + dump, options.uri});
+    sql.run("TRUNCATE kvilt, kvilt$commits");
+    auto read = std::async(std::launch::async, [&] { return store.get("last").value(); });
+    auto written = std::async(std::launch::async, [&] { return store.put_if_absent("last", "2").value(); });
+    server.run({"pg_restore", "--data-only", "--jobs=2", "-d" + options.uri, dump});
+    CHECK(read.get() == "1");
+    CHECK(!written.get());
+
+    const SqlSession unrelated(options.uri + "&application_name=pg_restore");
+    for (const char* procedure : {"kvilt$apply", "kvilt$sweep"}) shorten_steps(sql, procedure);
+    store.erase_range(range("0", "a")).value(); // rewrites the header
+    CHECK(Postgres::open(options).value().compare_and_set("last", "1", "3").value());
+}
+
+TEST_CASE("a PostgreSQL store that grows after a restore of its header is still being loaded") {
+    if (!PostgresServers::installed()) return;
+    const SqlSession sql = new_database("growing");
+    Postgres::open(store_in("growing")).value().close().value();
+    sql.run("UPDATE kvilt SET ver = ver; CREATE SEQUENCE pages;" // each look finds a larger table
+            "CREATE FUNCTION pg_relation_size(regclass) RETURNS int8 LANGUAGE sql AS $$SELECT nextval('pages')$$;"
+            "ALTER DATABASE growing SET search_path = public, pg_catalog");
+    CHECK(Postgres::open(store_in("growing")).error().subject.contains("being restored"));
+    sql.run("DROP FUNCTION public.pg_relation_size");
+    CHECK(Postgres::open(store_in("growing")).ok());
+}
+
+TEST_CASE("readers of a reloaded PostgreSQL store need no writer, except on a standby") {
+    if (!PostgresServers::installed()) return;
+    const PostgresServers servers({.standby = true});
+    const auto open = [&](std::size_t server, bool read_only) {
+        Postgres::Options options{.uri = servers.uri(server), .request_timeout = patience};
+        options.read_only = read_only;
+        return Postgres::open(options);
+    };
+    open(0, false).value().put("a", "1").value();
+    Postgres reader = open(0, true).value();
+    servers.sql("SET synchronous_commit = remote_apply; CREATE TABLE rows AS TABLE kvilt; TRUNCATE kvilt;"
+                "INSERT INTO kvilt TABLE rows");
+    CHECK(reader.get("a").value() == "1");
+    {
+        const SqlSession unrelated(servers.uri() + "?application_name=pg_restore");
+        const auto holds_connection = reader.snapshot();
+        CHECK(reader.get("a").value() == "1");
+    }
+    CHECK(open(1, true).error().subject.contains("once on the primary"));
+    until_answered([&] { return open(0, false); }).close().value();
+    CHECK(until_answered([&] { return open(1, true); }).get("a").value() == "1");
 }
 
 TEST_CASE("scans, guards and erases of all keys pass over the header of a PostgreSQL store") {
@@ -217,6 +283,7 @@ TEST_CASE("open() leaves a running pg_restore alone, and two tables are a comple
             server.run({"pg_restore", "--section=" + section, "-d" + options.uri, dump});
             if (section != "post-data") CHECK(Postgres::open(store_in(target)).error() == Errc::unavailable);
         }
+        const SqlSession restores_other_tables(options.uri + "&application_name=pg_restore");
         CHECK(Postgres::open(options).value().compare_and_set("a", "1", "2").value());
     }
 }
@@ -316,4 +383,24 @@ TEST_CASE("PostgreSQL tables of kvilt 0.31 keep their range tombstones and expir
     CHECK(clients.back().put("b", "").error() == Errc::incompatible);
     CHECK((!clients.back().get("b").value() && clients.front().get("c").value()));
     old.run("EXECUTE get");
+}
+
+TEST_CASE("PostgreSQL tables of kvilt 0.32 are read and upgraded, but not while pg_restore loads them") {
+    if (!PostgresServers::installed()) return;
+    const SqlSession old = new_database("format_3");
+    Postgres::Options options = store_in("format_3");
+    Postgres::open(options).value().put("a", "1").value();
+    old.run("ALTER TABLE kvilt DROP stamp; UPDATE kvilt$commits SET n = 3 WHERE id = -1;"
+            "DROP PROCEDURE kvilt$apply; CREATE PROCEDURE kvilt$apply() LANGUAGE sql AS ''");
+    options.read_only = true;
+    options.request_timeout = 2s;
+    Postgres reader = until_answered([&] { return Postgres::open(options); });
+    CHECK(until_answered([&] { return reader.get("a"); }) == "1");
+    old.run("SET application_name = pg_restore; CREATE TABLE rows AS TABLE kvilt; TRUNCATE kvilt;"
+            "INSERT INTO kvilt SELECT * FROM rows WHERE v IS NULL");
+    CHECK(!reader.get("a").ok());
+    CHECK(Postgres::open(store_in("format_3")).error() == Errc::unavailable);
+    old.run("INSERT INTO kvilt SELECT * FROM rows WHERE v IS NOT NULL; RESET application_name");
+    CHECK(Postgres::open(store_in("format_3")).value().compare_and_set("a", "1", "2").value());
+    CHECK(until_answered([&] { return reader.get("a"); }) == "2");
 }

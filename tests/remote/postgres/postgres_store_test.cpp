@@ -125,7 +125,7 @@ TEST_CASE("open() refuses PostgreSQL tables that are not its own, postgres_fdw a
 
     for (const char* table : {"spread", "newer", "dropped"})
         Postgres::open({.uri = uri, .table = table, .request_timeout = patience}).value().close().value();
-    sql.run("UPDATE newer$commits SET n = 4 WHERE id = -1; DROP TABLE dropped, spread");
+    sql.run("UPDATE newer$commits SET n = n + 1 WHERE id = -1; DROP TABLE dropped, spread");
     CHECK(refusal("newer").contains("format"));
     CHECK(refusal("dropped").contains("was dropped"));
     sql.run("CREATE EXTENSION postgres_fdw; CREATE SERVER shard FOREIGN DATA WRAPPER postgres_fdw;"

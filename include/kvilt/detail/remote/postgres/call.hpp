@@ -104,7 +104,9 @@ public:
         const Deadline sent = client_.clock.local_time();
         Reply reply = slot->connection->run(script, limit_);
         if (const auto time = reply.rows.number(0, 1); time && reply.ok()) client_.clock.adjust(sent, *time);
-        if (reply.ok() && reply.rows.size() == 0) reply = wrong_server();
+        const std::uint32_t header = reply.rows.xid(0, unstamped_column);
+        const bool was_reloaded = header != 0 && header != slot->connection->header;
+        if (reply.ok() && (reply.rows.size() == 0 || was_reloaded)) reply = wrong_server();
         if (needs_new_connection(reply)) disconnect();
         return reply;
     }

@@ -36,7 +36,7 @@ namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 struct Sql {
     std::string text{};
     std::string name{};                   // empty unless direct connections prepare the statement
-    std::vector<std::string> old_texts{}; // for tables in format 1 and 2, if they differ
+    std::vector<std::string> old_texts{}; // for tables in formats 1 to 3, if they differ
     bool is_only_pooled = false;          // direct connections skip it
 };
 
@@ -118,6 +118,11 @@ public:
         const Bytes field = bytes(row, column);
         if (field.size() != sizeof(std::uint64_t)) return std::nullopt;
         return std::byteswap(coding::load<std::uint64_t>(field.data()));
+    }
+    // Returns a transaction ID, or 0 for NULL.
+    std::uint32_t xid(int row, int column) const noexcept {
+        const Bytes field = bytes(row, column);
+        return field.size() == sizeof(std::uint32_t) ? std::byteswap(coding::load<std::uint32_t>(field.data())) : 0;
     }
 
 private:
@@ -219,6 +224,7 @@ public:
     std::size_t host = 0;
     bool is_pooled = false;   // each transaction may run in another session, which other programs use too
     std::uint64_t format = 1; // of the tables
+    std::uint32_t header = 0; // the xmin of a header whose rows had all been loaded when the connection was set up
     Result<void> may_write{};
 
 private:

@@ -5,6 +5,7 @@
 //   2. The first connection pins the store's schema and random ID, and no later one is used unless it finds that ID.
 //   3. A pooled connection changes nothing in a session that lasts beyond its transaction.
 //   4. Tables that have gone back to an old format are not upgraded again, because that would undo a rollback.
+//   5. A connection reads under a header without a stamp only if it knew beforehand that its restore had ended.
 #pragma once
 
 #include <kvilt/detail/env/os/error_codes.hpp>
@@ -126,6 +127,10 @@ private:
     Result<void> set_up(Connection& connection, const TimeLimit& limit) {
         Installer installer(connection, tables_, limit);
         KVILT_TRY_ASSIGN(found, find_or_create(installer, connection));
+        // The server updates its count of inserted rows once per second.
+        if (!found.is_loaded && found.header != loaded_header_)
+            KVILT_TRY(installer.wait_for_load(found, std::min<Timeout>(request_timeout_ / 4, 1'250ms)));
+        loaded_header_ = connection.header = found.header;
         if (connection.may_write && found.format != format_version && was_up_to_date_)
             connection.may_write =
                 failure(Errc::incompatible, "commit",
@@ -135,6 +140,10 @@ private:
             if (!connection.may_write && connection.may_write.error() == Errc::unavailable) return connection.may_write;
         }
         connection.format = connection.may_write ? format_version : found.format;
+        if (connection.may_write && !found.is_stamped) {
+            connection.may_write = installer.stamp(found);
+            if (!connection.may_write && connection.may_write.error() == Errc::unavailable) return connection.may_write;
+        }
         if (connection.format == format_version) was_up_to_date_ = true;
         if (!sql_) sql_.emplace(tables_ = installer.tables(), found.store, is_read_only_, request_timeout_);
         if (!connection.is_pooled)
@@ -156,6 +165,7 @@ private:
 
     // These describe the last connection.
     std::atomic<std::size_t> host_ = 0;
+    std::atomic<std::uint32_t> loaded_header_ = 0;
     std::atomic<bool> is_pooled_ = false;
     mutable std::mutex mutex_{};
     std::string endpoint_{};

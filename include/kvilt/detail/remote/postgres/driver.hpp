@@ -44,7 +44,7 @@ public:
             KVILT_TRY(call.connect(true));
             const Statement script[]{driver->client_.sql().configure, {driver->client_.sql().get.exact, Bytes()}};
             KVILT_TRY_ASSIGN(rows, call.run_until_done(script)); // sets the clock
-            driver->header_ = Read::header_in(rows);
+            driver->header_ = rows.xid(0, header_column);
         }
         KVILT_TRY(driver->sweeper_.start());
         return driver;
@@ -170,7 +170,7 @@ private:
             quick_from_request_ = client_.requests + exact_requests;
         }
         Result<Rows> rows = run(operation, {query.exact, arguments...}, at);
-        if (rows) header_ = Read::header_in(*rows);
+        if (rows) header_ = rows->xid(0, header_column);
         return rows;
     }
 

@@ -19,8 +19,8 @@
 //   4. A tombstone or marker is removed only after all rows that it hides.
 //   5. Locks are taken in this order: gates, rows by key, the header, markers by deadline, the session. The sweeper
 //      waits only for markers.
-//   6. Nothing changes while a restore has yet to load one of the tables. The header stands for the first, and the
-//      commit's session or the row 0 for the second.
+//   6. Nothing changes while a restore has yet to load one of the tables. A stamped header stands for the first, and
+//      the commit's session or the row 0 for the second.
 //
 // Existing stores keep the procedures that they have, so any change to them needs a new format_version.
 #pragma once
@@ -128,7 +128,7 @@ inline constexpr Bytes end_of_chunk = R"(coalesce((SELECT k FROM (SELECT k, sum(
                     ORDER BY k LIMIT 257) head) sized WHERE total >= 256 * 65536 ORDER BY k LIMIT 1), high))";
 
 // Maps the keys from `low` to `high` to the generation {to}, unless theirs is newer than `g`.
-inline constexpr Bytes set_tombstone = R"(UPDATE {rows} c SET (bounds, gens) = (
+inline constexpr Bytes set_tombstone = R"(UPDATE {rows} c SET {keep_stamp}, (bounds, gens) = (
                 SELECT array_agg(b ORDER BY b), array_agg(now ORDER BY b) FROM (
                     SELECT b, now, lag(now, 1, 0::int8) OVER (ORDER BY b) AS previous FROM (
                         SELECT b, CASE WHEN b >= low AND b < high AND was <= g THEN {to} ELSE was END AS now FROM (
@@ -148,7 +148,7 @@ inline constexpr Bytes erase_ranges = R"(FOR i IN 1 .. cardinality(erased) BY 2 
             EXIT WHEN low = high OR clock_timestamp() > stop_at;
         END LOOP;
         IF low < high THEN
-            UPDATE {rows} SET gen = greatest(gen, (SELECT gen FROM {commits} WHERE id = -1), 0) + 1
+            UPDATE {rows} SET {keep_stamp}, gen = greatest(gen, (SELECT gen FROM {commits} WHERE id = -1), 0) + 1
                 WHERE k = {header_key} RETURNING gen INTO g;
             {set_tombstone};
             UPDATE {rows} SET gen = g WHERE ver = version
@@ -173,7 +173,7 @@ BEGIN
     IF claim IS NOT NULL THEN ok := pg_advisory_xact_lock(claim) IS NULL OR pg_advisory_unlock(claim); END IF;
     {choose_gates}
     {take_gates}
-    SELECT gen, bounds, gens INTO h FROM {rows} WHERE k = {header_key} AND ver = store;
+    SELECT gen, bounds, gens INTO h FROM {rows} WHERE stamp = xmin AND k = {header_key} AND ver = store;
     IF NOT FOUND OR current_setting('transaction_read_only') = 'on' THEN
         status := 4;
         EXIT attempt;
@@ -273,7 +273,7 @@ DECLARE
 BEGIN
     {prologue}
     status := 0;
-    SELECT bounds, gens INTO h FROM {rows} WHERE k = {header_key} AND ver = store
+    SELECT bounds, gens INTO h FROM {rows} WHERE stamp = xmin AND k = {header_key} AND ver = store
         AND has_table_privilege(tableoid, 'DELETE') AND EXISTS (SELECT FROM {commits} WHERE id = 0 AND n = store);
     IF NOT FOUND OR current_setting('transaction_read_only') = 'on' THEN RETURN; END IF;
     SET LOCAL synchronous_commit = local;

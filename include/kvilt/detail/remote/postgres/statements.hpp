@@ -21,7 +21,8 @@ enum Column : std::uint8_t {
     value_column,
     deadline_column,
     version_column,
-    header_column,
+    header_column,    // its xmin, unless an exact read has found tombstones
+    unstamped_column, // its xmin, if an exact read has found it without a valid stamp
     extra_column
 };
 
@@ -32,18 +33,13 @@ struct Read {
     Sql exact;
     Sql quick;
 
-    // Returns 0 if an exact read has found tombstones.
-    static std::uint32_t header_in(const Rows& rows, int row = 0) noexcept {
-        const Bytes xmin = rows.bytes(row, header_column);
-        return xmin.size() == sizeof(std::uint32_t) ? coding::load<std::uint32_t>(xmin.data()) : 0;
-    }
     static bool is_valid_if_quick(const Rows& rows, std::uint32_t header) noexcept {
         int header_row = 0; // all rows of a page have the header's columns
         for (int row = 0; row < rows.size(); ++row) {
             if (!rows.is_null(row, deadline_column)) return false;
             if (rows.is_null(row, value_column)) header_row = row;
         }
-        return header_in(rows, header_row) == header && rows.is_null(header_row, clock_column);
+        return rows.xid(header_row, header_column) == header && rows.is_null(header_row, clock_column);
     }
 };
 
@@ -79,24 +75,29 @@ private:
     // `source` is a table or subquery `r` with its join condition.
     Read read(const std::string& source, const std::string& extra = {}) const {
         const std::string id = std::to_string(store_);
-        const std::string rest = ", r.d, r.{version}, {xmin}" + extra + " FROM {holder} h LEFT JOIN " + source +
-                                 " WHERE {is_complete} AND {header}";
+        const std::string rest = ", r.d, r.{version}, {xmin}, {unstamped}" + extra + " FROM {holder} h LEFT JOIN " +
+                                 source + " WHERE {is_complete} AND {header}";
         const std::string exact =
             "SELECT r.k, statement_timestamp(), CASE WHEN {live} THEN r.v END" + rest + on_primary_;
         const auto with = [&](const std::string& text, Tables::Fields fields) {
             fields.insert(fields.end(), {{"version", "ver"},
                                          {"xmin", "CASE WHEN h.gens IS NULL THEN h.xmin END"},
+                                         {"unstamped", "nullif(h.xmin, h.stamp)"},
                                          {"holder", tables_.rows()},
                                          {"header", tables_.expand("h.k = {header_key} AND h.ver = " + id)}});
             return tables_.expand(text, fields);
         };
-        const Tables::Fields format_2{
-            {"xmin", "NULL"}, {"holder", tables_.commits()}, {"header", "h.id = 0 AND h.n = " + id}};
+        const Tables::Fields format_2{{"xmin", "NULL"},
+                                      {"unstamped", "h.xmin"},
+                                      {"holder", tables_.commits()},
+                                      {"header", "h.id = 0 AND h.n = " + id}};
         Tables::Fields format_1 = format_2;
         format_1.insert(format_1.end(), {{"version", "w"}, {"live", "true"}});
-        const std::vector<std::string> old{with(exact, format_1), with(exact, format_2)};
-        return {prepared(with(exact + " AND (SELECT n FROM {commits} WHERE id = 0) = " + id, {}), old),
-                prepared(with("SELECT r.k, h.gens, r.v" + rest, {{"xmin", "h.xmin"}}), old)};
+        const std::string in_both = exact + " AND (SELECT n FROM {commits} WHERE id = 0) = " + id;
+        const std::vector<std::string> old{with(exact, format_1), with(exact, format_2),
+                                           with(in_both, {{"xmin", "NULL"}, {"unstamped", "h.xmin"}})};
+        return {prepared(with(in_both, {}), old),
+                prepared(with("SELECT r.k, h.gens, r.v" + rest, {{"xmin", "h.xmin"}, {"unstamped", "NULL"}}), old)};
     }
     // The quick form finds the header in the same index scan, as one more row.
     Read lookup(const std::string& keys, const std::string& keys_and_header) const {

@@ -15,11 +15,12 @@
 
 namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
-inline constexpr std::uint64_t format_version = 3;
+inline constexpr std::uint64_t format_version = 4;
 inline constexpr std::uint64_t version_modulus = (std::uint64_t{1} << 61) - 1; // a prime
 
 // The header is a row of the store's main table, so it is missing whenever that has been emptied or is being loaded.
 // It is the only row without a value. In a row key, the second 0xFF would be followed by an eight-byte number.
+// kvilt *stamps* it with the ID of each transaction that writes it. In a restored copy, the stamp differs from xmin.
 inline constexpr Bytes header_key{"\xffkvilt:m\xffheader"};
 
 // Encloses `text` in the first of the `special` characters, and doubles each of them inside.
@@ -94,6 +95,8 @@ private:
         if (name == "is_complete")
             return literal(identifier(schema) + "." + identifier(primary_key)) + "::regclass IS NOT NULL";
         if (name == "header_key") return R"(E'\\377kvilt:m\\377header'::bytea)";
+        if (name == "own_xid") return "pg_current_xact_id()::xid";
+        if (name == "keep_stamp") return expand("stamp = CASE WHEN stamp = xmin THEN {own_xid} END");
         if (name == "live") return expand(row_is_live);
         if (name == "covering") return std::string(covering_generation);
         if (name == "local_settings") return expand(required_settings, {{"local", "true"}});
