@@ -154,7 +154,7 @@ TEST_CASE("no PostgreSQL client reads or writes while a data-only restore has ye
         {empty + rows, commits},
         {empty + header, commits + others},
         {empty + as_restore + commits + header, others + "RESET application_name"},
-        {as_restore + header, others + "RESET application_name"},
+        {"SET application_name = psql;" + header, others + "RESET application_name"},
         {header + "COMMIT; BEGIN;" + others, "COMMIT"}};
     for (const auto& [first, second] : halves) {
         CAPTURE(first);
@@ -203,9 +203,28 @@ TEST_CASE("a PostgreSQL store that grows after a restore of its header is still 
     sql.run("UPDATE kvilt SET ver = ver; CREATE SEQUENCE pages;" // each look finds a larger table
             "CREATE FUNCTION pg_relation_size(regclass) RETURNS int8 LANGUAGE sql AS $$SELECT nextval('pages')$$;"
             "ALTER DATABASE growing SET search_path = public, pg_catalog");
-    CHECK(Postgres::open(store_in("growing")).error().subject.contains("being restored"));
-    sql.run("DROP FUNCTION public.pg_relation_size");
-    CHECK(Postgres::open(store_in("growing")).ok());
+    sql.run("UPDATE kvilt$commits SET n = 3 WHERE id = -1"); // as in a data-only dump of kvilt 0.32
+    Postgres::Options options = store_in("growing");
+    CHECK(Postgres::open(options).error().subject.contains("stopped arriving"));
+    options.read_only = true;
+    sql.run("INSERT INTO pg_subscription_rel VALUES (1, 'kvilt'::regclass, 'r', '0/0');" // a logical replica
+            "INSERT INTO kvilt$commits VALUES (5, 2, now())");
+    CHECK(!Postgres::open(options).ok());
+    sql.run("UPDATE kvilt$commits SET used = now() + '1 hour' WHERE id = 5"); // a commit arrives while open() waits
+    CHECK(Postgres::open(options).ok());
+    sql.run("DELETE FROM pg_subscription_rel; DROP FUNCTION public.pg_relation_size");
+    options.request_timeout = 1s; // less than the quiet time
+    CHECK(wait_until([&] { return Postgres::open(options).ok(); }));
+}
+
+TEST_CASE("a rewritten PostgreSQL table does not wait for pg_restore, but a copy with one matching stamp does") {
+    if (!PostgresServers::installed()) return;
+    const SqlSession sql = new_database("rewritten");
+    Postgres store = Postgres::open(store_in("rewritten")).value();
+    sql.run("SET application_name = pg_restore; ALTER TABLE kvilt ALTER ver TYPE int8 USING ver + 0");
+    CHECK(store.put_if_absent("a", "1").value());
+    sql.run("UPDATE kvilt$commits SET n = n; UPDATE kvilt SET stamp = pg_current_xact_id()::xid WHERE v IS NULL");
+    CHECK(Postgres::open(store_in("rewritten")).error().subject.contains("pg_restore (server process"));
 }
 
 TEST_CASE("readers of a reloaded PostgreSQL store need no writer, except on a standby") {
@@ -218,7 +237,7 @@ TEST_CASE("readers of a reloaded PostgreSQL store need no writer, except on a st
     };
     open(0, false).value().put("a", "1").value();
     Postgres reader = open(0, true).value();
-    servers.sql("SET synchronous_commit = remote_apply; CREATE TABLE rows AS TABLE kvilt; TRUNCATE kvilt;"
+    servers.sql("SET synchronous_commit = remote_apply; CREATE TABLE rows AS TABLE kvilt; DELETE FROM kvilt;"
                 "INSERT INTO kvilt TABLE rows");
     CHECK(reader.get("a").value() == "1");
     {
@@ -226,6 +245,9 @@ TEST_CASE("readers of a reloaded PostgreSQL store need no writer, except on a st
         const auto holds_connection = reader.snapshot();
         CHECK(reader.get("a").value() == "1");
     }
+    Postgres::Options both{.uri = PostgresServers::uri_of({servers.address(1), servers.address(0)})};
+    both.read_only = true;
+    CHECK(wait_until([&] { return Postgres::open(both).ok(); }));
     CHECK(open(1, true).error().subject.contains("once on the primary"));
     until_answered([&] { return open(0, false); }).close().value();
     CHECK(until_answered([&] { return open(1, true); }).get("a").value() == "1");
@@ -286,6 +308,12 @@ TEST_CASE("open() leaves a running pg_restore alone, and two tables are a comple
         const SqlSession restores_other_tables(options.uri + "&application_name=pg_restore");
         CHECK(Postgres::open(options).value().compare_and_set("a", "1", "2").value());
     }
+
+    const SqlSession sql = new_database("unindexed");
+    server.run({"pg_restore", "-tkvilt", "-tkvilt$commits", "-d" + store_in("unindexed").uri, dump});
+    const std::string advice = Postgres::open(store_in("unindexed")).error().subject;
+    sql.run(advice.substr(advice.find("ALTER")));
+    CHECK(Postgres::open(store_in("unindexed")).value().get("a").value() == "1");
 }
 
 TEST_CASE("neither the search_path, row-level security nor a replaced table makes PostgreSQL keys read as absent") {
@@ -396,7 +424,7 @@ TEST_CASE("PostgreSQL tables of kvilt 0.32 are read and upgraded, but not while 
     options.request_timeout = 2s;
     Postgres reader = until_answered([&] { return Postgres::open(options); });
     CHECK(until_answered([&] { return reader.get("a"); }) == "1");
-    old.run("SET application_name = pg_restore; CREATE TABLE rows AS TABLE kvilt; TRUNCATE kvilt;"
+    old.run("SET application_name = pg_restore; CREATE TABLE rows AS TABLE kvilt; DELETE FROM kvilt;"
             "INSERT INTO kvilt SELECT * FROM rows WHERE v IS NULL");
     CHECK(!reader.get("a").ok());
     CHECK(Postgres::open(store_in("format_3")).error() == Errc::unavailable);

@@ -68,6 +68,7 @@ public:
         if (slot->connection != nullptr &&
             (!slot->connection->end_transaction() || !client_.connector.is_current(*slot->connection)))
             disconnect();
+        std::string why;
         for (std::chrono::seconds patience(2); slot->connection == nullptr; patience = std::min(2 * patience, 64s)) {
             auto made = client_.connector.connect(limit_, patience);
             if (made) {
@@ -78,7 +79,8 @@ public:
             const bool may_change =
                 is_opening ? error.os_code == os::timed_out : error == Errc::unavailable || error == Errc::read_only;
             if (!may_change) return std::unexpected(error);
-            KVILT_TRY(pause(error.subject));
+            if (why.empty() || !limit_.passed()) why = error.subject; // an attempt that was cut short says little
+            KVILT_TRY(pause(why));
             slot->connection = client_.pool.take_idle(); // the server may have no room for another one
         }
         return {};
@@ -112,7 +114,7 @@ public:
     }
 
     static Reply wrong_server() {
-        return {.state = "25006", .message = "the server has become read-only, or no longer has the store"};
+        return {.state = "25006", .message = "the server has become read-only, or the store was restored or removed"};
     }
 
     // Runs a script that may safely run more than once.

@@ -11,6 +11,7 @@
 #include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/remote/postgres/hosts.hpp>
 #include <kvilt/detail/remote/postgres/installer.hpp>
+#include <kvilt/detail/remote/postgres/restore_watch.hpp>
 #include <kvilt/detail/remote/postgres/statements.hpp>
 
 #include <algorithm>
@@ -66,6 +67,7 @@ public:
     // A connection to the previous primary would not see the writes to the new one.
     bool is_current(const Connection& connection) const noexcept { return connection.host == host_; }
     bool is_pooled() const noexcept { return is_pooled_; }
+    bool waits_for_restore() const { return restore_.is_waiting(); }
     const Statements& sql() const noexcept { return *sql_; }
     std::string endpoint() const {
         const std::lock_guard lock(mutex_);
@@ -127,10 +129,8 @@ private:
     Result<void> set_up(Connection& connection, const TimeLimit& limit) {
         Installer installer(connection, tables_, limit);
         KVILT_TRY_ASSIGN(found, find_or_create(installer, connection));
-        // The server updates its count of inserted rows once per second.
-        if (!found.is_loaded && found.header != loaded_header_)
-            KVILT_TRY(installer.wait_for_load(found, std::min<Timeout>(request_timeout_ / 4, 1'250ms)));
-        loaded_header_ = connection.header = found.header;
+        if (!found.is_stamped) KVILT_TRY(restore_.check(connection, installer.tables(), found.header, limit));
+        connection.header = found.header;
         if (connection.may_write && found.format != format_version && was_up_to_date_)
             connection.may_write =
                 failure(Errc::incompatible, "commit",
@@ -161,11 +161,11 @@ private:
     const bool is_read_only_;
     const bool creates_;
     std::optional<Statements> sql_{};
+    RestoreWatch restore_{};
     std::atomic<bool> was_up_to_date_ = false;
 
     // These describe the last connection.
     std::atomic<std::size_t> host_ = 0;
-    std::atomic<std::uint32_t> loaded_header_ = 0;
     std::atomic<bool> is_pooled_ = false;
     mutable std::mutex mutex_{};
     std::string endpoint_{};

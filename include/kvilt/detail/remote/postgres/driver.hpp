@@ -38,14 +38,14 @@ public:
         KVILT_TRY_ASSIGN(hosts, Hosts::parse(options));
         KVILT_TRY_ASSIGN(tables, Tables::of(options.table));
         auto driver = std::make_unique<Driver>(options, std::move(hosts), std::move(tables));
-        {
-            Call call(driver->client_, "open store");
-            KVILT_TRY(call.take_slot(SlotUse::read));
-            KVILT_TRY(call.connect(true));
-            const Statement script[]{driver->client_.sql().configure, {driver->client_.sql().get.exact, Bytes()}};
-            KVILT_TRY_ASSIGN(rows, call.run_until_done(script)); // sets the clock
-            driver->header_ = rows.xid(0, header_column);
+        Result<void> connected = driver->connect();
+        // It takes a while to see that a restore has ended, however short the request timeout is.
+        const TimeLimit patience(3 * RestoreWatch::quiet_time);
+        while (!connected && driver->client_.connector.waits_for_restore() && !patience.passed()) {
+            detail::os::pause_ns(to_us(Timeout(RestoreWatch::quiet_time)) * 1'000 / 8);
+            connected = driver->connect();
         }
+        KVILT_TRY(connected);
         KVILT_TRY(driver->sweeper_.start());
         return driver;
     }
@@ -126,6 +126,16 @@ public:
     }
 
 private:
+    Result<void> connect() {
+        Call call(client_, "open store");
+        KVILT_TRY(call.take_slot(SlotUse::read));
+        KVILT_TRY(call.connect(true));
+        const Statement script[]{client_.sql().configure, {client_.sql().get.exact, Bytes()}};
+        KVILT_TRY_ASSIGN(rows, call.run_until_done(script)); // sets the clock
+        header_ = rows.xid(0, header_column);
+        return {};
+    }
+
     // A transaction commits on the connection of its snapshot, so it never waits for a second one.
     Result<CommitStatus> send_commit(const Guards& guards, const Mutations& writes, Snapshot* at) {
         Call call(client_, "commit");

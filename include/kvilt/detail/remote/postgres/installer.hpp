@@ -8,10 +8,8 @@
 //      format.
 //   2. The two tables hold the whole store. The procedures are created again if a backup has left them out.
 //   3. The upgrades from formats 1 and 2 rename or drop columns, so that all statements of their clients fail.
-//   4. A restored header is stamped only after the load has ended.
 #pragma once
 
-#include <kvilt/detail/env/os/scheduling.hpp>
 #include <kvilt/detail/env/system_random.hpp>
 #include <kvilt/detail/remote/postgres/errors.hpp>
 #include <kvilt/detail/remote/postgres/procedures.hpp>
@@ -44,7 +42,6 @@ public:
         bool has_procedures = false;
         std::uint32_t header = 0; // its xmin
         bool is_stamped = false;
-        bool is_loaded = false; // certainly, as opposed to possibly
     };
 
     Installer(Connection& connection, Tables tables, const TimeLimit& limit)
@@ -63,14 +60,17 @@ public:
         KVILT_TRY_ASSIGN(found, run_once(connection_, {facts}, limit_));
         if (found.size() == 0) return std::nullopt;
         KVILT_TRY(check_tables(found));
-        if (found.is_null(0, 3) || found.is_null(1, 3)) return incomplete();
+        if (found.is_null(0, 3) || found.is_null(1, 3))
+            return failure(
+                Errc::unavailable, "connect",
+                expand("the store in {rows} lacks a primary key: wait for its restore to finish. If that has left out "
+                       "the indexes, as pg_restore --table does, run ALTER TABLE {rows} ADD PRIMARY KEY (k); ALTER "
+                       "TABLE {commits} ADD PRIMARY KEY (id); CREATE INDEX ON {rows} (d) WHERE d IS NOT NULL"));
         tables_.primary_key = found.bytes(0, 3);
-        // A full restore builds the primary key after the load, and logical replication copies a table atomically.
+        // A copy from another cluster can match one stamp by chance, so the row 0 has a second one.
         const Sql header{expand(R"(SELECT n, CASE WHEN {is_restoring} THEN NOT EXISTS (SELECT FROM {rows}) END,
-            (to_jsonb(h) ->> 'ver')::int8, coalesce(h.xmin, c.xmin), to_jsonb(h) ->> 'stamp' = h.xmin::text,
-            EXISTS (SELECT FROM pg_catalog.pg_index i WHERE indrelid = {oid} AND indisprimary
-                AND age(i.xmin) BETWEEN 0 AND age(coalesce(h.xmin, c.xmin)))
-            OR EXISTS (SELECT FROM pg_catalog.pg_subscription_rel WHERE srrelid = {oid})
+            (to_jsonb(h) ->> 'ver')::int8, coalesce(h.xmin, c.xmin),
+            to_jsonb(h) ->> 'stamp' = h.xmin::text AND to_jsonb(c) ->> 'gen' = c.xmin::text
             FROM {commits} c LEFT JOIN {rows} h ON k = {header_key} WHERE id IN (-1, 0) ORDER BY id)")};
         KVILT_TRY_ASSIGN(rows, run_once(connection_, {header}, limit_));
         const std::optional<std::uint64_t> store = rows.number(1, 0);
@@ -80,44 +80,15 @@ public:
             return unsupported("this version of kvilt does not know the format of " + tables_.rows() +
                                ": use a newer one");
         if (format >= 3 && rows.number(0, 2) != store) return incomplete();
-        const bool is_stamped = rows.is_true(1, 4);
-        return Found{*store, format, found.is_true(0, 4), rows.xid(1, 3), is_stamped, is_stamped || rows.is_true(1, 5)};
-    }
-
-    // A data-only restore may commit each row separately, and leaves no record of its end. It counts as finished once
-    // pg_restore is gone and nobody has written to the table for the time `quiet`. Clients cannot write without a
-    // stamp, except in old formats, where only pg_restore therefore counts.
-    Result<void> wait_for_load(const Found& found, Timeout quiet) {
-        const Sql activity{expand(R"(SELECT {is_restoring}, pg_is_in_recovery(),
-            (SELECT to_jsonb(h) ->> 'stamp' = xmin::text FROM {rows} h WHERE k = {header_key}),
-            EXISTS (SELECT FROM pg_catalog.pg_locks JOIN pg_catalog.pg_database d ON d.oid = database
-                WHERE datname = current_database() AND relation = {oid} AND mode = 'RowExclusiveLock'),
-            pg_relation_size({oid}) + pg_stat_get_tuples_inserted({oid}))")};
-        const auto start = TimeLimit::Clock::now();
-        std::optional<std::uint64_t> progress;
-        for (auto active = start; active - start < quiet && limit_.left() > quiet / 8;) {
-            const auto asked = TimeLimit::Clock::now();
-            KVILT_TRY_ASSIGN(now, run_once(connection_, {activity}, limit_));
-            if (now.is_true(0, 2) || (found.format != format_version && !now.is_true(0, 0))) return {};
-            if (now.is_true(0, 1))
-                return failure(Errc::unavailable, "connect",
-                               "a standby cannot tell whether the restore of " + tables_.rows() +
-                                   " has finished: afterwards, open the store once on the primary without .read_only");
-            const bool has_grown = std::exchange(progress, now.number(0, 4)) != now.number(0, 4);
-            if (has_grown || now.is_true(0, 0) || now.is_true(0, 3)) active = TimeLimit::Clock::now();
-            if (asked - active >= quiet) return {};
-            detail::os::pause_ns(to_us(quiet) * 1'000 / 16);
-        }
-        return failure(Errc::unavailable, "connect",
-                       "the store in " + tables_.rows() +
-                           " is being restored: wait until its rows are loaded and pg_restore has disconnected");
+        return Found{*store, format, found.is_true(0, 4), rows.xid(1, 3), rows.is_true(1, 4)};
     }
 
     // Lets commits continue after a restore. If a failover loses the stamp, the next connection repeats it.
     Result<void> stamp(const Found& found) {
-        const Reply reply = change("SET LOCAL synchronous_commit = local; UPDATE {rows} SET stamp = {own_xid} "
-                                   "WHERE k = {header_key} AND xmin = '" +
-                                   std::to_string(found.header) + "';");
+        const Reply reply =
+            change("SET LOCAL synchronous_commit = local; UPDATE {rows} SET stamp = {own_xid} "
+                   "WHERE k = {header_key} AND xmin = '" +
+                   std::to_string(found.header) + "'; UPDATE {commits} SET gen = {own_xid}::text::int8 WHERE id = 0;");
         if (!reply.ok()) return rejection("connect", reply);
         return {};
     }
@@ -137,7 +108,8 @@ public:
             CREATE TABLE {rows} (k bytea PRIMARY KEY, v bytea, d int8, ver int8 NOT NULL,
                 gen int8, bounds bytea[], gens int8[], stamp xid);
             CREATE INDEX ON {rows} (d) WHERE d IS NOT NULL;
-            INSERT INTO {commits} (id, n, used) VALUES (-1, 4, now()), (0, {new_id}, now());
+            INSERT INTO {commits} (id, n, used, gen)
+                VALUES (-1, 4, now(), NULL), (0, {new_id}, now(), {own_xid}::text::int8);
             INSERT INTO {rows} (k, ver, stamp) VALUES ({header_key}, {new_id}, {own_xid});
             IF NOT {has_procedures} THEN {create_procedures} END IF;
         END IF;)");
@@ -199,7 +171,6 @@ private:
             "SELECT FROM pg_catalog.pg_stat_activity WHERE datname = current_database() AND application_name";
         fields.emplace_back("clients", clients);
         fields.emplace_back("is_restoring", "EXISTS (" + clients + " = 'pg_restore')");
-        fields.emplace_back("oid", literal(tables_.rows()) + "::regclass");
         fields.emplace_back("table", literal(tables_.table));
         fields.emplace_back("own_tables", "pg_catalog.pg_class c WHERE relname" + names("", "$commits") +
                                               " AND relnamespace" + in_schema);
