@@ -1,5 +1,5 @@
 // Single-row writes for collections without indexes. Each write is checked against schema changes (see collection.hpp).
-// docs/decisions/0049-make-schema-changes-safe-with-write-schema checks-and-staged-migrations.md
+// docs/decisions/0049-make-schema-changes-safe-with-write-fences-and-staged-migrations.md
 #pragma once
 
 #include <kvilt/core/duration.hpp>

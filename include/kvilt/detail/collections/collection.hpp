@@ -1,5 +1,5 @@
 // The type-erased state of an open map or table, and the fencing that keeps writes consistent with its schema.
-// docs/decisions/0049-make-schema-changes-safe-with-write-schema checks-and-staged-migrations.md
+// docs/decisions/0049-make-schema-changes-safe-with-write-fences-and-staged-migrations.md
 #pragma once
 
 #include <kvilt/core/batch.hpp>

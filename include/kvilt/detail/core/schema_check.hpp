@@ -1,5 +1,5 @@
 // The condition that ties a write to the collection definition that it was prepared for.
-// docs/decisions/0049-make-schema-changes-safe-with-write-schema checks-and-staged-migrations.md
+// docs/decisions/0049-make-schema-changes-safe-with-write-fences-and-staged-migrations.md
 #pragma once
 
 #include <kvilt/core/result.hpp>

@@ -1,5 +1,5 @@
 // Per-process state for a store's collections: the newest known generation of each, and the handles that use it.
-// docs/decisions/0049-make-schema-changes-safe-with-write-schema checks-and-staged-migrations.md
+// docs/decisions/0049-make-schema-changes-safe-with-write-fences-and-staged-migrations.md
 #pragma once
 
 #include <kvilt/core/result.hpp>

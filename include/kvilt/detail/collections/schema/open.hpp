@@ -1,5 +1,5 @@
 // Opens collections: creates them, records compatible changes, or runs an upgrade.
-// docs/decisions/0049-make-schema-changes-safe-with-write-schema checks-and-staged-migrations.md
+// docs/decisions/0049-make-schema-changes-safe-with-write-fences-and-staged-migrations.md
 #pragma once
 
 #include <kvilt/detail/collections/collection.hpp>

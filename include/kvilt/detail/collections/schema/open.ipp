@@ -1,5 +1,5 @@
 // Compares collections with their declarations, cleans up after earlier upgrades, and starts a new one if needed.
-// docs/decisions/0049-make-schema-changes-safe-with-write-schema checks-and-staged-migrations.md
+// docs/decisions/0049-make-schema-changes-safe-with-write-fences-and-staged-migrations.md
 #pragma once
 
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>

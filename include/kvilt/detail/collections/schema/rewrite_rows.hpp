@@ -1,6 +1,6 @@
 // Passes over all rows of a collection: index builds, migrations, conversions and erasure. They run on a type-erased
 // backend, so a program compiles them once, however many store types and tables it has.
-// docs/decisions/0049-make-schema-changes-safe-with-write-schema checks-and-staged-migrations.md
+// docs/decisions/0049-make-schema-changes-safe-with-write-fences-and-staged-migrations.md
 #pragma once
 
 #include <kvilt/detail/collections/schema/open.hpp>
