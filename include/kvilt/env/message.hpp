@@ -9,6 +9,7 @@
 #include <kvilt/core/storage/record.hpp>
 #include <kvilt/detail/core/reflection/enumerators.hpp>
 
+#include <memory>
 #include <optional>
 #include <span>
 
@@ -159,7 +160,8 @@ struct Message {
     Bytes context{};             ///< Encoded metadata whose meaning depends on `kind`.
     Bytes payload{};             ///< Encoded data whose meaning depends on `kind`.
     /// The schema versions that must be current when a leader orders an `update`. They exist only in this process.
-    std::span<const detail::SchemaCheck* const> schema_checks{};
+    /// The pointers are weak, because a message that outlives its call must not keep a map or table open.
+    std::span<const std::weak_ptr<const detail::SchemaCheck>> schema_checks{};
 
     /// Estimates the size of the message on the wire, in bytes.
     std::size_t bytes() const noexcept {

@@ -80,7 +80,8 @@ KVILT_DECL std::shared_ptr<Definition> Definition::of(const Catalogue& catalogue
     made->schema_check.value = stored.bytes;
     made->schema_check.newest = &made->in_use->observe(stored.entry.number, stored.entry.generation);
     made->schema_check.generation = std::max(stored.entry.generation, stored.newest);
-    made->schema_check.owner = made;
+    made->schema_check.owner = made.get();
+    made->schema_check.self = std::shared_ptr<const detail::SchemaCheck>(made, &made->schema_check);
     return made;
 }
 

@@ -21,7 +21,8 @@ struct SchemaCheck {
     std::uint64_t generation = 0;
     const std::atomic<std::uint64_t>* newest = nullptr; // the highest generation that this process has seen
     mutable std::atomic<bool> broken{false};
-    std::weak_ptr<const void> owner{}; // the object that contains this schema check
+    const void* owner = nullptr;             // the object that contains this schema check
+    std::weak_ptr<const SchemaCheck> self{}; // shares the lifetime of `owner`
 
     bool holds() const noexcept {
         return newest->load(std::memory_order_acquire) <= generation && !broken.load(std::memory_order_relaxed);
@@ -34,7 +35,7 @@ struct SchemaCheck {
         return stale();
     }
 
-    std::shared_ptr<const SchemaCheck> share() const noexcept { return {owner.lock(), this}; }
+    std::shared_ptr<const SchemaCheck> share() const noexcept { return {self.lock(), this}; }
 
     [[KVILT_COLD, KVILT_NOINLINE]] static std::unexpected<Error> stale() {
         return failure(

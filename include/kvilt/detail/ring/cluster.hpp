@@ -105,7 +105,7 @@ public:
     WriteResult write(Bytes key, std::optional<Bytes> value, Always, const Options& options,
                       const detail::SchemaCheck& schema_check) {
         const auto& all = detail::as_ring_options<PutOptions>(options);
-        const detail::SchemaCheck* const schema_checks[] = {&schema_check};
+        const std::span schema_checks(&schema_check.self, 1);
         if (value) return put(key, *value, all, front(), IgnoredCell(), schema_checks);
         WriteRequest request{key, RecordKind::tombstone, {}, all.context, all.level, all.sync};
         request.schema_checks = schema_checks;
@@ -279,7 +279,7 @@ public:
 
     template <class See = IgnoredCell> // called with the written cell
     Result<WriteSummary> put(Bytes key, Bytes value, const PutOptions& options, NodeId via, See see = {},
-                             std::span<const detail::SchemaCheck* const> schema_checks = {}) {
+                             std::span<const std::weak_ptr<const detail::SchemaCheck>> schema_checks = {}) {
         Deadline deadline = no_deadline;
         if constexpr (HasDeadlines<C>)
             if (options.has_deadline()) deadline = choose_deadline(options);

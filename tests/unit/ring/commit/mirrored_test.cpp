@@ -147,6 +147,32 @@ TEST_CASE("an uncommitted erase is not revealed, and is undone") {
     }
 }
 
+TEST_CASE("a message that outlives its handle neither keeps the table open nor writes to it") {
+    Inside f;
+    auto& leader = f.ring().node_slot(f.leader());
+    Database db = std::move(f.store);
+    std::deque<detail::ring::OwnedMessage> late;
+    using Plain = Table<User, PrimaryKey<&User::id>>;
+    {
+        Plain users = Plain::open(db, "users").value();
+        f.links.after = [&](const Message& request) {
+            if (!request.schema_checks.empty()) late.emplace_back(request);
+        };
+        users.put({1, "ann"}).value();
+        Batch batch;
+        batch.in(users).put({2, "bob"});
+        db.apply(batch).value();
+        f.links.after = {};
+        for (const int id : {1, 2}) users.erase(id).value();
+    }
+    REQUIRE(late.size() == 2);
+    detail::ring::IgnoredReplies ignored;
+    for (const auto& update : late) leader.receive(update.message(), ignored);
+    db.put("commits", "all earlier writes").value();
+    const auto indexed = Table<User, PrimaryKey<&User::id>, Index<&User::city>>::open(db, "users").value();
+    CHECK(indexed.verify().value() == 0);
+}
+
 TEST_CASE("maintenance drops the tombstones that earlier releases have stored as cells") {
     Inside f;
     auto& node = *f.ring().node_slot(f.leader()).member();

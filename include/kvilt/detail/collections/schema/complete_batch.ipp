@@ -78,7 +78,7 @@ private:
     const Definition* definition_of(const LogRecord& record) const {
         const Definition* found = nullptr;
         for (const auto& schema_check : completed_.schema_checks()) {
-            const auto* const table = static_cast<const Definition*>(schema_check->owner.lock().get());
+            const auto* const table = static_cast<const Definition*>(schema_check->owner);
             KVILT_ASSERT(table != nullptr && &table->schema_check == schema_check.get());
             if (!table->has_unknown_fields && table->unknown_indexes.empty()) continue;
             if (!record.key().starts_with(rows_of(table->entry))) continue;

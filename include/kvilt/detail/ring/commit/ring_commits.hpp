@@ -98,8 +98,8 @@ public:
             changes_catalogue = changes_catalogue || is_definition_key(record.key());
         });
         if (changes_catalogue) protect_catalogue(request);
-        detail::LeanVector<const detail::SchemaCheck*> schema_checks;
-        for (const auto& schema_check : batch.schema_checks()) schema_checks.push_back(schema_check.get());
+        detail::LeanVector<std::weak_ptr<const detail::SchemaCheck>> schema_checks;
+        for (const auto& schema_check : batch.schema_checks()) schema_checks.push_back(schema_check);
         request.schema_checks = {schema_checks.begin(), schema_checks.size()};
         const Result<WriteSummary> sent = cluster_.replicate(request, cluster_.front());
         if (!sent) return std::unexpected(sent.error());

@@ -428,7 +428,10 @@ private:
             step_down();
         if (leading_term() == 0) return false;
         KVILT_TRY(log_.truncate_if_due());
-        for (const detail::SchemaCheck* const schema_check : request.schema_checks) KVILT_TRY(schema_check->check());
+        for (const auto& required : request.schema_checks) {
+            const auto schema_check = required.lock(); // once its handle is gone, an upgrade may have begun
+            if (schema_check == nullptr || !schema_check->holds()) return detail::SchemaCheck::stale();
+        }
         return true;
     }
 

@@ -22,10 +22,7 @@ public:
         message_.payload = payload_;
         if (message.cell) set_cell(*message.cell);
         if (message.schema_checks.empty()) return;
-        for (const detail::SchemaCheck* const schema_check : message.schema_checks) {
-            schema_checks_.push_back(schema_check);
-            schema_check_owners_.push_back(schema_check->share());
-        }
+        for (const auto& schema_check : message.schema_checks) schema_checks_.push_back(schema_check);
         message_.schema_checks = {schema_checks_.begin(), schema_checks_.size()};
     }
     OwnedMessage(const OwnedMessage&) = delete;
@@ -55,8 +52,7 @@ private:
     std::string payload_;
     std::string stamp_{};
     std::string value_{};
-    detail::LeanVector<const detail::SchemaCheck*> schema_checks_{};
-    detail::LeanVector<std::shared_ptr<const detail::SchemaCheck>> schema_check_owners_{};
+    detail::LeanVector<std::weak_ptr<const detail::SchemaCheck>> schema_checks_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::ring

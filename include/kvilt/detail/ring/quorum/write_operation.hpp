@@ -29,7 +29,7 @@ struct WriteRequest {
     const Cell* cell = nullptr; // if set, a policy that needs the current value stores this cell instead of making one
     // Only in rings with leaders.
     Commit* commit = nullptr;
-    std::span<const detail::SchemaCheck* const> schema_checks{};
+    std::span<const std::weak_ptr<const detail::SchemaCheck>> schema_checks{};
     bool uses_reserve = false; // see RoomNeed
 };
 
