@@ -180,7 +180,7 @@ TEST_CASE("PostgreSQL clients wait for a parallel data-only restore that commits
     const Postgres::Options options = store_in("inserts");
     Postgres store = Postgres::open(options).value();
     sql.run("INSERT INTO kvilt (k, v, ver) SELECT n::text::bytea, '', n FROM generate_series(1, 5000) n");
-    store.put("last", "1").value(); // the dump also has this session
+    store.put("last", "1").value(); // so the dump has a row of this client in $commits
     const std::string dump = server.processes().directory() + "/inserts";
     server.run({"pg_dump", "-Fc", "--inserts", "-f" + dump, options.uri});
     sql.run("TRUNCATE kvilt, kvilt$commits");
