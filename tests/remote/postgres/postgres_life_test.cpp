@@ -30,6 +30,16 @@ void shorten_steps(const SqlSession& sql, const std::string& procedure) {
     sql.run(sql.run("SELECT replace(pg_get_functiondef('" + procedure + "'::regproc), 'step_ms *', '-1 *')"));
 }
 
+const std::string confirm = "COMMENT ON TABLE kvilt$commits IS 'restored'";
+
+// Returns the statement that the error of open() asks for, or nothing.
+std::string confirmation_for(const Postgres::Options& options) {
+    const auto opened = Postgres::open(options);
+    if (opened || opened.error() != Errc::unavailable) return {};
+    const std::string& advice = opened.error().subject;
+    return advice.substr(std::min(advice.find("COMMENT"), advice.size()));
+}
+
 } // namespace
 
 TEST_CASE("large range erases on PostgreSQL take effect at once, and any client resumes their deletion") {
@@ -148,14 +158,13 @@ TEST_CASE("no PostgreSQL client reads or writes while a data-only restore has ye
     const std::string rows = "INSERT INTO kvilt SELECT * FROM rows",
                       commits = "INSERT INTO kvilt$commits TABLE commits;";
     const std::string header = rows + " WHERE v IS NULL;", others = rows + " WHERE v IS NOT NULL;";
-    const std::string empty = "DELETE FROM kvilt$commits;", as_restore = "SET application_name = pg_restore;";
-    const std::pair<std::string, std::string> halves[]{
-        {empty + commits, rows},
-        {empty + rows, commits},
-        {empty + header, commits + others},
-        {empty + as_restore + commits + header, others + "RESET application_name"},
-        {"SET application_name = psql;" + header, others + "RESET application_name"},
-        {header + "COMMIT; BEGIN;" + others, "COMMIT"}};
+    const std::string empty = "DELETE FROM kvilt$commits;";
+    const std::pair<std::string, std::string> halves[]{{empty + commits, rows},
+                                                       {empty + rows, commits},
+                                                       {empty + header, commits + others},
+                                                       {empty + commits + header, others},
+                                                       {empty + header + "COMMIT;" + commits, others},
+                                                       {header, others}};
     for (const auto& [first, second] : halves) {
         CAPTURE(first);
         std::deque<Postgres> clients;
@@ -168,7 +177,7 @@ TEST_CASE("no PostgreSQL client reads or writes while a data-only restore has ye
         for (Postgres& client : clients)
             answers.push_back(std::async(std::launch::async, calls[answers.size()], std::ref(client)));
         for (auto& answer : answers) CHECK(!answer.get());
-        sql.run(second);
+        sql.run(second + ";" + confirm);
         for (Postgres& client : clients) CHECK(until_answered([&] { return client.get("a"); }) == "1");
     }
 }
@@ -187,6 +196,7 @@ TEST_CASE("PostgreSQL clients wait for a parallel data-only restore that commits
     auto read = std::async(std::launch::async, [&] { return store.get("last").value(); });
     auto written = std::async(std::launch::async, [&] { return store.put_if_absent("last", "2").value(); });
     server.run({"pg_restore", "--data-only", "--jobs=2", "-d" + options.uri, dump});
+    sql.run(confirmation_for(options));
     CHECK(read.get() == "1");
     CHECK(!written.get());
 
@@ -196,61 +206,81 @@ TEST_CASE("PostgreSQL clients wait for a parallel data-only restore that commits
     CHECK(Postgres::open(options).value().compare_and_set("last", "1", "3").value());
 }
 
-TEST_CASE("a PostgreSQL store that grows after a restore of its header is still being loaded") {
+TEST_CASE("no maintenance makes an aborted restore on PostgreSQL look complete") {
     if (!PostgresServers::installed()) return;
-    const SqlSession sql = new_database("growing");
-    Postgres::open(store_in("growing")).value().close().value();
-    sql.run("UPDATE kvilt SET ver = ver; CREATE SEQUENCE pages;" // each look finds a larger table
-            "CREATE FUNCTION pg_relation_size(regclass) RETURNS int8 LANGUAGE sql AS $$SELECT nextval('pages')$$;"
-            "ALTER DATABASE growing SET search_path = public, pg_catalog");
-    sql.run("UPDATE kvilt$commits SET n = 3 WHERE id = -1"); // as in a data-only dump of kvilt 0.32
-    Postgres::Options options = store_in("growing");
-    CHECK(Postgres::open(options).error().subject.contains("stopped arriving"));
-    options.read_only = true;
-    sql.run("INSERT INTO pg_subscription_rel VALUES (1, 'kvilt'::regclass, 'r', '0/0');" // a logical replica
-            "INSERT INTO kvilt$commits VALUES (5, 2, now())");
-    CHECK(!Postgres::open(options).ok());
-    sql.run("UPDATE kvilt$commits SET used = now() + '1 hour' WHERE id = 5"); // a commit arrives while open() waits
-    CHECK(Postgres::open(options).ok());
-    sql.run("DELETE FROM pg_subscription_rel; DROP FUNCTION public.pg_relation_size");
-    options.request_timeout = 1s; // less than the quiet time
-    CHECK(wait_until([&] { return Postgres::open(options).ok(); }));
+    const SqlSession sql = new_database("aborted");
+    const Postgres::Options options = store_in("aborted");
+    Postgres::open(options).value().put("a", "1").value();
+    sql.run("CREATE TABLE rows AS TABLE kvilt; TRUNCATE kvilt; UPDATE kvilt$commits SET n = n;" + confirm);
+    sql.run("INSERT INTO kvilt SELECT * FROM rows WHERE v IS NULL; UPDATE kvilt$commits SET n = 3 WHERE id = -1");
+    sql.run("UPDATE kvilt$commits SET n = n"); // as in a data-only dump of kvilt 0.32
+    for (const char* statement :
+         {"VACUUM (FREEZE, ANALYZE) kvilt, kvilt$commits", "VACUUM FULL kvilt, kvilt$commits, pg_depend",
+          "REINDEX SCHEMA public", "REINDEX SCHEMA CONCURRENTLY public",
+          "CLUSTER kvilt USING kvilt_pkey; CLUSTER kvilt$commits USING kvilt$commits_pkey",
+          "GRANT ALL ON kvilt, kvilt$commits TO public", "COMMENT ON TABLE kvilt$commits IS 'ours'",
+          "ALTER TABLE kvilt ADD UNIQUE (k); ALTER TABLE kvilt$commits ADD UNIQUE (id)",
+          "ALTER TABLE kvilt ALTER ver TYPE int8 USING ver + 0",
+          "UPDATE kvilt SET stamp = pg_current_xact_id()::xid"}) { // one stamp can match by chance
+        CAPTURE(std::string(statement));
+        sql.run(statement);
+        CHECK(confirmation_for(options) != "");
+    }
+    sql.run("INSERT INTO kvilt SELECT * FROM rows WHERE v IS NOT NULL;" + confirmation_for(options));
+    CHECK(Postgres::open(options).value().compare_and_set("a", "1", "2").value());
 }
 
-TEST_CASE("a rewritten PostgreSQL table does not wait for pg_restore, but a copy with one matching stamp does") {
+TEST_CASE("a PostgreSQL client does not stamp a restore that began after it had checked the last one") {
     if (!PostgresServers::installed()) return;
+    const SqlSession sql = new_database("overtaken");
+    Postgres::open(store_in("overtaken")).value().close().value();
+    sql.run("UPDATE kvilt SET ver = ver;" + confirm);
+    sql.run(R"(SELECT pg_advisory_lock(hashtextextended('"public"."kvilt"', 0)))");
+    auto opened = std::async(std::launch::async, [&] { return Postgres::open(store_in("overtaken")); });
+    CHECK(wait_until([&] { return sql.run("SELECT count(*) FROM pg_locks WHERE NOT granted") == "1"; }));
+    sql.run("UPDATE kvilt SET ver = ver; COMMIT; SELECT pg_advisory_unlock_all()");
+    CHECK(!opened.get().ok());
+    CHECK(confirmation_for(store_in("overtaken")) != "");
+}
+
+TEST_CASE("full restores, atomic restores and rewrites on PostgreSQL need no confirmation") {
+    if (!PostgresServers::installed()) return;
+    PostgresServers& server = shared_postgres();
     const SqlSession sql = new_database("rewritten");
+    const std::string uri = store_in("rewritten").uri, dump = server.processes().directory() + "/rewritten";
     Postgres store = Postgres::open(store_in("rewritten")).value();
-    sql.run("SET application_name = pg_restore; ALTER TABLE kvilt ALTER ver TYPE int8 USING ver + 0");
-    CHECK(store.put_if_absent("a", "1").value());
-    sql.run("UPDATE kvilt$commits SET n = n; UPDATE kvilt SET stamp = pg_current_xact_id()::xid WHERE v IS NULL");
-    CHECK(Postgres::open(store_in("rewritten")).error().subject.contains("pg_restore (server process"));
+    store.put("a", "1").value();
+    sql.run("SET application_name = pg_restore"); // of other tables
+    for (const char* style : {"--no-owner", "--inserts"}) {
+        server.run({"pg_dump", "-Fc", style, "-f" + dump, uri});
+        for (const char* flags : {"-c", "-cj2", "-c1", "-a1"}) {
+            sql.run("TRUNCATE kvilt, kvilt$commits");
+            server.run({"pg_restore", flags, "-d" + uri, dump});
+            CHECK(store.compare_and_set("a", "1", "1").value());
+        }
+    }
+    const std::string rows = "ALTER TABLE kvilt ALTER ver TYPE int8 USING ver + 0;",
+                      commits = "ALTER TABLE kvilt$commits ALTER n TYPE int8 USING n + 0;";
+    for (const std::string& rewrite : {rows, commits, commits + rows}) {
+        sql.run(rewrite);
+        CHECK(Postgres::open(store_in("rewritten")).ok());
+        CHECK(store.compare_and_set("a", "1", "1").value());
+    }
 }
 
-TEST_CASE("readers of a reloaded PostgreSQL store need no writer, except on a standby") {
+TEST_CASE("readers of a reloaded PostgreSQL store need no writer, not even on a standby") {
     if (!PostgresServers::installed()) return;
     const PostgresServers servers({.standby = true});
-    const auto open = [&](std::size_t server, bool read_only) {
-        Postgres::Options options{.uri = servers.uri(server), .request_timeout = patience};
-        options.read_only = read_only;
-        return Postgres::open(options);
-    };
-    open(0, false).value().put("a", "1").value();
-    Postgres reader = open(0, true).value();
-    servers.sql("SET synchronous_commit = remote_apply; CREATE TABLE rows AS TABLE kvilt; DELETE FROM kvilt;"
-                "INSERT INTO kvilt TABLE rows");
+    Postgres::Options options{.uri = servers.uri(), .request_timeout = patience};
+    Postgres::open(options).value().put("a", "1").value();
+    options.read_only = true;
+    Postgres reader = Postgres::open(options).value();
+    const std::string replicated = "SET synchronous_commit = remote_apply;";
+    servers.sql(replicated + "CREATE TABLE rows AS TABLE kvilt; DELETE FROM kvilt; INSERT INTO kvilt TABLE rows");
+    options.uri = servers.uri(1);
+    servers.sql(replicated + confirmation_for(options));
     CHECK(reader.get("a").value() == "1");
-    {
-        const SqlSession unrelated(servers.uri() + "?application_name=pg_restore");
-        const auto holds_connection = reader.snapshot();
-        CHECK(reader.get("a").value() == "1");
-    }
-    Postgres::Options both{.uri = PostgresServers::uri_of({servers.address(1), servers.address(0)})};
-    both.read_only = true;
-    CHECK(wait_until([&] { return Postgres::open(both).ok(); }));
-    CHECK(open(1, true).error().subject.contains("once on the primary"));
-    until_answered([&] { return open(0, false); }).close().value();
-    CHECK(until_answered([&] { return open(1, true); }).get("a").value() == "1");
+    CHECK(Postgres::open(options).value().get("a").value() == "1");
 }
 
 TEST_CASE("scans, guards and erases of all keys pass over the header of a PostgreSQL store") {
@@ -356,7 +386,8 @@ TEST_CASE("PostgreSQL tables of kvilt 0.21 to 0.30 open, and their upgrade locks
             "INSERT INTO kvilt VALUES ('a', '1', NULL, 8), ('expired', '', 1000, 9);"
             "CREATE ROLE landlord; ALTER TABLE kvilt OWNER TO landlord;"
             "CREATE USER tenant PASSWORD 'word'; GRANT ALL ON kvilt, kvilt$commits TO tenant;"
-            "PREPARE get AS SELECT k, v, d, w FROM kvilt; PREPARE claim AS UPDATE kvilt$commits SET t = now()");
+            "PREPARE get AS SELECT k, v, d, w FROM kvilt; PREPARE claim AS UPDATE kvilt$commits SET t = now() WHERE id "
+            "= 5");
     Postgres::Options options = store_in("format_1");
     options.credentials = {"tenant", "word"};
     Postgres tenant = Postgres::open(options).value();
@@ -396,6 +427,10 @@ TEST_CASE("PostgreSQL tables of kvilt 0.31 keep their range tombstones and expir
     old.run("SET application_name = pg_restore; CREATE TABLE rows AS TABLE kvilt; TRUNCATE kvilt");
     CHECK(Postgres::open(options).error() == Errc::unavailable);
     old.run("INSERT INTO kvilt TABLE rows");
+    CHECK(Postgres::open(options).error().subject.contains("pg_restore"));
+    old.run("RESET application_name; UPDATE kvilt$commits SET n = n"); // a copy, or a later tombstone
+    CHECK(confirmation_for(options) != "");
+    old.run("SELECT 1 FROM kvilt$commits WHERE id = -1 FOR UPDATE"); // its sweep
     std::deque<Postgres> clients;
     for (const bool read_only : {true, false}) {
         options.read_only = read_only;
@@ -413,22 +448,24 @@ TEST_CASE("PostgreSQL tables of kvilt 0.31 keep their range tombstones and expir
     old.run("EXECUTE get");
 }
 
-TEST_CASE("PostgreSQL tables of kvilt 0.32 are read and upgraded, but not while pg_restore loads them") {
+TEST_CASE("PostgreSQL tables of kvilt 0.32 are read and upgraded, but not while they are being loaded") {
     if (!PostgresServers::installed()) return;
     const SqlSession old = new_database("format_3");
     Postgres::Options options = store_in("format_3");
     Postgres::open(options).value().put("a", "1").value();
     old.run("ALTER TABLE kvilt DROP stamp; UPDATE kvilt$commits SET n = 3 WHERE id = -1;"
+            "UPDATE kvilt$commits SET gen = NULL; UPDATE kvilt SET gen = NULL;"
             "DROP PROCEDURE kvilt$apply; CREATE PROCEDURE kvilt$apply() LANGUAGE sql AS ''");
     options.read_only = true;
     options.request_timeout = 2s;
     Postgres reader = until_answered([&] { return Postgres::open(options); });
     CHECK(until_answered([&] { return reader.get("a"); }) == "1");
-    old.run("SET application_name = pg_restore; CREATE TABLE rows AS TABLE kvilt; DELETE FROM kvilt;"
+    old.run("CREATE TABLE rows AS TABLE kvilt; DELETE FROM kvilt;"
             "INSERT INTO kvilt SELECT * FROM rows WHERE v IS NULL");
     CHECK(!reader.get("a").ok());
     CHECK(Postgres::open(store_in("format_3")).error() == Errc::unavailable);
-    old.run("INSERT INTO kvilt SELECT * FROM rows WHERE v IS NOT NULL; RESET application_name");
+    old.run("INSERT INTO kvilt SELECT * FROM rows WHERE v IS NOT NULL;" + confirm);
+    old.run("UPDATE kvilt SET gen = 1 WHERE v IS NULL"); // a later tombstone
     CHECK(Postgres::open(store_in("format_3")).value().compare_and_set("a", "1", "2").value());
     CHECK(until_answered([&] { return reader.get("a"); }) == "2");
 }

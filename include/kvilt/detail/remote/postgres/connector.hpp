@@ -11,7 +11,6 @@
 #include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/remote/postgres/hosts.hpp>
 #include <kvilt/detail/remote/postgres/installer.hpp>
-#include <kvilt/detail/remote/postgres/restore_watch.hpp>
 #include <kvilt/detail/remote/postgres/statements.hpp>
 
 #include <algorithm>
@@ -67,7 +66,6 @@ public:
     // A connection to the previous primary would not see the writes to the new one.
     bool is_current(const Connection& connection) const noexcept { return connection.host == host_; }
     bool is_pooled() const noexcept { return is_pooled_; }
-    bool waits_for_restore() const { return restore_.is_waiting(); }
     const Statements& sql() const noexcept { return *sql_; }
     std::string endpoint() const {
         const std::lock_guard lock(mutex_);
@@ -129,7 +127,6 @@ private:
     Result<void> set_up(Connection& connection, const TimeLimit& limit) {
         Installer installer(connection, tables_, limit);
         KVILT_TRY_ASSIGN(found, find_or_create(installer, connection));
-        if (!found.is_stamped) KVILT_TRY(restore_.check(connection, installer.tables(), found.header, limit));
         connection.header = found.header;
         if (connection.may_write && found.format != format_version && was_up_to_date_)
             connection.may_write =
@@ -141,7 +138,7 @@ private:
         }
         connection.format = connection.may_write ? format_version : found.format;
         if (connection.may_write && !found.is_stamped) {
-            connection.may_write = installer.stamp(found);
+            connection.may_write = installer.stamp();
             if (!connection.may_write && connection.may_write.error() == Errc::unavailable) return connection.may_write;
         }
         if (connection.format == format_version) was_up_to_date_ = true;
@@ -161,7 +158,6 @@ private:
     const bool is_read_only_;
     const bool creates_;
     std::optional<Statements> sql_{};
-    RestoreWatch restore_{};
     std::atomic<bool> was_up_to_date_ = false;
 
     // These describe the last connection.

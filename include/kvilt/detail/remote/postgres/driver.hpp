@@ -38,14 +38,7 @@ public:
         KVILT_TRY_ASSIGN(hosts, Hosts::parse(options));
         KVILT_TRY_ASSIGN(tables, Tables::of(options.table));
         auto driver = std::make_unique<Driver>(options, std::move(hosts), std::move(tables));
-        Result<void> connected = driver->connect();
-        // It takes a while to see that a restore has ended, however short the request timeout is.
-        const TimeLimit patience(3 * RestoreWatch::quiet_time);
-        while (!connected && driver->client_.connector.waits_for_restore() && !patience.passed()) {
-            detail::os::pause_ns(to_us(Timeout(RestoreWatch::quiet_time)) * 1'000 / 8);
-            connected = driver->connect();
-        }
-        KVILT_TRY(connected);
+        KVILT_TRY(driver->connect());
         KVILT_TRY(driver->sweeper_.start());
         return driver;
     }

@@ -8,11 +8,13 @@
 //      format.
 //   2. The two tables hold the whole store. The procedures are created again if a backup has left them out.
 //   3. The upgrades from formats 1 and 2 rename or drop columns, so that all statements of their clients fail.
+//   4. A store without valid stamps is found, upgraded or stamped only if it has all of its rows.
 #pragma once
 
 #include <kvilt/detail/env/system_random.hpp>
 #include <kvilt/detail/remote/postgres/errors.hpp>
 #include <kvilt/detail/remote/postgres/procedures.hpp>
+#include <kvilt/detail/remote/postgres/restore_check.hpp>
 
 #include <optional>
 #include <string>
@@ -63,8 +65,9 @@ public:
         if (found.is_null(0, 3) || found.is_null(1, 3))
             return failure(
                 Errc::unavailable, "connect",
-                expand("the store in {rows} lacks a primary key: wait for its restore to finish. If that has left out "
-                       "the indexes, as pg_restore --table does, run ALTER TABLE {rows} ADD PRIMARY KEY (k); ALTER "
+                expand("the store in {rows} lacks a primary key: wait for its restore to finish. If that has succeeded "
+                       "without the indexes, as pg_restore --table does, run ALTER TABLE {rows} ADD PRIMARY KEY (k); "
+                       "ALTER "
                        "TABLE {commits} ADD PRIMARY KEY (id); CREATE INDEX ON {rows} (d) WHERE d IS NOT NULL"));
         tables_.primary_key = found.bytes(0, 3);
         // A copy from another cluster can match one stamp by chance, so the row 0 has a second one.
@@ -80,15 +83,13 @@ public:
             return unsupported("this version of kvilt does not know the format of " + tables_.rows() +
                                ": use a newer one");
         if (format >= 3 && rows.number(0, 2) != store) return incomplete();
+        if (!rows.is_true(1, 4)) KVILT_TRY(check_restore());
         return Found{*store, format, found.is_true(0, 4), rows.xid(1, 3), rows.is_true(1, 4)};
     }
 
     // Lets commits continue after a restore. If a failover loses the stamp, the next connection repeats it.
-    Result<void> stamp(const Found& found) {
-        const Reply reply =
-            change("SET LOCAL synchronous_commit = local; UPDATE {rows} SET stamp = {own_xid} "
-                   "WHERE k = {header_key} AND xmin = '" +
-                   std::to_string(found.header) + "'; UPDATE {commits} SET gen = {own_xid}::text::int8 WHERE id = 0;");
+    Result<void> stamp() {
+        const Reply reply = change(if_whole("SET LOCAL synchronous_commit = local;"));
         if (!reply.ok()) return rejection("connect", reply);
         return {};
     }
@@ -120,7 +121,7 @@ public:
     // Rewrites no row. The lock timeout is short, because all other clients queue behind ALTER TABLE. The
     // procedures run with their caller's permissions, so no user but the tables' owner may come to own them.
     Result<void> upgrade() {
-        const Bytes steps = R"(SET LOCAL lock_timeout = '2s';
+        const Bytes steps = R"(
         IF EXISTS (SELECT FROM {own_tables} AND NOT pg_has_role(relowner, 'USAGE')) THEN
             RAISE insufficient_privilege USING MESSAGE = 'this user does not own the tables';
         END IF;
@@ -143,7 +144,7 @@ public:
             UPDATE {commits} SET n = 4 WHERE id = -1;
         END IF;
         IF NOT {has_procedures} THEN {create_procedures} END IF;)";
-        const Reply reply = change(steps);
+        const Reply reply = change("SET LOCAL lock_timeout = '2s';" + if_whole(steps));
         if (reply.ok()) return {};
         if (reply.state == "42501")
             return failure(Errc::io, "upgrade store",
@@ -159,6 +160,29 @@ public:
     }
 
 private:
+    Result<void> check_restore() {
+        const Sql question{expand("SELECT {has_all_rows}, {is_restoring}")};
+        KVILT_TRY_ASSIGN(answer, run_once(connection_, {question}, limit_));
+        if (answer.is_true(0, 0)) return {};
+        return failure(Errc::unavailable, "connect",
+                       "the restore of " + tables_.rows() + " may be incomplete: " +
+                           (answer.is_true(0, 1) ? "wait for pg_restore to disconnect; " : "") +
+                           "repeat it if it has failed. Once all rows are loaded, confirm that as the tables' owner "
+                           "with " +
+                           tables_.expand(confirm_restore));
+    }
+
+    // Returns `steps`, followed by the stamping. Another restore may have begun since find(), so this checks again,
+    // under locks that keep the two rows in place.
+    static std::string if_whole(Bytes steps) {
+        return R"(PERFORM FROM {rows} WHERE k = {header_key} FOR KEY SHARE;
+        PERFORM FROM {commits} WHERE id = 0 FOR KEY SHARE;
+        IF NOT {has_all_rows} THEN RAISE serialization_failure USING MESSAGE = 'a restore has begun'; END IF;)" +
+               std::string(steps) + R"(
+        UPDATE {rows} SET stamp = {own_xid} WHERE k = {header_key};
+        UPDATE {commits} SET gen = {own_xid}::text::int8 WHERE id = 0;)";
+    }
+
     // The catalogue is read with queries, because name lookups ignore the snapshot and may use stale caches. A
     // procedure of an old format, or from before its schema was renamed, does not count.
     std::string expand(Bytes text, Tables::Fields fields = {}) const {
@@ -170,7 +194,9 @@ private:
         const std::string clients =
             "SELECT FROM pg_catalog.pg_stat_activity WHERE datname = current_database() AND application_name";
         fields.emplace_back("clients", clients);
-        fields.emplace_back("is_restoring", "EXISTS (" + clients + " = 'pg_restore')");
+        const std::string is_restoring = "EXISTS (" + clients + " = 'pg_restore')";
+        fields.emplace_back("is_restoring", is_restoring);
+        fields.emplace_back("has_all_rows", has_all_rows(tables_, is_restoring));
         fields.emplace_back("table", literal(tables_.table));
         fields.emplace_back("own_tables", "pg_catalog.pg_class c WHERE relname" + names("", "$commits") +
                                               " AND relnamespace" + in_schema);
