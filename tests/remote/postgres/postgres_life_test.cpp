@@ -30,7 +30,7 @@ void shorten_steps(const SqlSession& sql, const std::string& procedure) {
     sql.run(sql.run("SELECT replace(pg_get_functiondef('" + procedure + "'::regproc), 'step_ms *', '-1 *')"));
 }
 
-const std::string confirm = "COMMENT ON TABLE kvilt$commits IS 'restored'";
+const std::string confirm = "COMMENT ON TYPE kvilt IS 'restored'";
 
 // Returns the statement that the error of open() asks for, or nothing.
 std::string confirmation_for(const Postgres::Options& options) {
@@ -163,7 +163,7 @@ TEST_CASE("no PostgreSQL client reads or writes while a data-only restore has ye
                                                        {empty + rows, commits},
                                                        {empty + header, commits + others},
                                                        {empty + commits + header, others},
-                                                       {empty + header + "COMMIT;" + commits, others},
+                                                       {empty + header + commits, others},
                                                        {header, others}};
     for (const auto& [first, second] : halves) {
         CAPTURE(first);
@@ -211,22 +211,34 @@ TEST_CASE("no maintenance makes an aborted restore on PostgreSQL look complete")
     const SqlSession sql = new_database("aborted");
     const Postgres::Options options = store_in("aborted");
     Postgres::open(options).value().put("a", "1").value();
-    sql.run("CREATE TABLE rows AS TABLE kvilt; TRUNCATE kvilt; UPDATE kvilt$commits SET n = n;" + confirm);
-    sql.run("INSERT INTO kvilt SELECT * FROM rows WHERE v IS NULL; UPDATE kvilt$commits SET n = 3 WHERE id = -1");
-    sql.run("UPDATE kvilt$commits SET n = n"); // as in a data-only dump of kvilt 0.32
-    for (const char* statement :
-         {"VACUUM (FREEZE, ANALYZE) kvilt, kvilt$commits", "VACUUM FULL kvilt, kvilt$commits, pg_depend",
-          "REINDEX SCHEMA public", "REINDEX SCHEMA CONCURRENTLY public",
-          "CLUSTER kvilt USING kvilt_pkey; CLUSTER kvilt$commits USING kvilt$commits_pkey",
-          "GRANT ALL ON kvilt, kvilt$commits TO public", "COMMENT ON TABLE kvilt$commits IS 'ours'",
-          "ALTER TABLE kvilt ADD UNIQUE (k); ALTER TABLE kvilt$commits ADD UNIQUE (id)",
-          "ALTER TABLE kvilt ALTER ver TYPE int8 USING ver + 0",
-          "UPDATE kvilt SET stamp = pg_current_xact_id()::xid"}) { // one stamp can match by chance
+    sql.run(confirm);
+    PostgresServers& server = shared_postgres();
+    const std::string dump = server.processes().directory() + "/aborted";
+    server.run({"pg_dump", "-Fc", "-f" + dump, options.uri});
+    server.run({"pg_restore", "--schema-only", "-f" + dump + ".sql", dump});
+    sql.run("CREATE TABLE rows AS TABLE kvilt; TRUNCATE kvilt, kvilt$commits");
+    server.run({"pg_restore", "--data-only", "-tkvilt$commits", "-d" + options.uri, dump});
+    sql.run(confirm + "; INSERT INTO kvilt SELECT * FROM rows WHERE v IS NULL");
+    CHECK(confirmation_for(options) != "");
+    server.run({"psql", "-Xq", "-f" + dump + ".sql", options.uri}); // the start of a second attempt
+    for (const char*
+             statement : {"VACUUM (FREEZE, ANALYZE) kvilt, kvilt$commits",
+                          "VACUUM FULL kvilt, kvilt$commits, pg_depend", "REINDEX SCHEMA public",
+                          "REINDEX SCHEMA CONCURRENTLY public",
+                          "CLUSTER kvilt USING kvilt_pkey; CLUSTER kvilt$commits USING kvilt$commits_pkey",
+                          "GRANT ALL ON kvilt, kvilt$commits TO public", "COMMENT ON TYPE kvilt IS 'ours'",
+                          "ALTER TABLE kvilt ADD UNIQUE (k); ALTER TABLE kvilt$commits ADD UNIQUE (id)",
+                          "ALTER TABLE kvilt ALTER ver TYPE int8 USING ver + 0",
+                          "ALTER TABLE kvilt$commits ALTER n TYPE int8 USING n + 0",
+                          "UPDATE pg_attribute SET attnum = attnum WHERE attname = 'ctid'; UPDATE pg_depend SET objid "
+                          "= objid",                                               // pg_upgrade
+                          "UPDATE kvilt SET stamp = pg_current_xact_id()::xid"}) { // one stamp can match by chance
         CAPTURE(std::string(statement));
         sql.run(statement);
         CHECK(confirmation_for(options) != "");
     }
     sql.run("INSERT INTO kvilt SELECT * FROM rows WHERE v IS NOT NULL;" + confirmation_for(options));
+    sql.run("UPDATE kvilt$commits SET n = 3 WHERE id = -1"); // as in a data-only dump of kvilt 0.32
     CHECK(Postgres::open(options).value().compare_and_set("a", "1", "2").value());
 }
 
@@ -243,7 +255,7 @@ TEST_CASE("a PostgreSQL client does not stamp a restore that began after it had 
     CHECK(confirmation_for(store_in("overtaken")) != "");
 }
 
-TEST_CASE("full restores, atomic restores and rewrites on PostgreSQL need no confirmation") {
+TEST_CASE("full restores and rewrites on PostgreSQL need no confirmation") {
     if (!PostgresServers::installed()) return;
     PostgresServers& server = shared_postgres();
     const SqlSession sql = new_database("rewritten");
@@ -253,12 +265,13 @@ TEST_CASE("full restores, atomic restores and rewrites on PostgreSQL need no con
     sql.run("SET application_name = pg_restore"); // of other tables
     for (const char* style : {"--no-owner", "--inserts"}) {
         server.run({"pg_dump", "-Fc", style, "-f" + dump, uri});
-        for (const char* flags : {"-c", "-cj2", "-c1", "-a1"}) {
-            sql.run("TRUNCATE kvilt, kvilt$commits");
+        for (const char* flags : {"-c", "-cj2", "-c1"}) {
             server.run({"pg_restore", flags, "-d" + uri, dump});
             CHECK(store.compare_and_set("a", "1", "1").value());
         }
     }
+    sql.run("UPDATE kvilt$commits SET gen = pg_current_xact_id()::xid::text::int8, bounds = NULL WHERE id = 0");
+    CHECK(Postgres::open(store_in("rewritten")).ok()); // adds the watermark, which kvilt 0.33 did not write
     const std::string rows = "ALTER TABLE kvilt ALTER ver TYPE int8 USING ver + 0;",
                       commits = "ALTER TABLE kvilt$commits ALTER n TYPE int8 USING n + 0;";
     for (const std::string& rewrite : {rows, commits, commits + rows}) {
@@ -281,6 +294,29 @@ TEST_CASE("readers of a reloaded PostgreSQL store need no writer, not even on a 
     servers.sql(replicated + confirmation_for(options));
     CHECK(reader.get("a").value() == "1");
     CHECK(Postgres::open(options).value().get("a").value() == "1");
+}
+
+TEST_CASE("a PostgreSQL client does not fail over to a copy of its store in another cluster") {
+    if (!PostgresServers::installed()) return;
+    PostgresServers own;
+    Postgres::Options options{.uri = PostgresServers::uri_of({own.address(), shared_postgres().address()}),
+                              .table = new_table(),
+                              .request_timeout = patience};
+    Postgres::open({.uri = own.uri(), .table = options.table}).value().put("a", "1").value();
+    options.create = false;
+    std::optional<Postgres> opened;
+    REQUIRE(wait_until([&] { // under load, the first host may time out
+        if (auto attempt = Postgres::open(options)) opened.emplace(std::move(*attempt));
+        return opened.has_value();
+    }));
+    Postgres& store = *opened;
+    const std::string dump = own.processes().directory() + "/copy";
+    own.run({"pg_dump", "-Fc", "-f" + dump, own.uri()});
+    own.run({"pg_restore", "-d" + shared_postgres().uri(), dump});
+    own.sql("TRUNCATE " + options.table);
+    CHECK(store.put("a", "2").error().subject.contains("another cluster"));
+    own.kill(0);
+    CHECK(store.get("a").error().subject.contains("another cluster"));
 }
 
 TEST_CASE("scans, guards and erases of all keys pass over the header of a PostgreSQL store") {
@@ -428,6 +464,9 @@ TEST_CASE("PostgreSQL tables of kvilt 0.31 keep their range tombstones and expir
     CHECK(Postgres::open(options).error() == Errc::unavailable);
     old.run("INSERT INTO kvilt TABLE rows");
     CHECK(Postgres::open(options).error().subject.contains("pg_restore"));
+    old.run(confirm);
+    options.read_only = true;
+    CHECK(Postgres::open(options).ok());
     old.run("RESET application_name; UPDATE kvilt$commits SET n = n"); // a copy, or a later tombstone
     CHECK(confirmation_for(options) != "");
     old.run("SELECT 1 FROM kvilt$commits WHERE id = -1 FOR UPDATE"); // its sweep

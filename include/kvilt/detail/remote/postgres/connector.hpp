@@ -6,6 +6,7 @@
 //   3. A pooled connection changes nothing in a session that lasts beyond its transaction.
 //   4. Tables that have gone back to an old format are not upgraded again, because that would undo a rollback.
 //   5. A connection reads under a header without a stamp only if it knew beforehand that its restore had ended.
+//   6. A change of host stays within the cluster, because a restored copy in another one has the same ID.
 #pragma once
 
 #include <kvilt/detail/env/os/error_codes.hpp>
@@ -124,7 +125,25 @@ private:
                            ": list only servers of one cluster, or reopen the store if it was replaced on purpose");
     }
 
+    // Returns the server's system identifier, if there are several hosts and this user may read it. The current host
+    // may get a new one, as after pg_upgrade.
+    Result<std::optional<std::uint64_t>> check_cluster(Connection& connection, const TimeLimit& limit) {
+        if (hosts_.size() == 1) return std::nullopt;
+        const Sql may_ask{"SELECT has_function_privilege('pg_catalog.pg_control_system()', 'EXECUTE')"};
+        KVILT_TRY_ASSIGN(permission, run_once(connection, {may_ask}, limit));
+        if (!permission.is_true(0, 0)) return std::nullopt;
+        const Sql ask{"SELECT system_identifier FROM pg_catalog.pg_control_system()"};
+        KVILT_TRY_ASSIGN(answer, run_once(connection, {ask}, limit));
+        const std::optional<std::uint64_t> cluster = answer.number(0, 0);
+        const std::lock_guard lock(mutex_);
+        if (!cluster_) cluster_ = cluster;
+        if (cluster == cluster_ || (sql_ && connection.host == host_)) return cluster;
+        return unsupported(connection.endpoint() + " belongs to another cluster: list only a primary and its standbys, "
+                                                   "or reopen the store if it was moved on purpose");
+    }
+
     Result<void> set_up(Connection& connection, const TimeLimit& limit) {
+        KVILT_TRY_ASSIGN(cluster, check_cluster(connection, limit));
         Installer installer(connection, tables_, limit);
         KVILT_TRY_ASSIGN(found, find_or_create(installer, connection));
         connection.header = found.header;
@@ -149,6 +168,7 @@ private:
         host_ = connection.host;
         is_pooled_ = connection.is_pooled;
         endpoint_ = connection.endpoint();
+        if (cluster) cluster_ = cluster;
         return {};
     }
 
@@ -165,6 +185,7 @@ private:
     std::atomic<bool> is_pooled_ = false;
     mutable std::mutex mutex_{};
     std::string endpoint_{};
+    std::optional<std::uint64_t> cluster_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::remote::postgres::detail

@@ -63,17 +63,17 @@ public:
         if (found.size() == 0) return std::nullopt;
         KVILT_TRY(check_tables(found));
         if (found.is_null(0, 3) || found.is_null(1, 3))
-            return failure(
-                Errc::unavailable, "connect",
-                expand("the store in {rows} lacks a primary key: wait for its restore to finish. If that has succeeded "
-                       "without the indexes, as pg_restore --table does, run ALTER TABLE {rows} ADD PRIMARY KEY (k); "
-                       "ALTER "
-                       "TABLE {commits} ADD PRIMARY KEY (id); CREATE INDEX ON {rows} (d) WHERE d IS NOT NULL"));
+            return failure(Errc::unavailable, "connect",
+                           expand("the store in {rows} lacks a primary key: wait for its restore to finish, or repeat "
+                                  "it with --clean if it has failed. If it has succeeded without the indexes, as "
+                                  "pg_restore --table does, run ALTER TABLE {rows} ADD PRIMARY KEY (k); ALTER TABLE "
+                                  "{commits} ADD PRIMARY KEY (id); CREATE INDEX ON {rows} (d) WHERE d IS NOT NULL"));
         tables_.primary_key = found.bytes(0, 3);
         // A copy from another cluster can match one stamp by chance, so the row 0 has a second one.
         const Sql header{expand(R"(SELECT n, CASE WHEN {is_restoring} THEN NOT EXISTS (SELECT FROM {rows}) END,
             (to_jsonb(h) ->> 'ver')::int8, coalesce(h.xmin, c.xmin),
             to_jsonb(h) ->> 'stamp' = h.xmin::text AND to_jsonb(c) ->> 'gen' = c.xmin::text
+                AND to_jsonb(c) ->> 'bounds' IS NOT NULL
             FROM {commits} c LEFT JOIN {rows} h ON k = {header_key} WHERE id IN (-1, 0) ORDER BY id)")};
         KVILT_TRY_ASSIGN(rows, run_once(connection_, {header}, limit_));
         const std::optional<std::uint64_t> store = rows.number(1, 0);
@@ -83,6 +83,7 @@ public:
             return unsupported("this version of kvilt does not know the format of " + tables_.rows() +
                                ": use a newer one");
         if (format >= 3 && rows.number(0, 2) != store) return incomplete();
+        format_ = format;
         if (!rows.is_true(1, 4)) KVILT_TRY(check_restore());
         return Found{*store, format, found.is_true(0, 4), rows.xid(1, 3), rows.is_true(1, 4)};
     }
@@ -109,8 +110,8 @@ public:
             CREATE TABLE {rows} (k bytea PRIMARY KEY, v bytea, d int8, ver int8 NOT NULL,
                 gen int8, bounds bytea[], gens int8[], stamp xid);
             CREATE INDEX ON {rows} (d) WHERE d IS NOT NULL;
-            INSERT INTO {commits} (id, n, used, gen)
-                VALUES (-1, 4, now(), NULL), (0, {new_id}, now(), {own_xid}::text::int8);
+            INSERT INTO {commits} (id, n, used, gen, bounds)
+                VALUES (-1, 4, now(), NULL, NULL), (0, {new_id}, now(), {own_xid}::text::int8, {watermark});
             INSERT INTO {rows} (k, ver, stamp) VALUES ({header_key}, {new_id}, {own_xid});
             IF NOT {has_procedures} THEN {create_procedures} END IF;
         END IF;)");
@@ -167,8 +168,8 @@ private:
         return failure(Errc::unavailable, "connect",
                        "the restore of " + tables_.rows() + " may be incomplete: " +
                            (answer.is_true(0, 1) ? "wait for pg_restore to disconnect; " : "") +
-                           "repeat it if it has failed. Once all rows are loaded, confirm that as the tables' owner "
-                           "with " +
+                           "if it has failed, empty both tables and repeat it. Once all rows are loaded, and no more "
+                           "will arrive, confirm that as the tables' owner with " +
                            tables_.expand(confirm_restore));
     }
 
@@ -180,7 +181,7 @@ private:
         IF NOT {has_all_rows} THEN RAISE serialization_failure USING MESSAGE = 'a restore has begun'; END IF;)" +
                std::string(steps) + R"(
         UPDATE {rows} SET stamp = {own_xid} WHERE k = {header_key};
-        UPDATE {commits} SET gen = {own_xid}::text::int8 WHERE id = 0;)";
+        UPDATE {commits} SET gen = {own_xid}::text::int8, bounds = {watermark} WHERE id = 0;)";
     }
 
     // The catalogue is read with queries, because name lookups ignore the snapshot and may use stale caches. A
@@ -196,7 +197,8 @@ private:
         fields.emplace_back("clients", clients);
         const std::string is_restoring = "EXISTS (" + clients + " = 'pg_restore')";
         fields.emplace_back("is_restoring", is_restoring);
-        fields.emplace_back("has_all_rows", has_all_rows(tables_, is_restoring));
+        fields.emplace_back("has_all_rows", has_all_rows(tables_, format_, is_restoring));
+        fields.emplace_back("watermark", watermark);
         fields.emplace_back("table", literal(tables_.table));
         fields.emplace_back("own_tables", "pg_catalog.pg_class c WHERE relname" + names("", "$commits") +
                                               " AND relnamespace" + in_schema);
@@ -269,13 +271,14 @@ private:
     std::unexpected<Error> incomplete() const {
         return failure(Errc::unavailable, "connect",
                        "the store in " + tables_.rows() +
-                           " is incomplete: wait for its restore to finish, or drop it and " + tables_.commits() +
-                           " to start with an empty store");
+                           " is incomplete: wait for its restore to finish. If that has failed, empty it and " +
+                           tables_.commits() + " and repeat the restore, or drop both to start with an empty store");
     }
 
     Connection& connection_;
     Tables tables_;
     const TimeLimit& limit_;
+    std::uint64_t format_ = format_version; // as last found
 };
 
 } // namespace kvilt::inline KVILT_ABI::remote::postgres::detail
