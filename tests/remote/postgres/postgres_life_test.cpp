@@ -78,6 +78,7 @@ TEST_CASE("large range erases on PostgreSQL take effect at once, and any client 
         with_tombstones += sql.run("SELECT gens FROM kvilt WHERE v IS NULL") != "";
         options.sweep_interval = 1h;
         sql.run("ROLLBACK");
+        if (step % 20 == 0) sql.run("ALTER TABLE kvilt ALTER ver TYPE int8 USING ver + 0"); // needs the watermark
         if (step % 4 == 0) Postgres::open(options).value().close().value();
         sql.run(stop_sweeps);
     }
@@ -216,29 +217,32 @@ TEST_CASE("no maintenance makes an aborted restore on PostgreSQL look complete")
     const std::string dump = server.processes().directory() + "/aborted";
     server.run({"pg_dump", "-Fc", "-f" + dump, options.uri});
     server.run({"pg_restore", "--schema-only", "-f" + dump + ".sql", dump});
-    sql.run("CREATE TABLE rows AS TABLE kvilt; TRUNCATE kvilt, kvilt$commits");
+    sql.run("CREATE TABLE rows AS SELECT (r::text::kvilt).* FROM kvilt r; TRUNCATE kvilt;"
+            "INSERT INTO kvilt SELECT * FROM rows WHERE v IS NULL;"
+            "ALTER TABLE kvilt ALTER ver TYPE int8 USING ver + 0");
+    CHECK(confirmation_for(options) != "");
+    sql.run("TRUNCATE kvilt, kvilt$commits");
     server.run({"pg_restore", "--data-only", "-tkvilt$commits", "-d" + options.uri, dump});
     sql.run(confirm + "; INSERT INTO kvilt SELECT * FROM rows WHERE v IS NULL");
     CHECK(confirmation_for(options) != "");
     server.run({"psql", "-Xq", "-f" + dump + ".sql", options.uri}); // the start of a second attempt
-    for (const char*
-             statement : {"VACUUM (FREEZE, ANALYZE) kvilt, kvilt$commits",
-                          "VACUUM FULL kvilt, kvilt$commits, pg_depend", "REINDEX SCHEMA public",
-                          "REINDEX SCHEMA CONCURRENTLY public",
-                          "CLUSTER kvilt USING kvilt_pkey; CLUSTER kvilt$commits USING kvilt$commits_pkey",
-                          "GRANT ALL ON kvilt, kvilt$commits TO public", "COMMENT ON TYPE kvilt IS 'ours'",
-                          "ALTER TABLE kvilt ADD UNIQUE (k); ALTER TABLE kvilt$commits ADD UNIQUE (id)",
-                          "ALTER TABLE kvilt ALTER ver TYPE int8 USING ver + 0",
-                          "ALTER TABLE kvilt$commits ALTER n TYPE int8 USING n + 0",
-                          "UPDATE pg_attribute SET attnum = attnum WHERE attname = 'ctid'; UPDATE pg_depend SET objid "
-                          "= objid",                                               // pg_upgrade
-                          "UPDATE kvilt SET stamp = pg_current_xact_id()::xid"}) { // one stamp can match by chance
+    for (const char* statement :
+         {"VACUUM (FREEZE, ANALYZE) kvilt, kvilt$commits", "VACUUM FULL kvilt, kvilt$commits, pg_depend",
+          "REINDEX SCHEMA public", "REINDEX SCHEMA CONCURRENTLY public",
+          "CLUSTER kvilt USING kvilt_pkey; CLUSTER kvilt$commits USING kvilt$commits_pkey",
+          "GRANT ALL ON kvilt, kvilt$commits TO public", "COMMENT ON TYPE kvilt IS 'ours'",
+          "ALTER TABLE kvilt ADD UNIQUE (k); ALTER TABLE kvilt$commits ADD UNIQUE (id)",
+          "ALTER TABLE kvilt ALTER ver TYPE int8 USING ver + 0",
+          "ALTER TABLE kvilt$commits ALTER n TYPE int8 USING n + 0",
+          "UPDATE pg_attribute SET attnum = attnum WHERE attname = 'ctid'; UPDATE pg_depend SET objid "
+          "= objid",                                               // pg_upgrade
+          "UPDATE kvilt$commits SET n = 3 WHERE id = -1",          // as in a data-only dump of kvilt 0.32
+          "UPDATE kvilt SET stamp = pg_current_xact_id()::xid"}) { // one stamp can match by chance
         CAPTURE(std::string(statement));
         sql.run(statement);
         CHECK(confirmation_for(options) != "");
     }
     sql.run("INSERT INTO kvilt SELECT * FROM rows WHERE v IS NOT NULL;" + confirmation_for(options));
-    sql.run("UPDATE kvilt$commits SET n = 3 WHERE id = -1"); // as in a data-only dump of kvilt 0.32
     CHECK(Postgres::open(options).value().compare_and_set("a", "1", "2").value());
 }
 
@@ -263,6 +267,8 @@ TEST_CASE("full restores and rewrites on PostgreSQL need no confirmation") {
     Postgres store = Postgres::open(store_in("rewritten")).value();
     store.put("a", "1").value();
     sql.run("SET application_name = pg_restore"); // of other tables
+    sql.run("ALTER TABLE kvilt ALTER ver TYPE int8 USING ver + 0");
+    REQUIRE(confirmation_for(store_in("rewritten")) == "");
     for (const char* style : {"--no-owner", "--inserts"}) {
         server.run({"pg_dump", "-Fc", style, "-f" + dump, uri});
         for (const char* flags : {"-c", "-cj2", "-c1"}) {
@@ -270,13 +276,16 @@ TEST_CASE("full restores and rewrites on PostgreSQL need no confirmation") {
             CHECK(store.compare_and_set("a", "1", "1").value());
         }
     }
-    sql.run("UPDATE kvilt$commits SET gen = pg_current_xact_id()::xid::text::int8, bounds = NULL WHERE id = 0");
-    CHECK(Postgres::open(store_in("rewritten")).ok()); // adds the watermark, which kvilt 0.33 did not write
+    sql.run("UPDATE kvilt SET stamp = pg_current_xact_id()::xid, bounds = NULL WHERE v IS NULL;" // as in kvilt 0.33
+            "UPDATE kvilt$commits SET n = 4 WHERE id = -1;" +
+            sql.run("SELECT replace(pg_get_functiondef('kvilt$sweep'::regproc), '/* format 5 */', '')"));
+    CHECK(Postgres::open(store_in("rewritten")).ok());
+    CHECK(sql.run("SELECT count(*) FROM pg_proc WHERE prosrc LIKE '/* format 5%'") == "2");
     const std::string rows = "ALTER TABLE kvilt ALTER ver TYPE int8 USING ver + 0;",
                       commits = "ALTER TABLE kvilt$commits ALTER n TYPE int8 USING n + 0;";
     for (const std::string& rewrite : {rows, commits, commits + rows}) {
         sql.run(rewrite);
-        CHECK(Postgres::open(store_in("rewritten")).ok());
+        REQUIRE(Postgres::open(store_in("rewritten")).ok());
         CHECK(store.compare_and_set("a", "1", "1").value());
     }
 }

@@ -73,7 +73,6 @@ public:
         const Sql header{expand(R"(SELECT n, CASE WHEN {is_restoring} THEN NOT EXISTS (SELECT FROM {rows}) END,
             (to_jsonb(h) ->> 'ver')::int8, coalesce(h.xmin, c.xmin),
             to_jsonb(h) ->> 'stamp' = h.xmin::text AND to_jsonb(c) ->> 'gen' = c.xmin::text
-                AND to_jsonb(c) ->> 'bounds' IS NOT NULL
             FROM {commits} c LEFT JOIN {rows} h ON k = {header_key} WHERE id IN (-1, 0) ORDER BY id)")};
         KVILT_TRY_ASSIGN(rows, run_once(connection_, {header}, limit_));
         const std::optional<std::uint64_t> store = rows.number(1, 0);
@@ -110,9 +109,10 @@ public:
             CREATE TABLE {rows} (k bytea PRIMARY KEY, v bytea, d int8, ver int8 NOT NULL,
                 gen int8, bounds bytea[], gens int8[], stamp xid);
             CREATE INDEX ON {rows} (d) WHERE d IS NOT NULL;
-            INSERT INTO {commits} (id, n, used, gen, bounds)
-                VALUES (-1, 4, now(), NULL, NULL), (0, {new_id}, now(), {own_xid}::text::int8, {watermark});
+            INSERT INTO {commits} (id, n, used, gen)
+                VALUES (-1, {format}, now(), NULL), (0, {new_id}, now(), {own_xid}::text::int8);
             INSERT INTO {rows} (k, ver, stamp) VALUES ({header_key}, {new_id}, {own_xid});
+            UPDATE {rows} SET bounds = {watermarked} WHERE k = {header_key};
             IF NOT {has_procedures} THEN {create_procedures} END IF;
         END IF;)");
         if (!reply.ok()) return rejection("create store", reply);
@@ -142,8 +142,8 @@ public:
         END IF;
         IF (SELECT n FROM {commits} WHERE id = -1) = 3 THEN
             ALTER TABLE {rows} ADD IF NOT EXISTS stamp xid;
-            UPDATE {commits} SET n = 4 WHERE id = -1;
         END IF;
+        UPDATE {commits} SET n = {format} WHERE id = -1 AND n < {format};
         IF NOT {has_procedures} THEN {create_procedures} END IF;)";
         const Reply reply = change("SET LOCAL lock_timeout = '2s';" + if_whole(steps));
         if (reply.ok()) return {};
@@ -166,9 +166,9 @@ private:
         KVILT_TRY_ASSIGN(answer, run_once(connection_, {question}, limit_));
         if (answer.is_true(0, 0)) return {};
         return failure(Errc::unavailable, "connect",
-                       "the restore of " + tables_.rows() + " may be incomplete: " +
+                       tables_.rows() + " may hold an incomplete restore: " +
                            (answer.is_true(0, 1) ? "wait for pg_restore to disconnect; " : "") +
-                           "if it has failed, empty both tables and repeat it. Once all rows are loaded, and no more "
+                           "if one has failed, empty both tables and repeat it. Once all rows are loaded, and no more "
                            "will arrive, confirm that as the tables' owner with " +
                            tables_.expand(confirm_restore));
     }
@@ -180,8 +180,8 @@ private:
         PERFORM FROM {commits} WHERE id = 0 FOR KEY SHARE;
         IF NOT {has_all_rows} THEN RAISE serialization_failure USING MESSAGE = 'a restore has begun'; END IF;)" +
                std::string(steps) + R"(
-        UPDATE {rows} SET stamp = {own_xid} WHERE k = {header_key};
-        UPDATE {commits} SET gen = {own_xid}::text::int8, bounds = {watermark} WHERE id = 0;)";
+        UPDATE {rows} SET stamp = {own_xid}, bounds = {watermarked} WHERE k = {header_key};
+        UPDATE {commits} SET gen = {own_xid}::text::int8 WHERE id = 0;)";
     }
 
     // The catalogue is read with queries, because name lookups ignore the snapshot and may use stale caches. A
@@ -198,7 +198,6 @@ private:
         const std::string is_restoring = "EXISTS (" + clients + " = 'pg_restore')";
         fields.emplace_back("is_restoring", is_restoring);
         fields.emplace_back("has_all_rows", has_all_rows(tables_, format_, is_restoring));
-        fields.emplace_back("watermark", watermark);
         fields.emplace_back("table", literal(tables_.table));
         fields.emplace_back("own_tables", "pg_catalog.pg_class c WHERE relname" + names("", "$commits") +
                                               " AND relnamespace" + in_schema);
@@ -207,7 +206,8 @@ private:
         fields.emplace_back("own_procedures", procedures);
         fields.emplace_back("has_procedures", "(SELECT count(*) = 2 AND every(strpos(prosrc, " +
                                                   literal(tables_.expand("{rows} WHERE stamp = xmin")) +
-                                                  ") > 0) FROM " + procedures + ")");
+                                                  ") > 0 AND starts_with(prosrc, " +
+                                                  literal(tables_.expand(format_tag)) + ")) FROM " + procedures + ")");
         return tables_.expand(text, fields);
     }
 

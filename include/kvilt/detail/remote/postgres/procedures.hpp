@@ -129,12 +129,13 @@ inline constexpr Bytes end_of_chunk = R"(coalesce((SELECT k FROM (SELECT k, sum(
 
 // Maps the keys from `low` to `high` to the generation {to}, unless theirs is newer than `g`.
 inline constexpr Bytes set_tombstone = R"(UPDATE {rows} c SET {keep_stamp}, (bounds, gens) = (
-                SELECT array_agg(b ORDER BY b), array_agg(now ORDER BY b) FROM (
+            SELECT CASE WHEN c.stamp = c.xmin THEN {watermarked} ELSE bounds END, gens FROM (
+                SELECT array_agg(b ORDER BY b) AS bounds, array_agg(now ORDER BY b) AS gens FROM (
                     SELECT b, now, lag(now, 1, 0::int8) OVER (ORDER BY b) AS previous FROM (
                         SELECT b, CASE WHEN b >= low AND b < high AND was <= g THEN {to} ELSE was END AS now FROM (
                             SELECT DISTINCT b, coalesce(c.gens[width_bucket(b, c.bounds)], 0) AS was
                             FROM unnest(c.bounds || low || high) b) old_map) new_map) edges
-                WHERE now <> previous) WHERE k = {header_key})";
+                WHERE now <> previous) arrays) WHERE k = {header_key})";
 
 // The commit's own rows may lie in an erased range, and survive it.
 inline constexpr Bytes erase_ranges = R"(FOR i IN 1 .. cardinality(erased) BY 2 LOOP
@@ -286,6 +287,8 @@ BEGIN
     COMMIT;
 END)";
 
+inline constexpr Bytes format_tag = "/* format {format} */";
+
 // Returns the PL/pgSQL that creates both procedures for the tables' owner. They run with their caller's permissions.
 inline std::string create_procedures(const Tables& tables) {
     Tables::Fields parts{{"modulus", std::to_string(version_modulus)},
@@ -299,8 +302,9 @@ inline std::string create_procedures(const Tables& tables) {
     for (const auto& [name, text] : pieces) parts.emplace_back(name, tables.expand(text, parts));
     const auto create = [&](const char* suffix, Bytes parameters, Bytes body) {
         const std::string name = "PROCEDURE " + tables.named(suffix) + "(" + std::string(parameters) + ")";
-        return "CREATE " + name + " LANGUAGE plpgsql AS " + literal(tables.expand(body, parts)) +
-               "; GRANT EXECUTE ON " + name + " TO PUBLIC; BEGIN EXECUTE " + literal("ALTER " + name + " OWNER TO ") +
+        return "CREATE " + name + " LANGUAGE plpgsql AS " +
+               literal(tables.expand(format_tag) + tables.expand(body, parts)) + "; GRANT EXECUTE ON " + name +
+               " TO PUBLIC; BEGIN EXECUTE " + literal("ALTER " + name + " OWNER TO ") +
                " || (SELECT relowner::regrole::text FROM pg_catalog.pg_class WHERE oid = " + literal(tables.rows()) +
                "::regclass); EXCEPTION WHEN insufficient_privilege THEN NULL; END;";
     };

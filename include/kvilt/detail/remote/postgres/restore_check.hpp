@@ -15,21 +15,17 @@ namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 // No dump includes the comment on a table's row type, so no restore can repeat this.
 inline constexpr Bytes confirm_restore = "COMMENT ON TYPE {rows} IS 'restored'";
 
-// The row 0 holds an array with an unneeded null bitmap. A rewrite of the table copies that, whereas a dump drops it.
-// If a server ever omits the bitmap, its rewrites need a confirmation.
-inline constexpr Bytes watermark = "(ARRAY[''::bytea, NULL])[1:1]";
-inline constexpr Bytes has_watermark = "pg_column_size(c.bounds) > pg_column_size(ARRAY[''::bytea])";
-
 // Whether one of three events has followed the writing of {row}:
 //   - The primary key was added, which is how a full restore ends.
-//   - The TOAST table was replaced, which is how an atomic rewrite by ALTER TABLE or pg_repack ends.
+//   - The TOAST table was replaced, which is how an atomic rewrite by ALTER TABLE or pg_repack ends. The watermark
+//     shows that its source was not a load.
 //   - The operator has run confirm_restore.
 // Unlike pg_class and pg_index, these catalogue rows are not touched by GRANT, REINDEX, CLUSTER or VACUUM FULL.
 // pg_upgrade writes them anew, and is recognized by a table that is younger than its rows.
 inline constexpr Bytes load_has_ended = R"(EXISTS (SELECT FROM (
         SELECT xmin, cmin FROM pg_catalog.pg_depend WHERE (classid, objid) IN (
             SELECT tableoid, oid FROM pg_catalog.pg_constraint WHERE conrelid = {relation} AND contype = 'p'
-                AND (f.n < 4 OR age({row}.xmin) & 4294967295 <= (SELECT age(xmin) & 4294967295
+                AND (is_old OR age({row}.xmin) & 4294967295 <= (SELECT age(xmin) & 4294967295
                     FROM pg_catalog.pg_attribute WHERE attrelid = {relation} AND attname = 'ctid'))
             UNION ALL SELECT tableoid, reltoastrelid FROM pg_catalog.pg_class WHERE oid = {relation}
                 AND {trusts_rewrite})
@@ -40,9 +36,11 @@ inline constexpr Bytes load_has_ended = R"(EXISTS (SELECT FROM (
 
 // `h` is the header, and `c` and `f` are the rows 0 and -1. to_jsonb() reads the columns that old formats lack.
 inline constexpr Bytes both_tables_are_whole = R"(EXISTS (
-    SELECT FROM {commits} f, {commits} c LEFT JOIN {rows} h ON k = {header_key} WHERE f.id = -1 AND c.id = 0 AND (
-        (to_jsonb(h) ->> 'stamp' = h.xmin::text OR {rows_ended} OR f.n < 4 AND ({old_header})) AND
-        (to_jsonb(c) ->> 'gen' = c.xmin::text OR {commits_ended} OR f.n < 4 AND ({old_row_0}))
+    SELECT FROM {commits} f, {commits} c LEFT JOIN {rows} h ON k = {header_key},
+        LATERAL (SELECT f.n < 4 AND to_jsonb(h) -> 'stamp' IS NULL AS is_old) layout
+    WHERE f.id = -1 AND c.id = 0 AND (
+        (to_jsonb(h) ->> 'stamp' = h.xmin::text OR {rows_ended} OR is_old AND ({old_header})) AND
+        (to_jsonb(c) ->> 'gen' = c.xmin::text OR {commits_ended} OR is_old AND ({old_row_0}))
         OR f.n < 3 AND {rows_ended_after_row_0})))";
 
 // Old formats have no stamps, but their releases wrote both rows in the transaction that created or upgraded the table.
@@ -60,7 +58,7 @@ inline std::string has_all_rows(const Tables& tables, std::uint64_t format, cons
         return tables.expand(load_has_ended, {{"relation", relation},
                                               {"row", row},
                                               {"main", main},
-                                              {"trusts_rewrite", std::string(format < 4 ? "true" : has_watermark)}});
+                                              {"trusts_rewrite", std::string(format < 4 ? "is_old" : has_watermark)}});
     };
     const Tables::Fields old{{"ddl", "SELECT xmin FROM pg_catalog.pg_attribute WHERE attrelid = " + main},
                              {"is_restoring", is_restoring}};

@@ -15,13 +15,19 @@
 
 namespace kvilt::inline KVILT_ABI::remote::postgres::detail {
 
-inline constexpr std::uint64_t format_version = 4;
+inline constexpr std::uint64_t format_version = 5;
 inline constexpr std::uint64_t version_modulus = (std::uint64_t{1} << 61) - 1; // a prime
 
 // The header is a row of the store's main table, so it is missing whenever that has been emptied or is being loaded.
 // It is the only row without a value. In a row key, the second 0xFF would be followed by an eight-byte number.
 // kvilt *stamps* it with the ID of each transaction that writes it. In a restored copy, the stamp differs from xmin.
 inline constexpr Bytes header_key{"\xffkvilt:m\xffheader"};
+
+// The header's `bounds` with a *watermark*: an unneeded null bitmap, which a rewrite of the table copies and a
+// dump drops. If a server ever omits the bitmap, its rewrites need a confirmation: see restore_check.hpp.
+inline constexpr Bytes watermarked_bounds =
+    "(coalesce(bounds, ARRAY[''::bytea]) || NULL::bytea)[:coalesce(cardinality(bounds), 1)]";
+inline constexpr Bytes has_watermark = "pg_column_size(h.bounds[:]) > pg_column_size(ARRAY(SELECT unnest(h.bounds)))";
 
 // Encloses `text` in the first of the `special` characters, and doubles each of them inside.
 inline std::string enclosed(Bytes text, Bytes special) {
@@ -97,6 +103,8 @@ private:
         if (name == "header_key") return R"(E'\\377kvilt:m\\377header'::bytea)";
         if (name == "own_xid") return "pg_current_xact_id()::xid";
         if (name == "keep_stamp") return expand("stamp = CASE WHEN stamp = xmin THEN {own_xid} END");
+        if (name == "watermarked") return std::string(watermarked_bounds);
+        if (name == "format") return std::to_string(format_version);
         if (name == "live") return expand(row_is_live);
         if (name == "covering") return std::string(covering_generation);
         if (name == "local_settings") return expand(required_settings, {{"local", "true"}});
