@@ -300,9 +300,17 @@ TEST_CASE("readers of a reloaded PostgreSQL store need no writer, not even on a 
     const std::string replicated = "SET synchronous_commit = remote_apply;";
     servers.sql(replicated + "CREATE TABLE rows AS TABLE kvilt; DELETE FROM kvilt; INSERT INTO kvilt TABLE rows");
     options.uri = servers.uri(1);
+    CHECK(!Postgres::open(options).ok());
     servers.sql(replicated + confirmation_for(options));
+    CHECK(reader.scan(all(), [](Bytes, Bytes) {}).ok());
     CHECK(reader.get("a").value() == "1");
     CHECK(Postgres::open(options).value().get("a").value() == "1");
+
+    options.read_only = false;
+    options.table = new_table();
+    options.create = false;
+    options.uri = PostgresServers::uri_of({servers.address(1), shared_postgres().address()});
+    CHECK(wait_until([&] { return Postgres::open(options).error().subject.contains("another cluster"); }));
 }
 
 TEST_CASE("a PostgreSQL client does not fail over to a copy of its store in another cluster") {

@@ -225,6 +225,7 @@ public:
     bool is_pooled = false;   // each transaction may run in another session, which other programs use too
     std::uint64_t format = 1; // of the tables
     std::uint32_t header = 0; // the xmin of a header whose rows had all been loaded when the connection was set up
+    std::optional<std::uint64_t> cluster{}; // its system identifier, if known
     Result<void> may_write{};
 
 private:

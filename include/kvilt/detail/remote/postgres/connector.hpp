@@ -81,7 +81,7 @@ public:
 
 private:
     // A pooler cannot announce the process ID of a session that it has yet to choose.
-    Result<void> inspect(Connection& connection, const TimeLimit& limit) const {
+    Result<void> inspect(Connection& connection, const TimeLimit& limit) {
         if (connection.server_version() < 13'00'00)
             return unsupported(connection.endpoint() + " runs PostgreSQL " +
                                std::to_string(connection.server_version() / 1'00'00) + ": upgrade it to 13 or later");
@@ -95,6 +95,7 @@ private:
         if (rows.is_true(0, 1))
             return unsupported("the database has the Citus extension, which has no snapshots across shards: use a "
                                "database without it");
+        if (hosts_.size() > 1) KVILT_TRY(check_cluster(connection, limit));
         if (rows.is_true(0, 2) && !is_read_only_)
             return failure(Errc::read_only, "connect",
                            connection.endpoint() + " is a standby: list the primary in the URI, or set .read_only");
@@ -125,25 +126,22 @@ private:
                            ": list only servers of one cluster, or reopen the store if it was replaced on purpose");
     }
 
-    // Returns the server's system identifier, if there are several hosts and this user may read it. The current host
-    // may get a new one, as after pg_upgrade.
-    Result<std::optional<std::uint64_t>> check_cluster(Connection& connection, const TimeLimit& limit) {
-        if (hosts_.size() == 1) return std::nullopt;
+    // The first host that answers determines the cluster. Only the current host may change it, as after pg_upgrade.
+    Result<void> check_cluster(Connection& connection, const TimeLimit& limit) {
         const Sql may_ask{"SELECT has_function_privilege('pg_catalog.pg_control_system()', 'EXECUTE')"};
         KVILT_TRY_ASSIGN(permission, run_once(connection, {may_ask}, limit));
-        if (!permission.is_true(0, 0)) return std::nullopt;
+        if (!permission.is_true(0, 0)) return {};
         const Sql ask{"SELECT system_identifier FROM pg_catalog.pg_control_system()"};
         KVILT_TRY_ASSIGN(answer, run_once(connection, {ask}, limit));
-        const std::optional<std::uint64_t> cluster = answer.number(0, 0);
+        connection.cluster = answer.number(0, 0);
         const std::lock_guard lock(mutex_);
-        if (!cluster_) cluster_ = cluster;
-        if (cluster == cluster_ || (sql_ && connection.host == host_)) return cluster;
+        if (!cluster_) cluster_ = connection.cluster;
+        if (connection.cluster == cluster_ || (sql_ && connection.host == host_)) return {};
         return unsupported(connection.endpoint() + " belongs to another cluster: list only a primary and its standbys, "
                                                    "or reopen the store if it was moved on purpose");
     }
 
     Result<void> set_up(Connection& connection, const TimeLimit& limit) {
-        KVILT_TRY_ASSIGN(cluster, check_cluster(connection, limit));
         Installer installer(connection, tables_, limit);
         KVILT_TRY_ASSIGN(found, find_or_create(installer, connection));
         connection.header = found.header;
@@ -168,7 +166,7 @@ private:
         host_ = connection.host;
         is_pooled_ = connection.is_pooled;
         endpoint_ = connection.endpoint();
-        if (cluster) cluster_ = cluster;
+        if (connection.cluster) cluster_ = connection.cluster;
         return {};
     }
 

@@ -168,7 +168,7 @@ private:
         constexpr std::uint64_t exact_requests = 1'000;
         if (const std::uint32_t header = header_;
             header != 0 && client_.requests >= quick_from_request_ && !shares_connections()) {
-            Result<Rows> rows = run(operation, {query.quick, arguments...}, at);
+            Result<Rows> rows = run(operation, {query.quick, arguments...}, at, header);
             if (!rows || Read::is_valid_if_quick(*rows, header)) return rows;
             quick_from_request_ = client_.requests + exact_requests;
         }
@@ -177,9 +177,10 @@ private:
         return rows;
     }
 
-    Result<Rows> run(const char* operation, const Statement& query, Snapshot* at) {
+    // `header` is 0 unless the query is a quick one.
+    Result<Rows> run(const char* operation, const Statement& query, Snapshot* at, std::uint32_t header = 0) {
         Call call(client_, operation);
-        return call.counted(at != nullptr ? read_in(*at, call, query) : read_latest(call, query));
+        return call.counted(at != nullptr ? read_in(*at, call, query, header) : read_latest(call, query));
     }
 
     Result<Rows> read_latest(Call& call, const Statement& query) const {
@@ -188,12 +189,14 @@ private:
         return call.run_until_done(script);
     }
 
-    Result<Rows> read_in(Snapshot& at, Call& call, const Statement& query) {
+    Result<Rows> read_in(Snapshot& at, Call& call, const Statement& query, std::uint32_t header) {
         const std::lock_guard lock(at.mutex);
         if (!at.is_pinned) {
             KVILT_TRY(call.take_slot(detail::BriefScan::is_running() ? SlotUse::read : SlotUse::snapshot));
             const Statement script[]{client_.sql().begin_snapshot, client_.sql().configure, query};
             KVILT_TRY_ASSIGN(rows, call.run_until_done(script));
+            // The exact read may have to reconnect, which it cannot do within a snapshot.
+            if (header != 0 && !Read::is_valid_if_quick(rows, header)) return rows;
             at.is_pinned = true;
             hand_over(call.slot, at.slot);
             return rows;

@@ -70,10 +70,11 @@ public:
                                   "{commits} ADD PRIMARY KEY (id); CREATE INDEX ON {rows} (d) WHERE d IS NOT NULL"));
         tables_.primary_key = found.bytes(0, 3);
         // A copy from another cluster can match one stamp by chance, so the row 0 has a second one.
+        // The tables are locked in the same order as by reads and commits.
         const Sql header{expand(R"(SELECT n, CASE WHEN {is_restoring} THEN NOT EXISTS (SELECT FROM {rows}) END,
             (to_jsonb(h) ->> 'ver')::int8, coalesce(h.xmin, c.xmin),
             to_jsonb(h) ->> 'stamp' = h.xmin::text AND to_jsonb(c) ->> 'gen' = c.xmin::text
-            FROM {commits} c LEFT JOIN {rows} h ON k = {header_key} WHERE id IN (-1, 0) ORDER BY id)")};
+            FROM {rows} h RIGHT JOIN {commits} c ON k = {header_key} WHERE id IN (-1, 0) ORDER BY id)")};
         KVILT_TRY_ASSIGN(rows, run_once(connection_, {header}, limit_));
         const std::optional<std::uint64_t> store = rows.number(1, 0);
         const std::uint64_t format = rows.number(0, 0).value_or(0);

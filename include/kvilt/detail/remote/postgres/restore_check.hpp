@@ -18,7 +18,7 @@ inline constexpr Bytes confirm_restore = "COMMENT ON TYPE {rows} IS 'restored'";
 // Whether one of three events has followed the writing of {row}:
 //   - The primary key was added, which is how a full restore ends.
 //   - The TOAST table was replaced, which is how an atomic rewrite by ALTER TABLE or pg_repack ends. The watermark
-//     shows that its source was not a load.
+//     shows that its source was not loaded from a dump.
 //   - The operator has run confirm_restore.
 // Unlike pg_class and pg_index, these catalogue rows are not touched by GRANT, REINDEX, CLUSTER or VACUUM FULL.
 // pg_upgrade writes them anew, and is recognized by a table that is younger than its rows.
@@ -36,7 +36,7 @@ inline constexpr Bytes load_has_ended = R"(EXISTS (SELECT FROM (
 
 // `h` is the header, and `c` and `f` are the rows 0 and -1. to_jsonb() reads the columns that old formats lack.
 inline constexpr Bytes both_tables_are_whole = R"(EXISTS (
-    SELECT FROM {commits} f, {commits} c LEFT JOIN {rows} h ON k = {header_key},
+    SELECT FROM {rows} h RIGHT JOIN {commits} c ON k = {header_key}, {commits} f,
         LATERAL (SELECT f.n < 4 AND to_jsonb(h) -> 'stamp' IS NULL AS is_old) layout
     WHERE f.id = -1 AND c.id = 0 AND (
         (to_jsonb(h) ->> 'stamp' = h.xmin::text OR {rows_ended} OR is_old AND ({old_header})) AND
