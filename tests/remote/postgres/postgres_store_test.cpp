@@ -292,7 +292,8 @@ TEST_CASE("expired rows and idle sessions are deleted from PostgreSQL, and nothi
     CHECK(count(" WHERE v IS NOT NULL") == "2502");
 
     shared_postgres().sql("UPDATE " + options.table + "$commits SET used = now() - interval '2 days'");
-    shared_postgres().sql("COMMENT ON TYPE " + options.table + " IS 'restored'"); // the row 0 has lost its stamp
+    // The update has cost row 0 its stamp.
+    shared_postgres().sql("COMMENT ON TYPE " + options.table + " IS 'restored'");
     clock.advance(24h * 365 * 200); // far ahead of the server's clock
     options.sweep_interval = 20ms;
     const Postgres sweeping = Postgres::open(options).value();
