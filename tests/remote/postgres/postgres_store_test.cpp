@@ -45,12 +45,12 @@ void on_threads(int count, Run run) {
     for (auto& thread : threads) thread.get();
 }
 
-struct Page {
+struct WebPage {
     int id = 0;
     std::string url{};
 };
-using Pages = Table<Page, PrimaryKey<&Page::id>>;
-using IndexedPages = Table<Page, PrimaryKey<&Page::id>, Index<&Page::url>>;
+using Pages = Table<WebPage, PrimaryKey<&WebPage::id>>;
+using IndexedPages = Table<WebPage, PrimaryKey<&WebPage::id>, Index<&WebPage::url>>;
 
 } // namespace
 
@@ -243,7 +243,7 @@ TEST_CASE("insert() does not wait for the PostgreSQL connections of transactions
         Postgres::Options options = new_store();
         options.connections_max = connections;
         Postgres store = Postgres::open(options).value();
-        auto pages = Table<Page, PrimaryKey<&Page::id>, AutoIncrement>::open(store, "pages").value();
+        auto pages = Table<WebPage, PrimaryKey<&WebPage::id>, AutoIncrement>::open(store, "pages").value();
         on_threads(12, [&](int) {
             transact(store, [&](Transaction<Postgres>& t) {
                 t.in(pages).insert({0, "before the snapshot"}).value();
