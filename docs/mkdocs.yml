@@ -67,6 +67,7 @@ nav:
       - index.md
       - Install: guides/install.md
       - Comparison: comparison.md
+      - Known limits: limits.md
       - Benchmarks: benchmarks.md
       - Raw benchmark results: results/README.md
       - Changelog: CHANGELOG.md
