@@ -1,4 +1,4 @@
-// The laws of size, age and recovery, and their noise floors. docs/design/soak.md gives the reasons for the numbers.
+// The laws of size, age and recovery, and their noise floors. See docs/design/soak.md.
 #pragma once
 
 #include "cells.hpp"
