@@ -128,7 +128,7 @@ def problems_of(stable):
     allowed = listed_headers("Stable headers") + listed_headers("Extension headers")
     for path in sorted([ROOT / "README.md", *(ROOT / "docs").rglob("*.md"), *(ROOT / "examples").rglob("*.?pp")]):
         name = path.relative_to(ROOT).as_posix()
-        if not name.startswith(("examples/tool/", "docs/decisions/", "docs/design/", "docs/CONTRIBUTING")):
+        if not name.startswith(("examples/tool/", "docs/decisions/", "docs/design/", "docs/CONTRIBUTING.md")):
             for header in re.findall(r"<kvilt/([\w/]+\.hpp)>", path.read_text(encoding="utf-8")):
                 if header not in allowed:
                     yield f"{name} includes {header}, which docs/reference/stability.md does not list"

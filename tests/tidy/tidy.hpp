@@ -381,19 +381,6 @@ inline Violations check_paths(Text path, Text text) {
     return violations;
 }
 
-// Returns all paths "docs/<...>.md" in a text.
-inline std::vector<std::string> pages_named(Text text) {
-    std::vector<std::string> pages;
-    for (std::size_t from = text.find("docs/"); from != Text::npos; from = text.find("docs/", from + 1)) {
-        const std::size_t end =
-            text.find_first_not_of("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-/.", from);
-        Text page = text.substr(from, end == Text::npos ? end : end - from);
-        while (page.ends_with('.')) page.remove_suffix(1);
-        if (page.ends_with(".md")) pages.emplace_back(page);
-    }
-    return pages;
-}
-
 // Every address whose last part is the name of this project.
 inline std::vector<std::string> addresses_named(Text text) {
     std::vector<std::string> addresses;
@@ -403,17 +390,6 @@ inline std::vector<std::string> addresses_named(Text text) {
         if (address.ends_with("/kvilt")) addresses.emplace_back(address);
     }
     return addresses;
-}
-
-// Returns the targets of a page's links, without links to web sites and to headings.
-inline std::vector<std::string> links_of(Text page) {
-    std::vector<std::string> links;
-    for (std::size_t at = page.find("]("); at != Text::npos; at = page.find("](", at + 1)) {
-        const Text link = page.substr(at + 2, page.find_first_of("#)", at) - at - 2);
-        const bool code = link.find(' ') != Text::npos; // a lambda
-        if (!link.empty() && !code && !link.starts_with("http")) links.emplace_back(link);
-    }
-    return links;
 }
 
 // ---- References to headers.

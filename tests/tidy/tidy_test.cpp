@@ -6,6 +6,7 @@
 #include "guest.hpp"
 #include "include_cycles.hpp"
 #include "lifetimes.hpp"
+#include "links.hpp"
 #include "platform_layer.hpp"
 #include "separate_compilation.hpp"
 #include "tidy.hpp"
@@ -313,9 +314,19 @@ TEST_SUITE("the checks find what they look for") {
         CHECK(violations(R"(| "Text" | T | "a" |)") == 1);
     }
 
-    TEST_CASE("links are extracted from a page") {
-        CHECK(tidy::links_of("[a](b/c.md) and [d](https://e) and [f](g.md#h), [](auto a) {}") ==
-              std::vector<std::string>{"b/c.md", "g.md"});
+    TEST_CASE("a link to a missing file or heading is flagged") {
+        tidy::LinkTargets targets;
+        targets.add("docs/a/b.md", "# Top\n");
+        targets.add("docs/c.md", "## A ring's `get_many()`\n```sh\n# comment\n```\n");
+        const auto violations = [&](const char* page) {
+            return tidy::check_links("docs/a/b.md", page, targets).size();
+        };
+        CHECK(violations("[a](../c.md#a-rings-get_many) [b](#top) [c](../a/) [d](https://e#f) [](auto a) {}") == 0);
+        CHECK(violations("[a](c.md)") == 1);
+        CHECK(violations("[a](../c.md#top)") == 1);
+        CHECK(violations("[a](#bottom)") == 1);
+        CHECK(violations("[a](../c.md#comment)") == 1);
+        CHECK(violations("[a](write-schema checks.md)") == 1);
     }
 
     TEST_CASE("project URLs are extracted from a text") {
@@ -323,9 +334,17 @@ TEST_SUITE("the checks find what they look for") {
               std::vector<std::string>{"https://a.org/b/kvilt", "https://c.org/kvilt"});
     }
 
-    TEST_CASE("page references are extracted from a text") {
-        CHECK(tidy::pages_named("// docs/formats/frame.md\n(docs/CONTRIBUTING.md). docs/decisions/") ==
-              std::vector<std::string>{"docs/formats/frame.md", "docs/CONTRIBUTING.md"});
+    TEST_CASE("a reference to a missing page or heading is flagged") {
+        tidy::LinkTargets targets;
+        targets.add("docs/a/write-fences.md", "# Top\n");
+        const auto violations = [&](const char* text) {
+            return tidy::check_page_references("a.hpp", text, targets).size();
+        };
+        CHECK(violations("docs/a/write-fences.md#top. (docs/a/write-fences.md), docs/a/ https://b.org/docs/c") == 0);
+        CHECK(violations("// docs/a/b.md") == 1);
+        CHECK(violations("// docs/a/write-fences.md#bottom") == 1);
+        CHECK(violations("// docs/a/write-schema checks.md") == 1);
+        CHECK(violations("// docs/a/write-\n// fences.md") == 1);
     }
 }
 
@@ -482,16 +501,18 @@ TEST_SUITE("the repository follows the rules") {
         });
     }
 
-    TEST_CASE("the links of pages lead to existing files") {
-        expect_none([](const File& file, std::size_t& checked) {
-            tidy::Violations violations;
-            if (!file.path.ends_with(".md")) return violations;
-            for (const std::string& link : tidy::links_of(file.text)) {
-                ++checked;
-                if (!fs::exists((root / file.path).parent_path() / link))
-                    violations.push_back(file.path + ": links to " + link + ", which does not exist");
-            }
-            return violations;
+    TEST_CASE("links and references to pages lead to existing files and headings") {
+        tidy::LinkTargets targets;
+        for (const File& file : files()) targets.add(file.path, file.text);
+        expect_none([&](const File& file, std::size_t& checked) {
+            if (!file.path.ends_with(".md")) return tidy::Violations{};
+            ++checked;
+            return tidy::check_links(file.path, file.text, targets);
+        });
+        expect_none([&](const File& file, std::size_t& checked) {
+            if (file.path.starts_with("tests/tidy/")) return tidy::Violations{};
+            ++checked;
+            return tidy::check_page_references(file.path, file.text, targets);
         });
     }
 
@@ -632,22 +653,8 @@ TEST_SUITE("the repository follows the rules") {
         for (const std::string& name : names) CHECK_MESSAGE(quick.contains(name), name, " is not in tests/quick/");
     }
 
-    // Skipped until docs/policies/ exists.
-    TEST_CASE("every slot has a page and every referenced page exists") {
-        if (!fs::exists(root / "docs/policies") || fs::is_empty(root / "docs/policies")) {
-            MESSAGE("skipped: docs/policies/ is not written yet");
-            return;
-        }
+    TEST_CASE("every slot has a page") {
         for (const char* slot : {"memtable", "log", "table", "partition", "replication", "conflict"})
             CHECK_MESSAGE(fs::exists(root / "docs/policies" / (std::string(slot) + ".md")), slot, " has no page");
-        expect_none([](const File& file, std::size_t& checked) {
-            tidy::Violations violations;
-            if (file.path.starts_with("tests/tidy/")) return violations;
-            ++checked;
-            for (const std::string& page : tidy::pages_named(file.text))
-                if (!fs::exists(root / page))
-                    violations.push_back(file.path + ": names " + page + ", which does not exist");
-            return violations;
-        });
     }
 }
