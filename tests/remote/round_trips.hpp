@@ -1,5 +1,5 @@
 // Checks how many requests maps, tables and transactions send to a remote store with transactions. These budgets belong
-// to the code above the backend, so every such store must meet them. See docs/guides/tables.md.
+// to the code above the backend, so every such store must meet them.
 #pragma once
 
 #include <kvilt/database.hpp>

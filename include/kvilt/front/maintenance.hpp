@@ -86,7 +86,7 @@ public:
     /// cannot be read. Maps and tables are not included; they have their own approximate_size().
     ///
     /// The call reads the indexes of at most two SSTables per sorted run, reads data blocks only where the range spans
-    /// no more than two of them, and samples the memtables. docs/guides/disk_space.md lists its cost and accuracy.
+    /// no more than two of them, and samples the memtables.
     ///
     /// @retval Errc::invalid_argument This is a Database that wraps a remote store.
     /// @retval Errc::io An SSTable could not be read.

@@ -1,4 +1,4 @@
-// Runs stores with default options on small, real disks. See docs/guides/disk_space.md for the long runs.
+// Runs stores with default options on small, real disks. For a long run, set KVILT_DISK_MIB=64 KVILT_DISK_WRITES=20.
 #include <kvilt/change_feed.hpp>
 #include <kvilt/database.hpp>
 #include <kvilt/map.hpp>
