@@ -10,7 +10,6 @@ set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS include/kvilt/ver
 project(kvilt
     VERSION ${version_MAJOR}.${version_MINOR}.${version_PATCH}
     DESCRIPTION "A key-value store assembled from policies at compile time"
-    HOMEPAGE_URL "https://github.com/OWNER/kvilt" # the URL is defined only here; OWNER is a placeholder
     LANGUAGES CXX)
 
 include(CMakePackageConfigHelpers)
@@ -176,7 +175,6 @@ includedir=${pcfiledir}/@include_dir@
 
 Name: kvilt
 Description: @PROJECT_DESCRIPTION@
-URL: @PROJECT_HOMEPAGE_URL@
 Version: @PROJECT_VERSION@
 Requires.private: libxxhash
 Cflags: -I${includedir}

@@ -17,8 +17,6 @@ class KviltConan(ConanFile):
     name = "kvilt"
     description = "A key-value store assembled from policies at compile time"
     license = "BSL-1.0"
-    url = "https://github.com/OWNER/kvilt"
-    homepage = "https://github.com/OWNER/kvilt"
     topics = ("key-value", "database", "lsm", "header-only")
     package_type = "header-library"
     settings = "os", "arch", "compiler", "build_type"

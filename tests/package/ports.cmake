@@ -1,19 +1,15 @@
 # Writes the Conan and vcpkg registry files for this release to OUT/conan and OUT/vcpkg:
-#   cmake -D OUT=ports -P tests/package/ports.cmake
-# ARCHIVE overrides the source archive, which defaults to the download for this version's tag.
+#   cmake -D OUT=ports -D ARCHIVE=file:///path/to/kvilt.tar.gz -P tests/package/ports.cmake
+# ARCHIVE is the URL of a .tar.gz file that holds the source in one top-level directory.
 cmake_minimum_required(VERSION 3.23)
 cmake_path(GET CMAKE_CURRENT_LIST_DIR PARENT_PATH tests)
 cmake_path(GET tests PARENT_PATH root)
 cmake_path(ABSOLUTE_PATH OUT BASE_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})
 
-file(READ ${root}/CMakeLists.txt build)
-string(REGEX MATCH "HOMEPAGE_URL \"([^\"]+)\"" match "${build}")
-set(homepage ${CMAKE_MATCH_1})
-string(REGEX REPLACE "^https://github.com/" "" repository ${homepage})
 file(READ ${root}/vcpkg.json manifest)
 string(JSON version GET "${manifest}" version)
 if(NOT ARCHIVE)
-    set(ARCHIVE ${homepage}/archive/refs/tags/v${version}.tar.gz)
+    message(FATAL_ERROR "Pass the URL of a source archive, as in -D ARCHIVE=file:///path/to/kvilt.tar.gz")
 endif()
 
 set(archive ${OUT}/archive.tar.gz)
@@ -32,7 +28,7 @@ set(recipe ${OUT}/conan/kvilt)
 file(READ ${root}/conanfile.py text)
 string(REGEX REPLACE "^(#[^\n]*\n)+" "" text "${text}")
 set(index https://github.com/conan-io/conan-center-index)
-string(REPLACE "    url = \"${homepage}\"" "    url = \"${index}\"" text "${text}")
+string(REPLACE "    topics = " "    url = \"${index}\"\n    topics = " text "${text}")
 file(WRITE ${recipe}/all/conanfile.py "${text}")
 file(WRITE ${recipe}/config.yml "versions:\n  \"${version}\":\n    folder: all\n")
 file(WRITE ${recipe}/all/conandata.yml
@@ -43,17 +39,15 @@ file(COPY ${CMAKE_CURRENT_LIST_DIR}/test_package DESTINATION ${recipe}/all)
 
 set(port ${OUT}/vcpkg/kvilt)
 string(JSON manifest REMOVE "${manifest}" features tests)
-string(JSON manifest SET "${manifest}" homepage "\"${homepage}\"")
 string(JSON manifest SET "${manifest}" supports "\"(linux | osx | windows) & !uwp & (x64 | arm64)\"")
 file(WRITE ${port}/vcpkg.json "${manifest}\n")
 file(CONFIGURE OUTPUT ${port}/portfile.cmake @ONLY CONTENT [=[
-vcpkg_from_github(
-    OUT_SOURCE_PATH SOURCE_PATH
-    REPO @repository@
-    REF "v${VERSION}"
+vcpkg_download_distfile(archive
+    URLS "@ARCHIVE@"
+    FILENAME "kvilt-${VERSION}.tar.gz"
     SHA512 @sha512@
-    HEAD_REF main
 )
+vcpkg_extract_source_archive(SOURCE_PATH ARCHIVE "${archive}")
 
 set(VCPKG_BUILD_TYPE release) # header-only
 

@@ -15,14 +15,7 @@ file(COPY ${root}/CMakeLists.txt ${root}/LICENSE ${root}/docs ${root}/include DE
 run(${CMAKE_COMMAND} -E tar czf kvilt.tar.gz kvilt)
 run(${CMAKE_COMMAND} -D OUT=${OUT}/ports -D ARCHIVE=file://${OUT}/kvilt.tar.gz -P ${CMAKE_CURRENT_LIST_DIR}/ports.cmake)
 
-# vcpkg skips the download if its downloads directory already has an archive with this name.
-file(READ ${root}/vcpkg.json manifest)
-string(JSON version GET "${manifest}" version)
-file(STRINGS ${OUT}/ports/vcpkg/kvilt/portfile.cmake repository REGEX "REPO ")
-string(REGEX REPLACE " *REPO ([^/]+)/(.*)" "\\1-\\2" repository "${repository}")
 file(MAKE_DIRECTORY ${OUT}/downloads)
-file(COPY_FILE ${OUT}/kvilt.tar.gz ${OUT}/downloads/${repository}-v${version}.tar.gz)
-
 foreach(library boost-hana xxhash lz4 zstd libpq grpc protozero hiredis openssl)
     file(WRITE ${OUT}/system/${library}/vcpkg.json "{\"name\": \"${library}\", \"version\": \"0\"}")
     file(WRITE ${OUT}/system/${library}/portfile.cmake "set(VCPKG_POLICY_EMPTY_PACKAGE enabled)")

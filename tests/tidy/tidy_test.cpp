@@ -587,17 +587,13 @@ TEST_SUITE("the repository follows the rules") {
         }
     }
 
-    TEST_CASE("all files state the same project URL") {
-        const std::vector<std::string> stated = tidy::addresses_named(read_file(root / "CMakeLists.txt"));
-        REQUIRE(stated.size() == 1);
-        expect_none([&](const File& file, std::size_t& checked) {
+    TEST_CASE("no file names a project URL, because the project has none") {
+        expect_none([](const File& file, std::size_t& checked) {
             tidy::Violations violations;
             if (file.path.starts_with("tests/tidy/")) return violations;
-            for (const std::string& other : tidy::addresses_named(file.text)) {
-                ++checked;
-                if (other != stated[0])
-                    violations.push_back(file.path + ": names " + other + ", but CMakeLists.txt " + stated[0]);
-            }
+            ++checked;
+            for (const std::string& address : tidy::addresses_named(file.text))
+                violations.push_back(file.path + ": names " + address + "; refer to a copy of the source instead");
             return violations;
         });
     }
