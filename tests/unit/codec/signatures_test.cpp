@@ -11,8 +11,8 @@ TEST_CASE("types and fields are found in MSVC's signatures") {
     CHECK(argument_in("auto __cdecl kvilt::detail::codec::spelling_of<struct bank::Deposit>(void)") == "bank::Deposit");
     CHECK(argument_in("auto __cdecl f<class std::vector<int,class std::allocator<int> > >(void)") ==
           "std::vector<int,class std::allocator<int> >");
-    CHECK(field_name_in("auto __cdecl f<&never_constructed<struct Item>->object->cents>(void)") == "cents");
-    CHECK(field_name_in("auto __cdecl f<&never_constructed<struct Item>.object.cents>(void)") == "cents");
+    CHECK(field_name_in("auto __cdecl f<struct Item,&never_constructed<struct Item>->object->cents>(void)") == "cents");
+    CHECK(field_name_in("auto __cdecl f<struct Item,&never_constructed<struct Item>.object.cents>(void)") == "cents");
 }
 
 TEST_CASE("enumerators are found in MSVC's signatures") {

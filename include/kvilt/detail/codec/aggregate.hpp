@@ -112,7 +112,8 @@ template <class T, std::size_t n>
 inline constexpr auto member_address = boost::hana::at_c<n>(member_addresses<T>);
 
 // A compiler writes a name with letters outside ASCII in the encoding of string literals, which has to be UTF-8.
-template <const auto* address>
+// MSVC can take the addresses of two structs' fields for the same template argument, so `Struct` keeps them apart.
+template <class Struct, const auto* address>
 consteval auto member_name() {
     constexpr std::string_view name = reflection::field_name_in(KVILT_FUNCTION_SIGNATURE);
     if constexpr (std::string_view("\u00e4") != "\xc3\xa4")
@@ -128,9 +129,17 @@ struct FieldProbe {
         char inner;
     } second_2;
 };
-KVILT_CHECK_REFLECTION(count_members<FieldProbe>() == 2 &&
-                       member_name<Fields<2>::bind(never_constructed<FieldProbe>.object,
-                                                   [](const auto&, const auto& last) { return &last; })>() ==
-                           "second_2");
+struct OtherFieldProbe { // differs only in its names
+    int one;
+    decltype(FieldProbe::second_2) two;
+};
+template <class Probe>
+consteval std::string_view second_name_of() {
+    constexpr auto address =
+        Fields<2>::bind(never_constructed<Probe>.object, [](const auto&, const auto& last) { return &last; });
+    return member_name<Probe, address>();
+}
+KVILT_CHECK_REFLECTION(count_members<FieldProbe>() == 2 && second_name_of<FieldProbe>() == "second_2" &&
+                       second_name_of<OtherFieldProbe>() == "two");
 
 } // namespace kvilt::inline KVILT_ABI::detail::codec

@@ -71,9 +71,9 @@ template <class String>
 struct DescribedName {
     static consteval std::string_view text() { return String::c_str(); }
 };
-template <const auto* address>
+template <class Struct, const auto* address>
 struct PlainName {
-    static consteval std::string_view text() { return member_name<address>(); }
+    static consteval std::string_view text() { return member_name<Struct, address>(); }
 };
 
 // Calls visit(Member<...>{}...) once, with one argument per field.
@@ -82,7 +82,7 @@ constexpr auto with_members(Visitor visit) {
     if constexpr (PlainStruct<T>)
         return [&]<std::size_t... n>(std::index_sequence<n...>) {
             return visit(
-                Member<std::remove_cvref_t<decltype(*member_address<T, n>)>, PlainName<member_address<T, n>>>{}...);
+                Member<std::remove_cvref_t<decltype(*member_address<T, n>)>, PlainName<T, member_address<T, n>>>{}...);
         }(std::make_index_sequence<count_members<T>()>());
     else
         return boost::hana::unpack(boost::hana::accessors<T>(), [&](auto... accessors) {

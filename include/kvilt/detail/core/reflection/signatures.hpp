@@ -61,7 +61,7 @@ constexpr std::string_view argument_in(std::string_view signature) noexcept {
     return signature.substr(0, signature.size() - signature.ends_with(' '));
 }
 
-// The argument is the address of a field: g++ writes "(& ...::Item::cents)", clang "&....cents", and MSVC
+// The last argument is the address of a field: g++ writes "(& ...::Item::cents)", clang "&....cents", and MSVC
 // "&...->cents".
 constexpr std::string_view field_name_in(std::string_view signature) noexcept {
     std::string_view text = argument_in(signature);
