@@ -43,13 +43,20 @@
 #ifndef KVILT_GNU
 #include <intrin.h>
 #endif
+#ifdef _MSVC_STL_VERSION
+#include <yvals.h> // the headers above do not define _ITERATOR_DEBUG_LEVEL
+#endif
 
 // ---- Attributes. Write them in double brackets, as in [[KVILT_COLD, KVILT_NOINLINE]]; an empty one is allowed there.
 
 #ifdef KVILT_GNU
 #define KVILT_ALWAYS_INLINE gnu::always_inline
 #define KVILT_NOINLINE gnu::noinline
+#ifdef _MSVC_STL_VERSION // its <atomic> enables cx16, and clang refuses to flatten that into code without the feature
+#define KVILT_FLATTEN
+#else
 #define KVILT_FLATTEN gnu::flatten
+#endif
 #define KVILT_COLD gnu::cold
 #define KVILT_USED gnu::used
 #define KVILT_INLINE_LAMBDA __attribute__((always_inline)) // follows the parameters, and takes no brackets

@@ -30,7 +30,8 @@ public:
         for (NodeId node{0}; node.number < engines.size(); ++node.number) {
             ring_.slot(node).report()->on_directory_change(opener_.directory_of(node));
             auto& engine = engines[node.number];
-            if (engine == nullptr && ring_.known(node)) note_failed_open(node, *opener_.down_reason(node));
+            if (engine == nullptr && ring_.known(node))
+                static_cast<void>(note_failed_open(node, *opener_.down_reason(node)));
             replicas.push_back(engine != nullptr ? prepare(node, std::move(engine)) : std::unique_ptr<Replica>());
         }
         const auto started =
