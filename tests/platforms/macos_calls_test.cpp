@@ -2,6 +2,7 @@
 // behaviour that its manual pages describe. It also runs the forms of compiler.hpp that use no builtins.
 #define DOCTEST_CONFIG_IMPLEMENT_WITH_MAIN
 #include <sys/types.h>
+#include <sys/vfs.h>
 
 #define F_PREALLOCATE 42
 #define F_FULLFSYNC 51
@@ -52,6 +53,11 @@ int __wrap_fcntl(int file, int command, void* argument) {
     kernel.preallocated += static_cast<fstore_t*>(argument)->fst_length;
     return 0;
 }
+int __wrap_fstatfs(int, struct statfs* status) {
+    status->f_bsize = 4096;
+    status->f_blocks = status->f_bavail = (std::uint64_t{1} << 32) + 1;
+    return 0;
+}
 int __wrap_fsync(int file) { return ++kernel.plain_syncs, __real_fsync(file); }
 int __wrap_unlinkat(int directory, const char* name, int flags) {
     return __real_unlinkat(directory, name, flags) == 0 ? 0 : fail(errno == EISDIR ? EPERM : errno);
@@ -88,6 +94,8 @@ TEST_CASE("the file system obeys the laws where unlink() says EPERM for a direct
     destroy(place / "db").value();
     CHECK(files.list(place.path()).value().empty());
 }
+
+TEST_CASE("the free space of a volume does not wrap at 16 TiB") { CHECK(files.free_bytes(".") == 16'384_GiB + 4_KiB); }
 
 // https://github.com/etcd-io/etcd/issues/1822
 TEST_CASE("a synced write flushes the cache of the drive") {

@@ -45,7 +45,8 @@ elseif(is_linux_host)
     # Runs the code for macOS, and the code for compilers without builtins.
     kvilt_platform_test(macos_calls kvilt::kvilt macos_calls_test.cpp)
     target_compile_definitions(platform_macos_calls PRIVATE KVILT_MACOS KVILT_WITHOUT_BUILTINS)
-    target_link_options(platform_macos_calls PRIVATE LINKER:--wrap=fcntl,--wrap=fsync,--wrap=unlinkat,--wrap=pread)
+    target_link_options(platform_macos_calls PRIVATE
+        LINKER:--wrap=fcntl,--wrap=fstatfs,--wrap=fsync,--wrap=unlinkat,--wrap=pread)
 endif()
 
 find_package(Python3 COMPONENTS Interpreter QUIET)

@@ -5,7 +5,11 @@
 #include <kvilt/detail/env/posix/memory_limit.hpp>
 #include <kvilt/detail/env/posix/permissions.hpp>
 
+#ifdef KVILT_MACOS
+#include <sys/mount.h>
+#else
 #include <sys/statvfs.h>
+#endif
 
 namespace kvilt::inline KVILT_ABI::detail {
 
@@ -143,11 +147,18 @@ KVILT_DECL void PosixFileSystem::set_permissions(const std::string& path, const 
 KVILT_DECL std::uint64_t PosixFileSystem::free_bytes(const std::string& directory) const {
     const detail::FileDescriptor opened = open_at(directory, O_RDONLY | O_DIRECTORY);
     const detail::FileDescriptor& held = or_base(opened, directory);
+#ifdef KVILT_MACOS // its statvfs counts blocks in 32 bits, which wrap at 16 TiB
+    struct statfs status{};
+    const bool is_known = held && ::fstatfs(held.number(), &status) == 0;
+    const auto block_bytes = static_cast<std::uint64_t>(status.f_bsize);
+#else
     struct statvfs status{};
+    const bool is_known = held && ::fstatvfs(held.number(), &status) == 0;
+    const std::uint64_t block_bytes = status.f_frsize;
+#endif
+    static_assert(sizeof status.f_bavail == sizeof(std::uint64_t));
     // File systems without a size limit report zero blocks.
-    if (!held || ::fstatvfs(held.number(), &status) == -1 || status.f_blocks == 0)
-        return FileSystem::free_bytes(directory);
-    return std::uint64_t{status.f_bavail} * status.f_frsize;
+    return is_known && status.f_blocks != 0 ? status.f_bavail * block_bytes : FileSystem::free_bytes(directory);
 }
 
 KVILT_DECL std::uint64_t PosixFileSystem::memory_limit_bytes() const {
