@@ -1,4 +1,5 @@
-// Checks that a store of any size fits in few file descriptors, and that a lack of them leaves no trace.
+// Checks that a store of any size fits in few file descriptors, and that a lack of them leaves no trace, nor
+// does a file that a virus scanner holds.
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/database.hpp>
 #include <kvilt/secondary.hpp>
@@ -37,7 +38,8 @@ std::vector<int> use_every_file(S& store, MemoryWorld& world) {
     return written;
 }
 
-// Makes each call that needs a descriptor fail in turn, either alone or with all later calls of its kind.
+// Makes each call that needs a descriptor or a file's name fail in turn, either alone or with all later calls of its
+// kind.
 template <class Open>
 void fail_each_open(Open open) {
     MemoryWorld start({.file_bytes_max = 64_MiB});
@@ -58,7 +60,7 @@ void fail_each_open(Open open) {
         world->clear_faults();
         if (!store) CHECK(store.error().os_code == fault.os_code);
         if (!store) store = open(environment);
-        if (fault.kind != CallKind::sync_directory) CHECK(store.value().stats().writable);
+        if (fault.kind != CallKind::sync_directory && fault.os_code != EBUSY) CHECK(store.value().stats().writable);
         store.value().put("new", "value").value();
         store->compact().value();
         store->verify().value();
@@ -74,6 +76,9 @@ void fail_each_open(Open open) {
         for (const bool lasts : {false, true})
             for (Fault fault{.kind = kind, .os_code = lasts ? EMFILE : ENFILE, .for_ever = lasts}; is_reached(fault);)
                 ++fault.call;
+    for (const CallKind kind : {CallKind::open, CallKind::rename, CallKind::remove, CallKind::link, CallKind::resize,
+                                CallKind::sync_directory})
+        for (Fault fault{.kind = kind, .os_code = EBUSY, .for_ever = true}; is_reached(fault);) ++fault.call;
 }
 
 template <class S>
@@ -83,15 +88,16 @@ typename S::Options with_tiny_segments() {
 
 } // namespace
 
-TEST_CASE("a Database recovers by itself from each open that finds no descriptor") {
+TEST_CASE("a Database recovers by itself from each call that finds no descriptor or a file in use") {
     for (const bool has_feed : {false, true})
         fail_each_open([&](const Environment& environment) {
             return Database::open("store", {.change_feed = has_feed, .environment = &environment});
         });
 }
 
-TEST_CASE_TEMPLATE("a store recovers by itself from each open that finds no descriptor", S, test_stores::HashLog,
-                   test_stores::HashShards<test_stores::ExpiringTree>, test_stores::UnloggedTree) {
+TEST_CASE_TEMPLATE("a store recovers by itself from each call that finds no descriptor or a file in use", S,
+                   test_stores::HashLog, test_stores::HashShards<test_stores::ExpiringTree>,
+                   test_stores::UnloggedTree) {
     typename S::Options options;
     if constexpr (S::template has<Capability::durable>) options = with_tiny_segments<S>();
     if constexpr (requires { options.partition.shards; }) options.partition.shards = 2;
@@ -153,6 +159,25 @@ TEST_CASE("a rewrite of the manifest that finds no descriptor changes nothing") 
         CHECK_FALSE(manifest.broken());
         CHECK(world.files().list("store").value() == names);
     }
+}
+
+TEST_CASE("edits continue in the old manifest while a scanner holds CURRENT") {
+    using kvilt::detail::engine::Manifest;
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    world.files().create_directory("store").value();
+    auto manifest = Manifest::create(world.environment(), "store", {}).value();
+    const auto names = world.files().list("store").value();
+    world.set_capacity(1_MiB); // a small disk makes the manifest due for a rewrite early
+    world.inject({.kind = CallKind::rename, .os_code = EBUSY, .for_ever = true});
+    Sequence last = 0;
+    for (const auto before = world.calls(CallKind::rename); world.calls(CallKind::rename) < before + 3;)
+        manifest.append({.sequence = ++last}).value();
+    const auto crashed = world.crash(CrashChoice::nothing_unsynced());
+    CHECK(Manifest::read(crashed->environment(), "store").value().state().sequence == last);
+    world.clear_faults();
+    manifest.append({.sequence = ++last}).value();
+    CHECK(world.files().list("store").value() != names);
+    CHECK(world.files().list("store").value().size() == names.size());
 }
 
 #ifndef _WIN32

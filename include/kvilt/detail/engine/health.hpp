@@ -71,10 +71,10 @@ public:
         return !failure_ && os::is_disk_full(failure_.error().os_code);
     }
 
-    // Whether there is a failure, and a lack of file descriptors has caused it.
-    bool failed_for_descriptors() const noexcept {
+    // Whether there is a failure, and a lack of file descriptors or a file in use has caused it.
+    bool failed_transiently() const noexcept {
         const detail::MutexLock lock(mutex_);
-        return !failure_ && os::is_out_of_descriptors(failure_.error().os_code);
+        return !failure_ && os::is_transient(failure_.error().os_code);
     }
 
     void clear_failure() { clear(&failure_); }

@@ -32,7 +32,7 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 // 6. After a failed write, nothing more is appended to the file. The next edit starts a new manifest.
 // 7. Older manifests are deleted only after CURRENT durably names the new one. keep() takes their absence as proof.
 // 8. rewrite() cancels the deferred syncs after the new manifest is durable and before it deletes the kept one.
-// 9. An edit that finds no free descriptor before CURRENT is replaced changes nothing, and does not make it broken().
+// 9. An edit that fails transiently before CURRENT is replaced changes nothing, and does not make it broken().
 class Manifest {
 public:
     static constexpr std::uint32_t version = 4; // the newest format, which has RequiredFlags; see version_of()

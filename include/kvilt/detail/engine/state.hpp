@@ -286,11 +286,11 @@ struct State {
         return {};
     }
 
-    // Whether a full disk or a lack of descriptors has made the store read-only, so that each write first tries to
+    // Whether a full disk or a transient failure has made the store read-only, so that each write first tries to
     // resume it. The former requires a file system that reports its free space.
     bool resumes_by_itself() const {
         if constexpr (P::on_disk)
-            return !health.healthy() && (health.failed_for_descriptors() ||
+            return !health.healthy() && (health.failed_transiently() ||
                                          (P::durable && health.failed_for_space() && disk.free_bytes().has_value()));
         return false;
     }

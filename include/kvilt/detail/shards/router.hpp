@@ -449,8 +449,7 @@ private:
             if (cause) return {};
             for (auto& shard : shards_) {
                 const auto& health = shard->state().health;
-                if (!health.failed_for_space() && !health.failed_for_descriptors())
-                    KVILT_TRY(health.check_no_failure());
+                if (!health.failed_for_space() && !health.failed_transiently()) KVILT_TRY(health.check_no_failure());
                 KVILT_TRY(engine::prepare_to_resume(shard->state()));
             }
             for (auto& shard : shards_) shard->state().health.reject_writes(cause.error());

@@ -557,7 +557,7 @@ private:
         constexpr std::uint64_t debt_memtables_max = 16;
         const std::uint64_t debt = debt_bytes(current()) / state_.options.memtable.bytes_max;
         if (error == Errc::full) ++merges_without_room_;
-        const bool passes = error == Errc::full || os::is_out_of_descriptors(error.os_code);
+        const bool passes = error == Errc::full || os::is_transient(error.os_code);
         if (!passes && debt >= debt_memtables_max) state_.health.note_damage(error);
         return state_.health.note_if_damage(std::move(error));
     }
@@ -785,7 +785,7 @@ private:
         KVILT_REQUIRES(maintainer_lock) {
         bool stays_writable = error == Errc::full && !state_.manifest().broken();
         if constexpr (P::durable) stays_writable = stays_writable && state_.space.keeps_headroom();
-        if (os::is_out_of_descriptors(error.os_code)) stays_writable = !state_.manifest().broken();
+        if (os::is_transient(error.os_code)) stays_writable = !state_.manifest().broken();
         if (!stays_writable) return state_.health.enter_read_only(std::move(error));
         state_.tables->discard(prepared);
         return std::unexpected(std::move(error));

@@ -42,6 +42,10 @@ constexpr bool is_disk_full(int os_code) noexcept { return os_code == no_space |
 // The process or the system had no free file descriptor. The call has changed nothing, and may succeed later.
 constexpr bool is_out_of_descriptors(int os_code) noexcept { return os_code == EMFILE || os_code == ENFILE; }
 
+// The failure says nothing about the disk or the data, and ends by itself. A virus scanner, for example, keeps a file
+// in use on Windows. A sync that fails in this way may still have lost data.
+constexpr bool is_transient(int os_code) noexcept { return is_out_of_descriptors(os_code) || os_code == in_use; }
+
 inline const char* describe(int os_code) noexcept {
 #ifdef KVILT_WINDOWS // strerror() is deprecated there, and the older C runtime does not know the newer values
     switch (os_code) {
