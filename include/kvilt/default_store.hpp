@@ -38,6 +38,7 @@ typename S::Options store_options(const DatabaseOptions& options, const compress
         .memory_bytes_max = options.memory_bytes_max,
         .on_event = options.on_event,
         .metrics = options.metrics};
+    chosen.log.map_files = chosen.table.map_files = options.map_files;
     if (options.sync_interval.count() != 0) {
         chosen.log.sync = Sync::interval;
         chosen.log.sync_interval = options.sync_interval;

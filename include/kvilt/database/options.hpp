@@ -54,8 +54,15 @@ struct DatabaseOptions {
     /// Existing SSTables keep their algorithm until a compaction, or compact(), rewrites them. Compression saves disk
     /// space, but a read that misses the cache has to decompress a block of 16 KiB.
     std::optional<compression::Kind> compression{};
-    /// The memory in bytes for decompressed blocks, at least 64 KiB. It stays unused unless SSTables are compressed.
+    /// The memory in bytes for the blocks of SSTables that are compressed or not mapped, at least 64 KiB.
     std::size_t cache_bytes_max = 64_MiB;
+    /// If false, files are read with system calls instead of memory mappings. An unreadable sector or a removed drive
+    /// then yields Errc::io, where a mapping ends the process with `SIGBUS`. Use it on removable and network drives.
+    ///
+    /// Each commit then makes a system call, and blocks are read through the cache. The filters and indexes of the
+    /// SSTables that have been read stay in memory, outside `memory_bytes_max`. The store does not record this option.
+    /// On POSIX systems, the note on descriptors at reads::Cached applies.
+    bool map_files = true;
     /// If true, turns on the change feed for subscribe(), unless `read_only` is set.
     ///
     /// The store records this, so the feed stays on however it is opened later, even with false, until

@@ -35,6 +35,10 @@ struct Options {
     /// store reserves for recovering from a full disk.
     std::size_t spare_bytes_max = 64_MiB;
 
+    /// If false, log::Mapped works like log::Written, so a failed read returns an error instead of raising `SIGBUS`.
+    /// Subscribers of log::WithHistory then copy one segment at a time instead of mapping it.
+    bool map_files = true;
+
     /// If true, opening the store for writing deletes the history that log::WithHistory has kept, and its subscribers
     /// get Errc::history_unavailable. Otherwise, such an open fails with Errc::incompatible.
     bool discard_history = false;

@@ -25,6 +25,7 @@ struct BasicHistoryOptions {
     std::size_t segment_bytes_min = 64_KiB; ///< The size of the first segment; see Options::segment_bytes_min.
     std::size_t segment_bytes_max = 64_MiB; ///< The size of the largest segments; see Options::segment_bytes_max.
     std::size_t spare_bytes_max = 64_MiB;   ///< The space kept for reusable files; see Options::spare_bytes_max.
+    bool map_files = true;                  ///< Whether files may be memory-mapped; see Options::map_files.
 
     /// The amount of history to retain for each shard, in bytes. Beyond this limit the oldest changes are deleted, and
     /// a subscriber that still needs them receives `Errc::history_unavailable`. Raising it lets subscribers fall
@@ -42,7 +43,7 @@ struct BasicHistoryOptions {
 
     /// Returns the options for the underlying log, which are all fields except the retention settings.
     Options rest() const noexcept {
-        return {sync, sync_interval, segment_bytes_min, segment_bytes_max, spare_bytes_max};
+        return {sync, sync_interval, segment_bytes_min, segment_bytes_max, spare_bytes_max, map_files};
     }
 };
 
@@ -69,7 +70,8 @@ public:
         }
         const HistorySettings settings{.bytes_max = options.history_bytes_max,
                                        .is_claimed = context.is_new_store || (options.keep_history && !on_by_default),
-                                       .is_copied = !on_by_default};
+                                       .is_copied = !on_by_default,
+                                       .map_files = options.map_files};
         return std::unique_ptr<HistoryLog>(new HistoryLog(context, options.rest(), settings));
     }
 

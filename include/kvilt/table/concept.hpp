@@ -56,6 +56,7 @@ struct TableContext {
     bool read_only = false;     ///< If true, no file may be modified.
     /// The algorithms of compression::Selectable, or null for none. The table policy sets this from its options.
     const compression::Codecs* codecs = nullptr;
+    bool map_files = true; ///< Whether files may be memory-mapped. The table policy sets this from its options too.
 };
 
 /// The optional parts of a TablePolicy that it implements. A policy declares them as, for example,

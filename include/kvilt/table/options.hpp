@@ -56,6 +56,10 @@ struct Options {
     /// The algorithms that compression::Selectable can read and write, such as `&compression::Linked::codecs`, or null
     /// for none. The set must outlive the store.
     const compression::Codecs* codecs = nullptr;
+
+    /// If false, reads::Mixed reads all blocks like reads::Cached, and copies each SSTable's filter and index into
+    /// memory on first use, outside `cache_bytes_max`. reads::Mapped refuses false.
+    bool map_files = true;
 };
 
 /// Checks the options of the LSM tree.

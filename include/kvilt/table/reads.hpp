@@ -76,11 +76,12 @@ struct Cached {
 
 /// Reads uncompressed SSTables like reads::Mapped, and the blocks of compressed SSTables like reads::Cached.
 ///
-/// Filters and indexes are always mapped. The cache stays empty in a store without compressed SSTables.
+/// Filters and indexes are mapped too, and the cache stays empty in a store without compressed SSTables, unless
+/// table::Options::map_files is false.
 struct Mixed {
     /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "reads::Mixed";
-    /// Every file is memory-mapped.
+    /// By default, every file is memory-mapped.
     static constexpr bool mapped = true;
     /// The cache of decompressed blocks, which all SSTables of an engine share.
     template <ext::ThreadsTag Threads>

@@ -63,6 +63,7 @@ template <class Libraries = Available>
 Result<Database> open_in(MemoryWorld& world, DatabaseOptions options = {}, const std::string& directory = "db") {
     const Environment environment = world.environment();
     options.environment = &environment;
+    if (!options.map_files) world.inject({.kind = CallKind::map, .for_ever = true, .path = directory + "/"});
     return Database::open<Libraries>(directory, options);
 }
 
@@ -72,6 +73,7 @@ void with_each_option(void (*check)(const DatabaseOptions&)) {
         {},
         {.compression = Algorithm::lz4},
         {.change_feed = true},
+        {.map_files = false},
         {.metrics = true},
         {.compression = Algorithm::lz4, .change_feed = true, .on_event = [](const Event&) {}}};
     if (Available::codecs.has(Algorithm::zstd)) all.push_back({.compression = Algorithm::zstd});
@@ -147,6 +149,50 @@ bool has_towns(Database& db) {
 } // namespace
 
 TEST_SUITE("database features") {
+    TEST_CASE("without mappings, a removed drive yields errors, and loses nothing once it is back") {
+        MemoryWorld world;
+        const Environment environment = world.environment();
+        const DatabaseOptions options{.memtable_bytes_max = 64_KiB,
+                                      .cache_bytes_max = 64_KiB,
+                                      .map_files = false,
+                                      .change_feed = true,
+                                      .environment = &environment};
+        auto db = Database::open("db", options).value();
+        auto feed = subscribe(db).value();
+        fill(db);
+        CHECK(drain(feed).size() == filler_count);
+        auto secondary = open_secondary("db", options).value();
+        for (const char* value : {"first", "second", "third"}) {
+            db.put("unflushed", value).value();
+            secondary.refresh().value();
+            CHECK(secondary.get("unflushed").value() == value);
+        }
+        CHECK(is_filled(secondary));
+        db.verify().value();
+
+        world.inject({.for_ever = true});
+        int failures = 0;
+        for (int n = 0; n < filler_count; ++n) {
+            const auto value = db.get(filler_key(n));
+            failures += !value.ok();
+            CHECK((value.ok() ? value.value() == filler_value(n) : value.error() == Errc::io));
+        }
+        CHECK(failures > filler_count / 2);
+        CHECK(db.put("refused", "").error() == Errc::io);
+        CHECK_FALSE(db.verify().ok());
+        world.clear_faults();
+        db.resume().value();
+        CHECK(is_filled(db));
+        CHECK(world.calls(CallKind::map) == 0);
+
+        for (const bool maps : {false, true}) {
+            const auto killed = world.kill();
+            const auto reopened = open_in(*killed, {.map_files = maps}).value();
+            CHECK(is_filled(reopened));
+            CHECK(reopened.get("unflushed").value() == "third");
+        }
+    }
+
     TEST_CASE("cursors satisfy the laws with every option") {
         with_each_option([](const DatabaseOptions& options) {
             MemoryWorld world;
@@ -191,7 +237,8 @@ TEST_SUITE("database features") {
             const Environment environment = world.environment();
             Database db = open_in(world, options).value();
             fill(db);
-            Database secondary = open_secondary<Database, Available>("db", {.environment = &environment}).value();
+            const DatabaseOptions reading{.map_files = options.map_files, .environment = &environment};
+            Database secondary = open_secondary<Database, Available>("db", reading).value();
             load_towns(db);
             db.compact().value();
             CHECK(is_filled(secondary));
@@ -204,7 +251,7 @@ TEST_SUITE("database features") {
 
             CHECK(salvage<Database, Available>("db", "saved", {.environment = environment}).value().losses.empty());
             CHECK(is_filled(open_in(world, {}, "saved").value()));
-            db = open_in(world, {.read_only = true}).value();
+            db = open_in(world, {.map_files = options.map_files, .read_only = true}).value();
             CHECK(is_filled(db));
             CHECK(Backups("backups", environment).add(db));
             CHECK(error_of(BulkLoad(db).commit()) == Errc::read_only);

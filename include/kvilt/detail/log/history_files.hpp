@@ -6,7 +6,7 @@
 #include <kvilt/detail/core/erase.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
-#include <kvilt/detail/log/segment_file.hpp>
+#include <kvilt/detail/log/segment_memory.hpp>
 
 #include <algorithm>
 #include <bit>
@@ -41,6 +41,7 @@ struct HistorySettings {
     std::optional<std::size_t> bytes_max{}; // overrides the recorded limit
     bool is_claimed = false;                // see HistoryFiles::claim()
     bool is_copied = false;                 // see HistoryFiles::copy_settings_to()
+    bool map_files = true;
 };
 
 // Thread-safe. Archiving is best effort and never stops the store: if a segment cannot be kept, subscribers see a gap.
@@ -244,7 +245,9 @@ public:
 
     Result<std::unique_ptr<Mapping>> map(const SealedSegment& segment) const {
         KVILT_TRY_ASSIGN(file, files().open(path_of(segment), OpenMode::read));
-        return file->map(MapMode::read);
+        if (settings_.map_files) return file->map(MapMode::read);
+        KVILT_TRY_ASSIGN(bytes, file->size());
+        return HeapMapping::of(*file, std::min<std::size_t>(bytes, segment.end), true);
     }
 
     std::size_t bytes() const noexcept {

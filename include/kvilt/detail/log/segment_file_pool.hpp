@@ -22,6 +22,7 @@ public:
 
     SegmentFilePool(const LogContext& context, const Options& options)
         : context_(context), spare_bytes_max_(options.spare_bytes_max), discards_history_(options.discard_history),
+          maps_files_(options.map_files),
           sizes_(options.segment_bytes_min, options.segment_bytes_max, context.segment_bytes_cap) {}
 
     const LogContext& context() const noexcept { return context_; }
@@ -208,6 +209,7 @@ private:
                            SegmentNumber& next) {
         auto segment = std::make_shared<Segment>();
         segment->path = std::move(path);
+        segment->memory.allow_mapping(maps_files_);
         const OpenMode mode = context_.read_only ? OpenMode::read : OpenMode::write;
         KVILT_TRY_ASSIGN(opened, context_.environment.files->open(segment->path, mode));
         segment->file = std::move(opened);
@@ -300,6 +302,7 @@ private:
     Result<void> prepare(Segment& created) {
         KVILT_TRY(created.file->reserve(created.capacity));
         created.recyclable = created.file->overwrites_in_place(); // otherwise only the first write has its space
+        created.memory.allow_mapping(maps_files_);
         KVILT_TRY(created.memory.create(*created.file, created.capacity));
         KVILT_TRY(created.begin({.number = 0, .identity = context_.identity}));
         return context_.environment.files->sync_directory(context_.directory);
@@ -347,6 +350,7 @@ private:
     const LogContext context_;
     const std::size_t spare_bytes_max_;
     const bool discards_history_;
+    const bool maps_files_;
     Mutex creating_;      // held while creating a file; acquired before mutex_
     mutable Mutex mutex_; // also guards sizes_, last_ and next_file_
     SegmentSizes sizes_;

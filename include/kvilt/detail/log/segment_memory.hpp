@@ -1,6 +1,7 @@
 // The two places for a segment's bytes: anonymous memory, and a mapping of its file. Both classes provide:
 //
 //   bool appends() const                             true if commits must go through the policy's Writer
+//   void allow_mapping(bool)                         applies Options::map_files to create() and load()
 //   Result<void> create(File&, capacity)             sets up memory for a new file of this length
 //   Result<void> load(File&, bytes, bool read_only)  sets up memory for an existing file
 //   void use_small_pages(File&, end) const           evicts large folios from `end` on, and prevents new ones
@@ -19,6 +20,7 @@ namespace kvilt::inline KVILT_ABI::log::detail {
 class AnonymousMemory {
 public:
     static constexpr bool appends() noexcept { return true; }
+    static void allow_mapping(bool) noexcept {}
 
     Result<void> create(File&, std::size_t capacity) {
         KVILT_TRY_BLOCK { pages_ = detail::ZeroedPages(capacity); }
@@ -52,17 +54,37 @@ private:
     detail::ZeroedPages pages_{};
 };
 
+// Stands in for a private mapping if Options::map_files is false. It never touches the disk after of() has returned.
+class HeapMapping final : public Mapping {
+public:
+    // Holds the first `bytes` bytes of the file if `loads` is true, and otherwise zeros.
+    static Result<std::unique_ptr<Mapping>> of(File& file, std::size_t bytes, bool loads) {
+        auto* const copy = new HeapMapping;
+        std::unique_ptr<Mapping> owner(copy);
+        copy->bytes_ = bytes;
+        KVILT_TRY(loads ? copy->memory_.load(file, bytes, true) : copy->memory_.create(file, bytes));
+        return owner;
+    }
+
+    char* data() const noexcept override { return memory_.data(); }
+    std::size_t bytes() const noexcept override { return bytes_; }
+    bool advise(Advice, std::size_t, std::size_t) const noexcept override { return false; }
+
+private:
+    AnonymousMemory memory_;
+    std::size_t bytes_ = 0;
+};
+
 // A store into a shared mapping raises SIGBUS if it needs disk space and there is none. A file on which that can happen
 // is therefore mapped privately, and written with system calls.
 class MappedMemory {
 public:
     bool appends() const noexcept { return appends_; }
 
-    Result<void> create(File& file, std::size_t bytes) { return load(file, bytes, false); }
-    Result<void> load(File& file, std::size_t, bool read_only) {
-        appends_ = !read_only && !file.overwrites_in_place();
-        return map(file, read_only || appends_ ? MapMode::copy : MapMode::write);
-    }
+    void allow_mapping(bool allowed) noexcept { maps_ = allowed; }
+
+    Result<void> create(File& file, std::size_t bytes) { return set_up(file, bytes, false, false); }
+    Result<void> load(File& file, std::size_t bytes, bool read_only) { return set_up(file, bytes, read_only, true); }
     char* data() const noexcept { return data_; }
 
     Result<void> flush_view(std::size_t begin, std::size_t end) const { return mapping_->flush(begin, end - begin); }
@@ -105,8 +127,10 @@ public:
 private:
     static constexpr std::size_t rests_bytes_min = 64 << 10;
 
-    Result<void> map(File& file, MapMode mode) {
-        KVILT_TRY_ASSIGN(mapping, file.map(mode));
+    Result<void> set_up(File& file, std::size_t bytes, bool read_only, bool loads) {
+        appends_ = !maps_ || (!read_only && !file.overwrites_in_place());
+        const MapMode mode = read_only || appends_ ? MapMode::copy : MapMode::write;
+        KVILT_TRY_ASSIGN(mapping, maps_ ? file.map(mode) : HeapMapping::of(file, bytes, loads));
         mapping_ = std::move(mapping);
         data_ = mapping_->data();
         return {};
@@ -115,6 +139,7 @@ private:
     std::unique_ptr<Mapping> mapping_;
     char* data_ = nullptr;
     bool appends_ = false;
+    bool maps_ = true;
 };
 
 template <class Policy>

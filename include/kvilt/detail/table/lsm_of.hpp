@@ -42,6 +42,8 @@ struct LsmOf : BuiltIn {
         if (!std::same_as<Compression, compression::Selectable> && (options.compression || options.codecs != nullptr))
             return failure(Errc::invalid_option, "table options",
                            "compression and codecs need table::Lsm<compression::Selectable, reads::Mixed>");
+        if (std::same_as<Reads, reads::Mapped> && !options.map_files)
+            return failure(Errc::invalid_option, "table options", "map_files = false needs table::Lsm<reads::Cached>");
         return check_options(options);
     }
 

@@ -209,7 +209,7 @@ public:
     bool has_stable_values() const noexcept
         requires(std::same_as<Compression, compression::Selectable> && Reads::mapped)
     {
-        return !uses_compression_;
+        return !uses_compression_ && options_.map_files;
     }
 
     // The next Version, built but not yet installed. Every file that the edit adds must either be one that it also
@@ -508,11 +508,12 @@ private:
                                      .runs_upper = Compaction::runs_upper,
                                      .runs_last = Compaction::runs_last,
                                      .level_bytes_base = options.level_bytes_base},
-          directory_(with_codecs(context, options), {.block_bytes = options.block_bytes},
+          directory_(with_options(context, options), {.block_bytes = options.block_bytes},
                      std::make_shared<typename Directory::Cache>(options.cache_bytes_max)) {}
 
-    static TableContext with_codecs(TableContext context, const Options& options) {
+    static TableContext with_options(TableContext context, const Options& options) {
         context.codecs = options.codecs;
+        context.map_files = options.map_files;
         return context;
     }
 

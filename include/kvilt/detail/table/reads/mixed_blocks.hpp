@@ -10,8 +10,7 @@
 
 namespace kvilt::inline KVILT_ABI::detail::sstable {
 
-// Maps every file, but leaves the blocks of a compressed file to CachedBlocks. The inherited prefetches then go to the
-// wrong places, which is harmless.
+// Leaves the blocks of a compressed file to CachedBlocks, and the whole file if TableContext::map_files is false.
 template <class Compression, class Threads>
 class MixedBlocks : public MappedBlocks {
     using Cached = CachedBlocks<Compression, Threads>;
@@ -25,6 +24,8 @@ public:
 
     // FileParts::open() reports a damaged footer afterwards.
     Result<std::uint64_t> open(const TableContext& context, const std::string& path) {
+        in_place_ = is_mapped_ = context.map_files;
+        if (!is_mapped_) return cached_.open(context, path);
         KVILT_TRY_ASSIGN(bytes, MappedBlocks::open(context, path));
         if (bytes < Footer::bytes) return bytes;
         KVILT_TRY_ASSIGN(end, tail(path, bytes - Footer::bytes));
@@ -32,6 +33,24 @@ public:
         in_place_ = !footer || footer->compression == compression::Kind::none;
         if (!in_place_) KVILT_TRY(cached_.open(context, path));
         return bytes;
+    }
+
+    Result<Bytes> tail(const std::string& path, std::uint64_t offset) {
+        return is_mapped_ ? MappedBlocks::tail(path, offset) : cached_.tail(path, offset);
+    }
+    Result<void> prepare(const FileParts& parts) { return is_mapped_ ? MappedBlocks::prepare(parts) : Result<void>(); }
+
+    void prefetch(const FileParts& parts, std::uint64_t address) const noexcept {
+        if (in_place_) MappedBlocks::prefetch(parts, address);
+    }
+    void prefetch_heads(const FileParts& parts, std::size_t block) const noexcept {
+        if (in_place_) MappedBlocks::prefetch_heads(parts, block);
+    }
+    void read_ahead(const FileParts& parts, std::size_t first, std::size_t last) const noexcept {
+        if (is_mapped_) MappedBlocks::read_ahead(parts, first, last);
+    }
+    Result<Bytes> verify_at(const FileParts& parts, const char* address) const {
+        return in_place_ ? MappedBlocks::verify_at(parts, address) : Bytes();
     }
 
     bool reads_in_place() const noexcept { return in_place_; }
@@ -66,7 +85,8 @@ private:
         return cached_.entry(parts, address, key, record, pin);
     }
 
-    bool in_place_ = true;
+    bool is_mapped_ = true;
+    bool in_place_ = true; // implies is_mapped_
     Cached cached_;
 };
 
