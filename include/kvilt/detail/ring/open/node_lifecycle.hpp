@@ -43,7 +43,7 @@ public:
         for (NodeId node{0}; node.number < replicas.size(); ++node.number) {
             if (const Result<void>& result = started[node.number]; !result) {
                 if (!opener_.can_go_on_without(result.error())) return result;
-                note_failed_open(node, result.error());
+                static_cast<void>(note_failed_open(node, result.error()));
                 if (first) first = result;
             } else if (*replicas[node.number] != nullptr) {
                 opener_.ring_identity().publish_generation(node);
@@ -180,7 +180,7 @@ public:
     Result<void> start(NodeId node, ReplicaState::Start how = ReplicaState::Start::later) {
         auto replica = open_existing(node);
         if (!replica && replica.error() == Errc::read_only) {
-            note_failed_open(node, replica.error());
+            static_cast<void>(note_failed_open(node, replica.error()));
             KVILT_TRY(examine(node)); // damage may be the cause
         }
         if (!replica) return note_failed_open(node, replica.error());
@@ -199,7 +199,7 @@ public:
             const Result<void> current = opener_.ring_identity().check_current(node);
             if (current) continue;
             KVILT_TRY(kill(node));
-            note_failed_open(node, current.error());
+            static_cast<void>(note_failed_open(node, current.error()));
             for (const NodeId each : ring_.members()) ring_.slot(each).report()->on_missed_write(); // it has vouched
         }
         return {};
