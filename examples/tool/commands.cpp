@@ -8,7 +8,7 @@
 #include <kvilt/front/scan_range.hpp>
 
 #include "collection.hpp"
-#include "json.hpp"
+#include "lookup.hpp"
 #include "progress.hpp"
 #include <algorithm>
 #include <iomanip>
@@ -45,9 +45,7 @@ Result<void> for_each_own(const StoreReader& store, const Visit& visit) {
 }
 
 void print_row(std::string json, const Cursor& entry) {
-    const kvilt::Deadline deadline = kvilt::ext::DeadlineStamp::read(entry.cell());
-    if (deadline != kvilt::no_deadline && json.ends_with('}'))
-        json.insert(json.size() - 1, ",\"" + std::string(expiry_field) + "\":" + std::to_string(deadline));
+    json = with_expiry(std::move(json), kvilt::ext::DeadlineStamp::read(entry.cell()));
     if (entry.siblings() > 1 && json.ends_with('}'))
         json.insert(json.size() - 1, ",\"@siblings\":" + std::to_string(entry.siblings()));
     std::cout << json << '\n';
@@ -97,44 +95,47 @@ Result<Size> size_of(const StoreReader& store, const std::string& prefix) {
 std::unexpected<kvilt::Error> damaged_index(const Collection& table, const IndexOfTable& index, std::string why) {
     return kvilt::failure(
         Errc::corruption, "verify",
-        "index " + index.members + " of table " + table.name + " " + std::move(why) +
+        "index " + index.members + " of table " + table.entry.name + " " + std::move(why) +
             ": to rebuild the index, open the table in your program once without it, then again with it");
 }
 
-// Checks that every index has its entries for this row, and adds their number to `expected`.
-Result<void> verify_entries(const StoreReader& store, const Collection& table, const std::string& row,
-                            std::vector<std::uint64_t>& expected) {
-    const auto json = Json::parse(row);
-    KVILT_TRY_ASSIGN(stored, table.read(json.value()));
-    for (std::size_t n = 0; n < stored.entries.size(); ++n) {
-        const IndexOfTable& index = table.indexes[stored.indexes[n]];
-        ++expected[stored.indexes[n]];
-        const Pair& entry = stored.entries[n];
-        const auto found = store.scan(kvilt::between(entry.key, entry.key));
-        const bool there = found->next() && found->value() == entry.value;
-        KVILT_TRY(found->status());
-        if (!there && index.complete) return damaged_index(table, index, "has no entry for the row " + row);
+// Checks that every index has its entries for this row, and adds their number to `expected`. That count becomes unknown
+// if the tool cannot compute the entries.
+Result<void> verify_entries(const StoreReader& store, const Collection& table, const Cursor& row,
+                            const std::string& shown, std::vector<std::optional<std::uint64_t>>& expected) {
+    for (std::size_t n = 0; n < expected.size(); ++n) {
+        const IndexOfTable& index = table.indexes[n];
+        const auto entries = index.is_complete() ? table.entries_of(index, row.key(), row.value()) : std::nullopt;
+        if (!entries) {
+            expected[n].reset();
+            continue;
+        }
+        if (expected[n]) *expected[n] += entries->size();
+        for (const Pair& entry : *entries) {
+            KVILT_TRY_ASSIGN(found, read_pair(store, entry.key));
+            if (!found || found->value != entry.value)
+                return damaged_index(table, index, "has no entry for the row " + shown);
+        }
     }
     return {};
 }
 
 // Returns the number of rows.
 Result<std::uint64_t> verify_rows(const StoreReader& store, const Collection& collection) {
-    const bool with_indexes = !collection.indexes.empty() && collection.knows_indexes();
     std::uint64_t rows = 0;
-    std::vector<std::uint64_t> expected(collection.indexes.size());
+    std::vector<std::optional<std::uint64_t>> expected(collection.indexes.size(), std::uint64_t{0});
     Progress progress;
     const auto check = [&](Bytes key, const Cursor& entry) -> Result<bool> {
         progress.count(++rows);
         KVILT_TRY_ASSIGN(row, collection.show(key, entry.value()));
-        if (with_indexes) KVILT_TRY(verify_entries(store, collection, row, expected));
+        KVILT_TRY(verify_entries(store, collection, entry, row, expected));
         return true;
     };
     KVILT_TRY(for_each(store, kvilt::prefix(collection.prefix), check));
     for (std::size_t n = 0; n < expected.size(); ++n) {
         const IndexOfTable& index = collection.indexes[n];
         KVILT_TRY_ASSIGN(entries, size_of(store, index.prefix));
-        if (with_indexes && index.complete && entries.rows != expected[n])
+        if (expected[n] && index.is_complete() && entries.rows != expected[n])
             return damaged_index(collection, index, "has entries for rows that do not exist");
     }
     return rows;
@@ -171,8 +172,8 @@ Result<void> info(const Source& source) {
                   << '\n';
     }
     KVILT_TRY_ASSIGN(collections, Collection::all_of(*store));
-    const auto tables = std::count_if(collections.begin(), collections.end(),
-                                      [](const Collection& one) { return one.kind == "table"; });
+    const auto tables =
+        std::count_if(collections.begin(), collections.end(), [](const Collection& one) { return one.is_table(); });
     const DiskUse use = store->disk_use();
     std::cout << "maps            " << collections.size() - static_cast<std::size_t>(tables) << "\ntables          "
               << tables << "\nWAL             " << wal << " bytes\nSSTables        " << use.tables << " ("
@@ -191,34 +192,28 @@ Result<void> list(const Source& source) {
     KVILT_TRY_ASSIGN(store, StoreReader::open(source));
     KVILT_TRY_ASSIGN(collections, Collection::all_of(*store));
     for (const Collection& one : collections) {
-        std::cout << one.kind << ' ' << one.name << "\n    key    " << one.key << "\n    value  " << one.value << '\n';
+        std::cout << one.entry.kind << ' ' << one.entry.name << "\n    key    " << one.entry.key << "\n    value  "
+                  << one.current().type.root().text << '\n';
         for (const std::string& older : one.older_values) std::cout << "    older  " << older << '\n';
         for (const IndexOfTable& index : one.indexes)
-            std::cout << (index.unique ? "    unique " : "    index  ") << index.members << '\n';
+            std::cout << (index.unique ? "    unique " : "    index  ") << index.members
+                      << (index.is_complete() ? "\n" : " (to be rebuilt)\n");
     }
     return {};
 }
 
-Result<void> get(const Source& source, const std::string& collection, const std::string& key) {
+Result<void> get(const Source& source, const Selection& selection) {
     KVILT_TRY_ASSIGN(store, StoreReader::open(source));
-    bool found = false;
-    if (collection == own_keys) {
-        if (kvilt::detail::is_row_key(key)) return kvilt::detail::refuse_row_key();
-        KVILT_TRY(for_each(*store, kvilt::between(key, key), [&](Bytes stored, const Cursor& entry) {
-            print_pair(*store, stored, entry);
-            return found = true;
-        }));
-    } else {
-        KVILT_TRY_ASSIGN(rows, Collection::find(*store, collection));
-        KVILT_TRY_ASSIGN(range, rows.range_of(key));
-        KVILT_TRY(for_each(*store, std::move(range), [&](Bytes stored, const Cursor& entry) -> Result<bool> {
-            KVILT_TRY_ASSIGN(text, rows.show(stored, entry.value()));
-            print_row(std::move(text), entry);
-            return found = true;
-        }));
-    }
-    if (found) return {};
-    return kvilt::failure(Errc::not_found, "get", "key not found: " + key);
+    KVILT_TRY_ASSIGN(rows, Collection::find(*store, selection.collection));
+    return look_up(*store, rows, selection, [&](const Cursor& row) -> Result<void> {
+        if (selection.collection == own_keys) {
+            print_pair(*store, row.key(), row);
+        } else {
+            KVILT_TRY_ASSIGN(text, rows.show(row.key(), row.value()));
+            print_row(std::move(text), row);
+        }
+        return {};
+    });
 }
 
 Result<void> scan(const Source& source, const std::string& collection, std::uint64_t rows_max) {
@@ -259,7 +254,7 @@ Result<void> stats(const Source& source) {
               << '\n';
     for (const Collection& one : collections) {
         KVILT_TRY_ASSIGN(size, size_of(*store, one.prefix));
-        print_size(one.name, size);
+        print_size(one.entry.name, size);
         for (const IndexOfTable& index : one.indexes) {
             KVILT_TRY_ASSIGN(entries, size_of(*store, index.prefix));
             print_size("  index " + index.members, entries);

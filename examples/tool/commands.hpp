@@ -6,21 +6,39 @@
 #include "source.hpp"
 #include <cstdint>
 #include <string>
+#include <vector>
 
 namespace tool {
 
 // The collection name that selects the store's raw keys, which do not belong to any map or table.
 inline constexpr const char* own_keys = "-";
 
+// The rows that a command line names.
+struct Selection {
+    std::string collection{};
+    std::string key{};
+    std::string by{};     // the leading fields of an index, separated by commas; empty for the primary key
+    bool is_json = false; // strings and times in the arguments are JSON too, instead of plain text
+};
+
+struct WriteChoices {
+    bool rebuild_indexes = false; // disables each index that the tool cannot update, instead of failing
+    bool unchecked = false;       // accepts values that only the application can validate
+};
+
 kvilt::Result<void> info(const Source& source);
 kvilt::Result<void> list(const Source& source);
 // Fails with Errc::not_found if the row does not exist.
-kvilt::Result<void> get(const Source& source, const std::string& collection, const std::string& key);
+kvilt::Result<void> get(const Source& source, const Selection& selection);
+// These two need a selection of exactly one row. Each assignment has the form FIELD=VALUE.
+kvilt::Result<void> set_fields(const std::string& store, const Selection& selection,
+                               const std::vector<std::string>& assignments, const WriteChoices& choices);
+kvilt::Result<void> erase_row(const std::string& store, const Selection& selection);
 kvilt::Result<void> scan(const Source& source, const std::string& collection, std::uint64_t rows_max);
 kvilt::Result<void> verify(const Source& source);
 kvilt::Result<void> stats(const Source& source);
 // Reads one row per line from standard input, in the format that scan() prints.
-kvilt::Result<void> import_rows(const std::string& store, const std::string& collection);
+kvilt::Result<void> import_rows(const std::string& store, const std::string& collection, const WriteChoices& choices);
 // Writes the whole store to standard output.
 kvilt::Result<void> export_store(const Source& source);
 // Creates a store from the export on standard input. `store` must be empty or not exist.

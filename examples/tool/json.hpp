@@ -22,6 +22,16 @@ struct Json {
 
     // Returns std::nullopt unless `text` is exactly one JSON value.
     static std::optional<Json> parse(kvilt::Bytes text);
+
+    // Returns nullptr unless this is an object with that key.
+    const Json* find(std::string_view name) const {
+        for (std::size_t n = 0; n < names.size(); ++n)
+            if (names[n] == name) return &items[n];
+        return nullptr;
+    }
+    Json* find(std::string_view name) { return const_cast<Json*>(std::as_const(*this).find(name)); }
+
+    bool operator==(const Json&) const = default;
 };
 
 // Returns the length in bytes of the UTF-8 character at the start of `text`, or 0 if it is invalid.

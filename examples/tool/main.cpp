@@ -38,6 +38,7 @@ public:
                                               std::to_string(KVILT_VERSION_MINOR) + "." +
                                               std::to_string(KVILT_VERSION_PATCH));
         add_readers();
+        add_editors();
         add_export_and_import();
         add("copy", "Copy a store; either side can be a directory, etcd://HOST:PORT/PREFIX or redis://...",
             [this] { return tool::copy(store_, to_); })
@@ -70,20 +71,43 @@ private:
     tool::Source source() const { return {store_, nodes_, allow_stale_}; }
 
     CLI::App* in_collection(CLI::App* to) {
-        to->add_option("COLLECTION", collection_, "The name of a map or table, or - for the store's raw keys")
+        to->add_option("COLLECTION", selection_.collection, "The name of a map or table, or - for the store's raw keys")
             ->required();
         return to;
+    }
+
+    CLI::App* with_key(CLI::App* to) {
+        in_collection(to)
+            ->add_option("KEY", selection_.key, "A plain string or time, or JSON such as 7 or '[\"ann\",7]'")
+            ->required();
+        to->add_option("--by", selection_.by, "Look up KEY in the index that starts with these fields, as in city,age")
+            ->check(not_empty);
+        to->add_flag("--json", selection_.is_json, "Read strings and times in the arguments as JSON too");
+        return to;
+    }
+
+    CLI::App* with_write_choices(CLI::App* to) {
+        to->add_flag("--rebuild-indexes", write_.rebuild_indexes,
+                     "Leave indexes that the tool cannot compute for your program to rebuild");
+        to->add_flag("--unchecked", write_.unchecked, "Accept values that only your program can validate");
+        return to;
+    }
+
+    void add_editors() {
+        const auto run_set = [this] { return tool::set_fields(store_, selection_, assignments_, write_); };
+        with_write_choices(with_key(add("set", "Change fields of one row, and print the result", run_set)))
+            ->add_option("CHANGES", assignments_, "FIELD=VALUE, as in address.city=Oslo, or value.cents=5 for a map")
+            ->required();
+        with_key(add("erase", "Erase one row, and print it", [this] { return tool::erase_row(store_, selection_); }));
     }
 
     void add_readers() {
         add_reader("info", "Show the store's size and on-disk formats", [this] { return tool::info(source()); });
         add_reader("ls", "List the maps and tables with their schemas", [this] { return tool::list(source()); });
-        in_collection(
-            add_reader("get", "Print one row as JSON", [this] { return tool::get(source(), collection_, key_); }))
-            ->add_option("KEY", key_, "A plain string, or JSON for other key types, such as 7 or '[\"ann\",7]'")
-            ->required();
+        with_key(add_reader("get", "Print the rows with a primary key or an indexed value as JSON",
+                            [this] { return tool::get(source(), selection_); }));
         in_collection(add_reader("scan", "Print all rows in key order, one line of JSON each", [this] {
-            return tool::scan(source(), collection_, rows_max_);
+            return tool::scan(source(), selection_.collection, rows_max_);
         }))->add_option("--limit", rows_max_, "The maximum number of rows to print");
         add_reader("verify", "Check all files, rows and indexes for corruption",
                    [this] { return tool::verify(source()); });
@@ -96,10 +120,14 @@ private:
                    [this] { return tool::export_store(source()); });
         const auto run_import = [this] {
             const bool names_collection = app.get_subcommand("import")->count("COLLECTION") != 0;
-            return names_collection ? tool::import_rows(store_, collection_) : tool::import_store(store_);
+            return names_collection ? tool::import_rows(store_, selection_.collection, write_)
+                                    : tool::import_store(store_);
         };
-        add("import", "Read standard input: an export to create a store, or the output of scan to add rows", run_import)
-            ->add_option("COLLECTION", collection_, "The map or table to add rows to, or - for the store's raw keys");
+        with_write_choices(add("import",
+                               "Read standard input: an export to create a store, or the output of scan to add rows",
+                               run_import))
+            ->add_option("COLLECTION", selection_.collection,
+                         "The map or table to add rows to, or - for the store's raw keys");
     }
 
     void add_backups() {
@@ -146,8 +174,9 @@ private:
     std::vector<std::string> nodes_{};
     bool allow_stale_ = false;
     std::string to_{};
-    std::string collection_{};
-    std::string key_{};
+    tool::Selection selection_{};
+    std::vector<std::string> assignments_{};
+    tool::WriteChoices write_{};
     std::string backups_{};
     std::uint64_t rows_max_ = ~std::uint64_t{0};
     std::uint64_t number_ = 0;

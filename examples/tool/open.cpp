@@ -187,9 +187,10 @@ Result<std::unique_ptr<Store>> Store::open_files(const std::string& directory, A
 
     Formats formats = manifest->state().formats;
     if (const std::string replication = format_of(formats, "replication"); !replication.empty())
-        return refuse(Errc::incompatible, directory + " belongs to a replicated store (" + replication +
-                                              "), which this command does not support: use kvilt export, or "
-                                              "kvilt::Backups and kvilt::copy() in your program");
+        return refuse(Errc::incompatible,
+                      directory + " belongs to a replicated store (" + replication +
+                          "), which this command does not support: use kvilt export, or "
+                          "kvilt::Backups and kvilt::copy() in your program, which alone can change its rows");
     KVILT_TRY_ASSIGN(shards, find_shards(*kvilt::Environment::system().files, directory, formats));
     const StoredPartition::Options partition{format_of(formats, "partition layout"), shards};
     if (access != Access::read) KVILT_TRY(check_writable(files, directory, formats, partition, access));

@@ -1,127 +1,129 @@
-// Encodes a row given as JSON, along with its index entries.
+// Encodes a row given as JSON, and computes the index entries of a stored row.
 // See docs/formats/maps.md for the layout.
-#include <kvilt/detail/collections/schema/catalogue_entry.hpp>
-#include <kvilt/detail/core/row_key.hpp>
+#include <kvilt/detail/collections/index_entry.hpp>
+#include <kvilt/detail/collections/schema/row_fields.hpp>
 
 #include "collection.hpp"
-#include "from_json.hpp"
-#include <set>
+#include "to_json.hpp"
 
 namespace tool {
 
 namespace {
 
-const Json* member_of(const Json& row, std::string_view name) {
-    const auto found = std::find(row.names.begin(), row.names.end(), name);
-    return found == row.names.end() ? nullptr : &row.items[static_cast<std::size_t>(found - row.names.begin())];
+std::unexpected<kvilt::Error> misfit(const std::string& place, const std::string& refusal) {
+    return kvilt::failure(kvilt::Errc::invalid_argument, "read row", located(place, refusal));
 }
 
-// A key built from some of a row's fields.
-struct MemberKey {
+// Returns a row's field in the type that an index has for it. `source` is one of IndexOfTable::sources.
+std::optional<Json> indexed_value(const catalogue::Field& row, const SchemaNode& source) {
+    const SchemaPart& type = source.parts[0];
+    const auto field = catalogue::extract_field(row, type.name);
     std::string bytes;
-    std::size_t placed = 0; // the length up to the end of the first field, which determines the shard
-    bool has_empty = false; // true if any field is an empty optional
-};
-
-// Returns the number of elements of the multi-valued field among `members`, or 1 if there is no such field.
-std::size_t count_elements(const Json& row, const SchemaPart& members) {
-    for (const SchemaPart& member : members.type->parts)
-        if (const kvilt::detail::collections::IndexedName name(member.name); name.is_multi_valued)
-            if (const Json* const list = member_of(row, name.field)) return list->items.size();
-    return 1;
-}
-
-// For a multi-valued field, appends the element at position `element`.
-std::optional<std::string> append_members(MemberKey& to, const Json& row, const SchemaPart& members,
-                                          std::size_t element = 0) {
-    for (const SchemaPart& member : members.type->parts) {
-        const kvilt::detail::collections::IndexedName name(member.name);
-        const Json* value = member_of(row, name.field);
-        if (value != nullptr && name.is_multi_valued)
-            value = element < value->items.size() ? &value->items[element] : nullptr;
-        if (value == nullptr) return "must have a field named " + std::string(name.field);
-        if (auto refusal = JsonReader<KeyFormat>(to.bytes).read(*value, member)) return refusal;
-        if (to.placed == 0) to.placed = to.bytes.size();
-        to.has_empty |= member.type->kind == SchemaNode::Kind::optional && value->kind == Json::Kind::null;
-    }
-    return {};
-}
-
-// Must match detail::collections::IndexEntry::finish(). `row_key` excludes the table prefix.
-Pair entry_of(const IndexOfTable& index, MemberKey key, kvilt::Bytes row_key) {
-    const kvilt::Bytes members = row_key.substr(0, row_key.size() - 2);
-    Pair entry;
-    if (index.unique) {
-        entry.value = row_key;
-        if (key.has_empty) key.bytes += members;
+    if (!field) {
+        if (field_of(*row.part, type.name) != nullptr) return {}; // the row is damaged
+        bytes = source.defaults[0];
+    } else if (field->part->text == type.text) {
+        bytes = field->value;
     } else {
-        kvilt::detail::append_placed_bytes(entry.value, key.bytes.size());
-        entry.value += row_key.substr(members.size());
-        key.bytes += members;
+        const auto translation = codec::SchemaResolver().resolve(*field->part, type);
+        if (!translation || !translation->run(field->value, bytes)) return {};
     }
-    kvilt::detail::append_placed_bytes(key.bytes, key.placed);
-    entry.key = std::move(key.bytes);
-    return entry;
+    std::string text;
+    return JsonWriter<ValueParts>(bytes).write(type, text) ? Json::parse(text) : std::nullopt;
 }
 
 } // namespace
 
-bool Collection::knows_indexes() const noexcept {
-    bool known = older_values.empty() && key.find("user(") == key.npos;
-    for (const IndexOfTable& index : indexes)
-        known = known && !index.members.contains("user(") && !index.members.contains('@');
-    return known;
+bool IndexOfTable::is_computed() const noexcept {
+    return std::ranges::any_of(type.root().type->parts, [](const SchemaPart& member) {
+        return catalogue::IndexedName(member.name).is_computed;
+    });
 }
 
-kvilt::Result<StoredRow> Collection::read(const Json& row) const {
-    const auto refuse = [&](const std::string& place, const std::string& why) {
-        return kvilt::failure(kvilt::Errc::invalid_argument, "read row",
-                              place + (why.starts_with("must") ? " " : "") + why);
-    };
-    const bool table = kind == "table";
-    const Json* const stored_key = table ? &row : member_of(row, "key");
-    const Json* const stored_value = table ? &row : member_of(row, "value");
-    if (!table && (stored_key == nullptr || stored_value == nullptr || row.items.size() != 2))
-        return refuse("row", "must be {\"key\":...,\"value\":...}");
+std::string IndexOfTable::row_key_of(kvilt::Bytes key, kvilt::Bytes value) const {
+    if (unique) return std::string(value);
+    const std::size_t start = value.size() == 4 ? kvilt::detail::load_placed_bytes(value.substr(0, 2)) : key.size();
+    if (start + 2 > key.size()) return {};
+    return std::string(key.substr(start, key.size() - 2 - start)).append(value.substr(2));
+}
 
-    StoredRow made;
-    const Shape& type = value_types_[0];
-    if (is_bytes(type.type.root())) {
-        if (stored_value->kind != Json::Kind::string) return refuse("value", "must be a string");
-        made.row.value = stored_value->text;
-    } else {
-        kvilt::detail::coding::append(made.row.value, type.schema);
-        if (const auto refusal = JsonReader<ValueFormat>(made.row.value).read(*stored_value, type.type.root()))
-            return refuse(table ? "row" : "value", *refusal);
+kvilt::Result<std::string> Collection::encode_key(const Json& row, Doubts* doubts) const {
+    std::string bytes;
+    JsonReader<KeyFormat> reader(bytes, doubts);
+    if (!is_table()) {
+        const Json* const key = row.find("key");
+        if (key == nullptr) return misfit("row", R"(must be {"key":...,"value":...})");
+        if (const auto refusal = reader.read(*key, key_type())) return misfit("key", *refusal);
+        if (is_bytes(key_type())) KeyParts(std::string(bytes)).string(bytes); // a whole key is not escaped
+        if (prefix.empty()) KVILT_TRY(kvilt::detail::check_no_row_key(bytes));
+        return prefix + bytes;
     }
+    bytes = prefix;
+    std::size_t placed = 0;
+    for (const SchemaPart& member : key_type().type->parts) {
+        const std::string name(member.name);
+        const Json* const field = row.find(name);
+        if (field == nullptr) return misfit("row", "must have a field named " + name);
+        if (const auto refusal = reader.read(*field, member)) return misfit("row." + name, *refusal);
+        if (placed == 0) placed = bytes.size();
+    }
+    kvilt::detail::append_placed_bytes(bytes, placed);
+    return bytes;
+}
 
-    made.row.key = prefix;
-    if (!table && is_bytes(key_type_.root())) {
-        if (stored_key->kind != Json::Kind::string) return refuse("key", "must be a string");
-        made.row.key += stored_key->text;
-    } else if (!table) {
-        if (const auto refusal = JsonReader<KeyFormat>(made.row.key).read(*stored_key, key_type_.root()))
-            return refuse("key", *refusal);
-    } else {
-        MemberKey members{made.row.key};
-        if (const auto refusal = append_members(members, row, key_type_.root())) return refuse("row", *refusal);
-        kvilt::detail::append_placed_bytes(members.bytes, members.placed);
-        made.row.key = std::move(members.bytes);
+kvilt::Result<std::string> Collection::encode_value(const Json& row, const RowSchema& schema, Doubts* doubts) const {
+    const Json* const value = is_table() ? &row : row.items.size() == 2 ? row.find("value") : nullptr;
+    if (value == nullptr) return misfit("row", R"(must be {"key":...,"value":...})");
+    std::string bytes = schema.header;
+    if (const auto refusal = JsonReader<ValueFormat>(bytes, doubts).read(*value, schema.type.root()))
+        return misfit(is_table() ? "row" : "value", *refusal);
+    return is_bytes(schema.type.root()) ? value->text : bytes;
+}
+
+std::optional<std::vector<Pair>> Collection::entries_of(const IndexOfTable& index, kvilt::Bytes key,
+                                                        kvilt::Bytes value) const {
+    const RowSchema* const schema = schema_of(value);
+    if (index.sources.empty() || schema == nullptr || schema->needs_migration || is_bytes(schema->type.root()))
+        return {};
+    const auto& members = index.type.root().type->parts;
+    std::vector<std::vector<Json>> values; // for each member; at most one of them is multi-valued
+    std::size_t count = 1;
+    for (std::size_t n = 0; n < members.size(); ++n) {
+        auto field =
+            indexed_value({&schema->type.root(), value.substr(schema->header.size())}, *index.sources[n].root().type);
+        if (!field) return {};
+        values.push_back(catalogue::IndexedName(members[n].name).is_multi_valued ? field->items : std::vector{*field});
+        count *= values.back().size();
     }
-    for (std::size_t n = 0; n < indexes.size(); ++n) {
-        KVILT_TRY_ASSIGN(shape, kvilt::detail::codec::SchemaTree::parse(indexes[n].members));
-        std::set<std::string> seen;
-        for (std::size_t element = 0; element < count_elements(row, shape.root()); ++element) {
-            MemberKey members{indexes[n].prefix};
-            if (const auto refusal = append_members(members, row, shape.root(), element))
-                return refuse("row", *refusal);
-            if (!seen.insert(members.bytes).second) continue;
-            made.entries.push_back(
-                entry_of(indexes[n], std::move(members), kvilt::Bytes(made.row.key).substr(prefix.size())));
-            made.indexes.push_back(n);
+    std::vector<Pair> entries;
+    std::set<std::string> seen;
+    for (std::size_t element = 0; element < count; ++element) {
+        catalogue::IndexEntry made{index.prefix};
+        std::size_t placed = 0;
+        bool has_empty_field = false;
+        for (std::size_t n = 0; n < members.size(); ++n) {
+            const Json& field = values[n][element % values[n].size()];
+            if (JsonReader<KeyFormat>(made.key).read(field, members[n])) return {};
+            if (n == 0) placed = made.key.size();
+            has_empty_field |= field.kind == Json::Kind::null;
         }
+        made.finish(key.substr(prefix.size()), placed, index.unique, has_empty_field);
+        if (seen.insert(made.key).second) entries.push_back({std::move(made.key), std::move(made.value)});
     }
-    return made;
+    return entries;
+}
+
+bool Collection::have_same_fields(const SchemaPart& members, kvilt::Bytes a, kvilt::Bytes b) const {
+    const std::optional<RowValue> first = value_of(a);
+    const std::optional<RowValue> second = value_of(b);
+    if (!first || !second || first->schema != second->schema) return false;
+    if (first->body == second->body) return true;
+    return std::ranges::all_of(members.type->parts, [&](const SchemaPart& member) {
+        const catalogue::IndexedName name(member.name);
+        const auto one = catalogue::extract_field({&first->schema->type.root(), first->body}, name.field);
+        const auto other = catalogue::extract_field({&second->schema->type.root(), second->body}, name.field);
+        return !name.is_computed && one && other && one->value == other->value;
+    });
 }
 
 } // namespace tool

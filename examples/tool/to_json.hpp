@@ -2,19 +2,18 @@
 // See docs/reference/tool.md for the JSON form of each type, and docs/formats/typed.md for the encodings.
 #pragma once
 
-#include <kvilt/detail/codec/schema_tree.hpp>
 #include <kvilt/detail/core/coding.hpp>
 
+#include "iso8601.hpp"
 #include "json.hpp"
+#include "schemas.hpp"
 #include <bit>
 #include <charconv>
 #include <cmath>
+#include <cstdlib>
 #include <limits>
 
 namespace tool {
-
-using kvilt::detail::codec::SchemaNode;
-using kvilt::detail::codec::SchemaPart;
 
 // Reads the components of an encoded value in order.
 class ValueParts {
@@ -60,18 +59,7 @@ public:
         if (type.kind == SchemaNode::Kind::real) return (bits & sign) != 0 ? bits ^ sign : ~bits & (sign | (sign - 1));
         return type.is_signed ? bits ^ sign : bits;
     }
-    bool string(std::string& to) {
-        to.clear();
-        for (;;) {
-            const std::size_t zero = from_.rest().find('\0');
-            if (zero == kvilt::Bytes::npos) return false;
-            to.append(from_.bytes(zero));
-            const kvilt::Bytes mark = from_.bytes(2);
-            if (mark == kvilt::Bytes("\0\1", 2)) return true;
-            if (mark != kvilt::Bytes("\0\xff", 2)) return false;
-            to.push_back('\0');
-        }
-    }
+    bool string(std::string& to) { return codec::read_escaped(from_, to); }
     template <class Each>
     bool elements(Each each) {
         for (;;) {
@@ -105,12 +93,15 @@ private:
     bool part(const SchemaPart& type, std::string& to) {
         if (work_left_ == 0 || ++levels_ > levels_max) return false; // only corrupt data exceeds these limits
         --work_left_;
-        const bool good = any(*type.type, to);
+        const bool good = any(type, to);
         --levels_;
         return good && parts_.ok();
     }
 
-    bool any(const SchemaNode& type, std::string& to) {
+    bool any(const SchemaPart& whole, std::string& to) {
+        const SchemaNode& type = *whole.type;
+        if (is_local_time(whole)) return time(*type.parts[0].type, iso8601::Form::local, to);
+        if (const auto has = date_parts(whole)) return date(type, *has, to);
         switch (type.kind) {
         case Kind::boolean: {
             const std::uint64_t bits = parts_.number(type);
@@ -129,15 +120,12 @@ private:
             real(type, to);
             return true;
         case Kind::duration:
+            return time(type, iso8601::Form::duration, to);
         case Kind::time:
-            return part(type.parts[0], to);
+            return time(type, iso8601::Form::utc, to);
         case Kind::string:
-        case Kind::user: {
-            std::string bytes;
-            const bool good = parts_.string(bytes);
-            append_json_string(to, bytes);
-            return good;
-        }
+        case Kind::user:
+            return string(whole, to);
         case Kind::optional:
             return optional(type, to);
         case Kind::variant:
@@ -147,6 +135,56 @@ private:
         default:
             return several(type, to);
         }
+    }
+
+    bool string(const SchemaPart& type, std::string& to) {
+        std::string bytes;
+        if (!parts_.string(bytes)) return false;
+        if (const auto inner = inside_descending(type)) {
+            codec::invert_from(bytes, 0);
+            JsonWriter ascending(bytes);
+            ascending.levels_ = levels_;
+            return ascending.write(inner->root(), to);
+        }
+        if (type.text == path_schema) {
+            const auto path = kvilt::KeyCodec<std::filesystem::path>::decode(bytes);
+            if (!path) return false;
+            bytes = codec::PathAsString::to_stored(*path);
+        }
+        append_json_string(to, bytes);
+        return true;
+    }
+
+    bool time(const SchemaNode& type, iso8601::Form form, std::string& to) {
+        std::string ticks;
+        if (!part(type.parts[0], ticks)) return false;
+        if (ticks.contains('e') && !ticks.starts_with('"')) {
+            char fixed[24];
+            const double count = std::strtod(ticks.c_str(), nullptr);
+            const auto end = std::to_chars(fixed, fixed + sizeof fixed, count, std::chars_format::fixed);
+            if (end.ec == std::errc()) ticks.assign(fixed, end.ptr);
+        }
+        if (const auto text = iso8601::format(ticks, iso8601::Period(type.parts[0].name), form))
+            append_json_string(to, *text);
+        else
+            to.append("{\"ticks\":").append(ticks).append("}");
+        return true;
+    }
+
+    // An invalid date is written as the struct that stores it.
+    bool date(const SchemaNode& type, const DateParts& has, std::string& to) {
+        const Parts start = parts_;
+        std::string text(has.has_year ? 0 : 1, '-');
+        for (const SchemaPart& number : type.parts[0].type->parts) {
+            if (!text.empty()) text += '-';
+            text += iso8601::padded(static_cast<std::int64_t>(parts_.number(*number.type)), text.empty() ? 4 : 2);
+        }
+        if (iso8601::parse_time(iso8601::Scanner(has.completed(text)), iso8601::Form::local)) {
+            append_json_string(to, text);
+            return true;
+        }
+        parts_ = start;
+        return several(type, to);
     }
 
     void integer(const SchemaNode& type, std::string& to) {
@@ -161,7 +199,12 @@ private:
         const std::uint64_t bits = parts_.number(type);
         const auto append = [&](auto number) {
             if (std::isnan(number)) {
-                to += "\"NaN\"";
+                const bool is_usual = std::same_as<Parts, KeyParts> ||
+                                      bits == (type.bytes_min == 4 ? 0x7fc0'0000 : 0x7ff8'0000'0000'0000);
+                char hex[16];
+                to += "\"NaN";
+                if (!is_usual) to.append(":").append(hex, std::to_chars(hex, hex + sizeof hex, bits, 16).ptr);
+                to += '"';
             } else if (std::isinf(number)) {
                 to += number > 0 ? "\"Infinity\"" : "\"-Infinity\"";
             } else {

@@ -82,7 +82,7 @@ def check_own_keys(tool, golden):
 
 def check_ttls(tool):
     """Uses the stores of check_own_keys()."""
-    row = {"key": "lease", "value": "1", "@expires_at": 4 * 10**15}
+    row = {"key": "lease", "value": "1", "@expires_at": "2096-10-02T07:06:40Z"}
     code, _, err = run(tool, "import", "expiring", "-", rows=[row])
     need(code == 0, f"import with a TTL: {err}")
     need(row in map(json.loads, run(tool, "scan", "expiring", "-")[1].splitlines()), "scan has lost the TTL")

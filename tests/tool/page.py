@@ -43,7 +43,7 @@ def check_sessions(page, place, tool, store):
             command, _, expected = step.partition("\n")
             code, out, err = run(command, place, tool)
             need((code, err) == (0, ""), f"`{command}` ends with {code}: {err}")
-            exact = re.match("kvilt (ls|get|scan) ", command)
+            exact = re.match("kvilt (ls|get|scan|set|erase) ", command)
             same = out == expected if exact else without_sizes(out) == without_sizes(expected)
             need(same, f"`{command}` prints\n{out}and not\n{expected}")
             count += 1
@@ -51,6 +51,7 @@ def check_sessions(page, place, tool, store):
 
 
 def check_refusals(page, place, tool):
+    page += Path(__file__).with_name("errors.md").read_text()
     rows = re.findall(r"^\| `(kvilt .*?)`(, while .*?)? \| `(.*)` \|$", page, re.MULTILINE)
     for command, is_open, expected in rows:
         lock = os.open(f"{place}/bank", os.O_RDONLY)

@@ -82,7 +82,8 @@ def check_rows(tool, stores):
     need(accounts[0] == first, f"the first account is {accounts[0]}")
     need(lines(tool, "get", maps, "accounts", '["even",-2]') == [first], "an account is found by its key")
     need(lines(tool, "get", maps, "owners", "bob") == [{"key": "bob", "value": "bob001"}], "a text is a key as it is")
-    need(lines(tool, "get", maps, "people", "1")[0]["value"] == {"name": "ann", "cents": 100}, "older rows are shown")
+    ann = {"name": "ann", "children": [], "cents": 100}
+    need(lines(tool, "get", maps, "people", "1")[0]["value"] == ann, "older rows are shown in the current schema")
     readings = lines(tool, "scan", tables, "readings")
     keys = [(row["sensor"], row["second"]) for row in readings]
     need(len(keys) == 12 and keys == sorted(keys), "rows of all shards are in one order")

@@ -32,7 +32,6 @@ struct Everything {
     std::variant<std::monostate, double, std::pair<char, bool>, std::string> extra{};
     std::array<Point, 2> points{};
     std::tuple<float, std::vector<std::uint8_t>> rest{};
-    std::chrono::milliseconds waited{};
     Priority level{};
 };
 using Key = std::tuple<std::string, std::int32_t, std::optional<std::string>, double, Point, std::vector<std::uint16_t>,
@@ -52,7 +51,6 @@ std::string show(T value) {
     return std::to_string(value);
 }
 std::string show(Priority value) { return std::to_string(static_cast<int>(value)); }
-std::string show(std::chrono::milliseconds value) { return std::to_string(value.count()); }
 std::string show(std::monostate) { return "[]"; }
 template <std::floating_point T>
 std::string show(T value) {
@@ -128,17 +126,19 @@ std::string show(const T& value) {
 // ----
 
 template <class Parts, class Format>
-void check(const std::string& shape, const std::string& bytes, const std::string& expected) {
+void check(const std::string& shape, const std::string& bytes, const std::string& expected = {}) {
     const auto tree = detail::codec::SchemaTree::parse(shape).value();
     std::string text;
     REQUIRE(tool::JsonWriter<Parts>(bytes).write(tree.root(), text));
-    REQUIRE(text == expected);
+    if (!expected.empty()) REQUIRE(text == expected);
+    CAPTURE(shape);
+    CAPTURE(text);
     const auto json = Json::parse(text);
     REQUIRE(json);
     std::string again;
     const auto refusal = tool::JsonReader<Format>(again).read(*json, tree.root());
     REQUIRE_MESSAGE(!refusal, *refusal);
-    if (text.find("NaN") == text.npos) REQUIRE(again == bytes);
+    REQUIRE(again == bytes);
 }
 
 template <class T>
@@ -171,7 +171,6 @@ TEST_CASE("random values and keys round-trip through JSON") {
         random.make(value.extra);
         random.make(value.points);
         random.make(value.rest);
-        value.waited = std::chrono::milliseconds(random.one<std::int64_t>());
         value.level = random.below(2) == 0 ? Priority::low : Priority::high;
         check_value(value);
         Key key = random.one<Key>();
@@ -189,6 +188,56 @@ TEST_CASE("special values have the documented JSON form") {
     CHECK(show(std::string("\xed\xa0\x80\xc0\x80\xe2\x82")) == R"("\udced\udca0\udc80\udcc0\udc80\udce2\udc82")");
     CHECK(Json::parse(R"("\u00e4\ud83d\ude00\/\b")")->text == "\xc3\xa4\xf0\x9f\x98\x80/\b");
     CHECK(show(std::make_optional(std::optional<bool>())) == "[null]");
+}
+
+TEST_CASE("times and durations are printed in ISO 8601") {
+    const auto shows = [](const char* shape, auto ticks, const char* text) {
+        std::string bytes;
+        detail::codec::ValuePart<decltype(ticks)>::append(bytes, ticks);
+        check<tool::ValueParts, tool::ValueFormat>(shape, bytes, text);
+    };
+    shows("time(1/1000000000:i64)", INT64_MIN, R"("1677-09-21T00:12:43.145224192Z")");
+    shows("time(1/1000000000:i64)", INT64_MAX, R"("2262-04-11T23:47:16.854775807Z")");
+    shows("time(1/1000:i32)", -10, R"("1969-12-31T23:59:59.99Z")");
+    shows("time(86400/1:i32)", 11'016, R"("2000-02-29")");
+    shows("time(1/1:i64)", INT64_MAX, R"({"ticks":9223372036854775807})");
+    shows("{local_time:duration(60/1:i32),}", 61, R"("1970-01-01T01:01:00")");
+    shows("duration(1/1000:i32)", -90'061'500, R"("-P1DT1H1M1.5S")");
+    shows("duration(604800/1:i32)", 2, R"("P14D")");
+    shows("duration(1/1:i32)", 0, R"("PT0S")");
+    shows("duration(1/1000:f64)", 1e-5, R"("PT0.00000001S")");
+    shows("duration(1/3:i32)", 1, R"({"ticks":1})");
+    shows("{month_day:(u8,u8,),}", std::uint16_t{0x1d02}, R"("--02-29")");
+}
+
+TEST_CASE("any tick count of any unit round-trips through JSON") {
+    samples::Random random(samples::seed());
+    for (const std::string kind : {"time(", "duration("})
+        for (const char* period : {"1/1000000000000000000", "1/1000000000", "1/1024", "1001/30000", "1/1", "86400/1",
+                                   "2629746/1", "9223372036854775807/1"})
+            for (const std::string count : {"i64", "u64", "i32", "f32", "f64"})
+                for (int n = 0; n < 100; ++n) {
+                    std::uint64_t bits = random.next();
+                    bits >>= random.below(64);
+                    if (n % 2 == 0) bits = ~bits;
+                    if (n % 3 == 0)
+                        bits =
+                            std::bit_cast<std::uint64_t>(static_cast<double>(static_cast<std::int64_t>(bits)) / -1e6);
+                    std::string bytes;
+                    detail::coding::append(bytes, bits);
+                    bytes.resize(count.ends_with("32") ? 4 : 8);
+                    check<tool::ValueParts, tool::ValueFormat>(kind + period + ':' + count + ')', bytes);
+                }
+}
+
+TEST_CASE("ambiguous, inexact and impossible times are rejected") {
+    for (const std::string text :
+         {"", "2027", "2027-02-29", "2027-1-1", "2027-01-01T10:00:00", "2027-01-01T24:00:00Z", "2027-01-01T10:00:60Z",
+          "2027-01-01T10:00:00.5Z", "2027-01-01T10:00:00Zx", "2039-01-01"})
+        CHECK_MESSAGE(refusal_of("time(1/1:i32)", '"' + text + '"') != "none", text);
+    for (const std::string text :
+         {"P", "PT", "P1M", "P1DT", "PT1", "PT1S1M", "PT1M1M", "PT1.5H", "-PT1S", "PT256S", "P99999999999999999999D"})
+        CHECK_MESSAGE(refusal_of("duration(1/1:u8)", '"' + text + '"') != "none", text);
 }
 
 TEST_CASE("malformed JSON is rejected") {
