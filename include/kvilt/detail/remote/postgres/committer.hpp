@@ -123,7 +123,9 @@ private:
         Reply reply = call.run(std::span(script).subspan(attempt.claim.size() != 0 ? 0 : ends_snapshot ? 1 : 2));
         if (!reply.ok() && attempt.claim.size() != 0) call.slot->connection.reset(); // it may still have the lock
         const std::optional<std::uint64_t> number = reply.rows.number(0, 0);
-        if (!reply.ok() || reply.unreplicated || !number) return {std::move(reply), std::nullopt};
+        if (!reply.ok() || reply.unreplicated) return {std::move(reply), std::nullopt};
+        if (!number || *number > std::to_underlying(CommitStatus::wrong_server)) // in doubt, as a protocol violation
+            return {Reply{.state = "08P01", .message = "the server's reply to a commit is malformed"}, std::nullopt};
         const auto status = static_cast<CommitStatus>(*number);
         if (status != CommitStatus::wrong_server) return {std::move(reply), status};
         call.disconnect();
@@ -150,7 +152,7 @@ private:
                                  sql.commit};
         if (call.limit().passed()) return unknown_outcome("commit", "the server did not complete it in time");
         const Result<Rows> rows = call.run_until_done(script);
-        if (rows && !rows->is_null(0, 0)) return rows->number(0, 0) == attempt.number;
+        if (rows && rows->number(0, 0)) return rows->number(0, 0) == attempt.number;
         return unknown_outcome(
             "commit", "it was not acknowledged, and " +
                           (rows ? "the server no longer has the record of its session" : rows.error().subject));

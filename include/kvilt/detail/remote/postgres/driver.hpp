@@ -80,6 +80,7 @@ public:
         for (std::size_t limit = request.entries_max;; limit = std::min<std::size_t>(8 * limit, 32'768)) {
             const Result<Rows> rows = read("scan", scan, &at, low, high, limit);
             KVILT_TRY_ASSIGN(entries, entries_in(rows));
+            KVILT_TRY(check_order(*rows, low, high, request.reverse));
             const int last = rows->size() - 1;
             const bool is_cut =
                 !rows->is_null(last, key_column) && (static_cast<std::size_t>(rows->size()) == limit ||
@@ -160,6 +161,18 @@ private:
                                    rows->number(row, deadline_column).value_or(no_deadline),
                                    rows->number(row, version_column).value_or(0)});
         return entries;
+    }
+
+    // The next page starts at the last key, so a misplaced one would make the scan skip or repeat rows.
+    static Result<void> check_order(const Rows& rows, Bytes low, Bytes high, bool reverse) {
+        for (int row = 0; row < rows.size(); ++row) {
+            if (rows.is_null(row, key_column) && rows.is_null(row, value_column)) continue;
+            const Bytes key = rows.bytes(row, key_column);
+            if (key < low || key >= high || (row != 0 && !reverse && key == low))
+                return failure(Errc::corruption, "scan", "the server returned keys out of order: REINDEX the table");
+            (reverse ? high : low) = key;
+        }
+        return {};
     }
 
     // Once a quick read was in vain, the next ones are exact. A pooler may switch servers, so it gets only those.
