@@ -22,6 +22,16 @@ inline void require(bool holds, std::source_location where = std::source_locatio
     std::abort();
 }
 
+// Any call may fail, unless the data is intact.
+struct Checker {
+    bool intact = false;
+
+    bool operator()(bool ok, std::source_location where = std::source_location::current()) const {
+        require(ok || !intact, where);
+        return ok;
+    }
+};
+
 class Input {
 public:
     Input(const std::uint8_t* data, std::size_t size) : rest_(reinterpret_cast<const char*>(data), size) {}

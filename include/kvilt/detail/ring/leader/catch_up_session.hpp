@@ -70,8 +70,8 @@ public:
         const NodeId leader{reader.fixed<std::uint32_t>()};
         const Bytes any_log_from = reader.length_prefixed();
         auto request = CatchUpRequest::decode(reader.rest());
-        if (!reader.ok() || !request || !leaders_history.contains(seen, leaders_position)) return {};
-        KVILT_ASSERT(state_.incomplete());
+        if (!reader.ok() || !request || !state_.incomplete() || !leaders_history.contains(seen, leaders_position))
+            return {};
         progress_ = progress;
         any_log_from_ = any_log_from;
         request_ = {request_.token, leader == group_.leader ? request->log_from : any_log_from_,

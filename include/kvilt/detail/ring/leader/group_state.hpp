@@ -51,7 +51,7 @@ public:
     }
 
     static constexpr std::uint64_t no_log = ~std::uint64_t{0};
-    // `no_log` only while the node is incomplete.
+    // Beyond the position, or `no_log`, only while the node is incomplete. A leader would restart every copy forever.
     std::uint64_t log_floor() const noexcept { return log_floor_; }
     // Takes effect with the next write. The log starts again when the node is complete.
     void forget_log() noexcept { next_log_floor_ = no_log; }
@@ -123,9 +123,9 @@ public:
 private:
     Result<void> write(EngineBatch& records, Position to, bool incomplete, const TermHistory* history) {
         loaded_ = false; // until the write has succeeded
+        if (!incomplete && next_log_floor_.value_or(log_floor_) > to.sequence)
+            next_log_floor_ = (history ? *history : history_).last_write(to);
         if (next_log_floor_) {
-            if (next_log_floor_ == no_log && !incomplete)
-                next_log_floor_ = (history ? *history : history_).last_write(to);
             char floor[sizeof log_floor_];
             coding::store(floor, *next_log_floor_);
             records.put_metadata(StoredKey::own(log_record(group_)), {floor, sizeof floor});
@@ -185,8 +185,9 @@ private:
             }));
         next_log_floor_ = log_floor_ = incomplete_ ? no_log : history_.last_write(position_);
         KVILT_TRY(parse(log_record(group_), [&](coding::Reader reader) {
-            log_floor_ = reader.fixed<std::uint64_t>();
-            if (log_floor_ != no_log) next_log_floor_.reset();
+            const auto floor = reader.fixed<std::uint64_t>();
+            if (incomplete_ ? floor != no_log : floor <= position_.sequence)
+                log_floor_ = floor, next_log_floor_.reset();
             return reader.done();
         }));
         if (!valid)

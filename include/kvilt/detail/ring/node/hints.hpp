@@ -268,6 +268,7 @@ private:
         auto scan = engine_.cursor(std::move(range), {}, KeySpace::all);
         for (typename engine::Scan<typename P::Storage>::Verified verified; scan.next();) {
             KVILT_TRY(scan.verify_current(verified)); // the receiver will compute a new checksum
+            if (scan.key().size() < StoredKey::hint_prefix_bytes) continue;
             if (!visit(scan.key(), unpack_hint(scan.cell()).cell)) return {};
         }
         return scan.status();

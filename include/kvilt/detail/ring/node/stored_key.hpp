@@ -7,6 +7,7 @@
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/shards/stored_shards.hpp>
 
+#include <algorithm>
 #include <array>
 #include <bit>
 #include <cstring>
@@ -42,8 +43,8 @@ public:
     static constexpr char undo_space = '\3';
     static constexpr std::size_t data_prefix_bytes = 5;
     static constexpr std::size_t hint_prefix_bytes = 9;
-    static Bytes key_of_data(Bytes stored) noexcept { return stored.substr(data_prefix_bytes); }
-    static Bytes key_of_hint(Bytes stored) noexcept { return stored.substr(hint_prefix_bytes); }
+    static Bytes key_of_data(Bytes stored) noexcept { return after(stored, data_prefix_bytes); }
+    static Bytes key_of_hint(Bytes stored) noexcept { return after(stored, hint_prefix_bytes); }
     static ShardId shard_of_hint(Bytes stored) noexcept { return number_at(stored, 5); }
     static NodeId node_of_hint(Bytes stored) noexcept { return {number_at(stored, 1)}; }
 
@@ -52,7 +53,7 @@ public:
     static StoredKey change(std::uint64_t position) { return numbered('\5', position, {}); }
     static StoredKey purgeable(ShardId shard, Bytes key) { return StoredKey(prefix(purgeable_space, shard), key); }
     static StoredKey expiring(std::uint64_t deadline, Bytes key) { return numbered('\7', deadline, key); }
-    static Bytes key_of_expiring(Bytes stored) noexcept { return stored.substr(9); }
+    static Bytes key_of_expiring(Bytes stored) noexcept { return after(stored, 9); }
     // The position or the deadline.
     static std::uint64_t number_of(Bytes stored) noexcept {
         return std::uint64_t{number_at(stored, 1)} << 32 | number_at(stored, 5);
@@ -92,8 +93,10 @@ private:
         return StoredKey(prefix(space, static_cast<std::uint32_t>(number >> 32), static_cast<std::uint32_t>(number)),
                          key);
     }
+    // A key that is too short for its prefix reads as if it were padded with zeros.
+    static Bytes after(Bytes stored, std::size_t at) noexcept { return stored.substr(std::min(at, stored.size())); }
     static std::uint32_t number_at(Bytes stored, std::size_t at) noexcept {
-        return std::byteswap(coding::load<std::uint32_t>(stored.data() + at));
+        return static_cast<std::uint32_t>(coding::head(after(stored, at)) >> 32);
     }
 
     std::size_t bytes_;
