@@ -279,17 +279,11 @@ public:
         if (!ok_) detail::throw_error(error_);
         return static_cast<ConstReference>(value_);
     }
-    // clang-format off: it takes the qualifier && for an operator
     /// Moves the value out of a temporary, or throws if the operation failed.
-    T value() && requires(!detail::may_be_missing<T>) {
+    T value() && {
         if (!ok_) detail::throw_error(error_);
         return static_cast<T>(static_cast<Stored&&>(value_));
     }
-    /// Returns the optional of a temporary by reference, because a move would add up to 8 % to the cost of a lookup.
-    Stored&& value() && KVILT_LIFETIME_BOUND requires detail::may_be_missing<T> {
-        return static_cast<Stored&&>(**this);
-    }
-    // clang-format on
 
     /// Returns value().
     Reference operator*() & {
@@ -299,7 +293,7 @@ public:
     /// Returns value() of a const result.
     ConstReference operator*() const& { return value(); }
     /// Returns value() of a temporary.
-    decltype(auto) operator*() && { return static_cast<Result&&>(*this).value(); }
+    T operator*() && { return static_cast<Result&&>(*this).value(); }
     /// Returns the address of value().
     Stored* operator->() & { return KVILT_ADDRESS_OF(**this); }
     /// Returns the address of value() of a const result.
@@ -347,7 +341,7 @@ public:
     /// Returns the error of a const result, or throws if the operation succeeded.
     const E& error() const& { return require_failure(), error_; }
     /// Returns the error of a temporary, or throws if the operation succeeded.
-    E&& error() && { return require_failure(), static_cast<E&&>(error_); }
+    E&& error() && KVILT_LIFETIME_BOUND { return require_failure(), static_cast<E&&>(error_); }
 
     /// Compares value() with `other`, so that a failure throws instead of passing for a different value.
     ///

@@ -122,6 +122,8 @@ TEST_CASE("a Result with a container can be tested for success, and hands its va
     CHECK(Letters(failure(Errc::io, "read")).value_or("none") == "none");
     static_assert(std::same_as<decltype(Letters().value()), std::string>);
     static_assert(std::same_as<decltype(*Letters()), std::string>);
+    using Lookup = Result<std::optional<std::string>>;
+    static_assert(!std::is_reference_v<decltype(Lookup().value())> && !std::is_reference_v<decltype(*Lookup())>);
 }
 
 TEST_CASE("a Result compares with values and results, from either side") {
