@@ -154,6 +154,8 @@ public:
     // Only for remote stores: see TransactionBackend.
     virtual Result<void> check_snapshot() const = 0;
     virtual Result<void> run_outside(FunctionRef<Result<void>()> work) = 0;
+
+    virtual void ignore_expiry() = 0;
 };
 
 using AcceptRecord = FunctionRef<bool(const Record&)>;

@@ -177,6 +177,7 @@ public:
     void hold_back_writers(std::chrono::steady_clock::duration expected) override {
         transaction_.hold_back_writers(expected);
     }
+    void ignore_expiry() override { transaction_.ignore_expiry(); }
     Result<bool> try_commit(const WriteOptions& options) override { return transaction_.try_commit(options); }
     Result<void> check_snapshot() const override {
         if constexpr (Provides<B, Trait::remote>) return transaction_.check_snapshot();

@@ -218,6 +218,7 @@ public:
 
     const void* store() const noexcept { return this->outside().identity(); }
     void hold_back_writers(std::chrono::steady_clock::duration expected) { transaction().hold_back_writers(expected); }
+    void ignore_expiry() { transaction().ignore_expiry(); }
     Result<bool> try_commit(const WriteOptions& options) { return transaction().try_commit(options); }
     Result<void> check_snapshot() const { return transaction().check_snapshot(); }
 

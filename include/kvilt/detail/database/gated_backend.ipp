@@ -134,6 +134,9 @@ public:
     void hold_back_writers(std::chrono::steady_clock::duration expected) final {
         if (const auto pass = enter()) real_->hold_back_writers(expected);
     }
+    void ignore_expiry() final {
+        if (const auto pass = enter()) real_->ignore_expiry();
+    }
     Result<bool> try_commit(const WriteOptions& options) final {
         if (const auto pass = enter()) return real_->try_commit(options);
         return store_is_closed();

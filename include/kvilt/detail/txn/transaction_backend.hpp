@@ -85,6 +85,15 @@ public:
     // See engine::OptimisticCommit. Only a call before the first read rules out conflicts.
     void hold_back_writers(LeaseClock::duration expected) { commit_.hold_back_writers(expected); }
 
+    // Lets an upgrade of a local store commit although values that it has read have expired, because in a table of
+    // sessions some always have. Another writer may have claimed their unique keys, so erases are validated instead.
+    // Must directly precede try_commit().
+    void ignore_expiry() {
+        if (remote || std::exchange(read_until_, no_deadline) == no_deadline) return;
+        for (WriteSet::Number key = 0; key < writes_.size(); ++key)
+            if (writes_.visible(key, writes_.last())->kind() != RecordKind::put) reads_.add(writes_.key(key));
+    }
+
     // Fails if the snapshot is lost, in which case the transaction cannot commit.
     Result<void> check_snapshot() const
         requires remote

@@ -80,6 +80,7 @@ public:
     }
 
     bool empty() const noexcept { return newest_.empty(); }
+    std::size_t size() const noexcept { return newest_.size(); }
     Sequence last() const noexcept { return last_.load(); }
 
     // The key and the value must have passed check_sizes(). Changes nothing if it throws std::bad_alloc.

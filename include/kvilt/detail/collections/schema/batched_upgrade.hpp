@@ -216,7 +216,11 @@ public:
             for (PendingIndex& one : pending_)
                 for (const IndexEntry& entry : entries_[one.position]) add_to_digest(one, entry);
             set_tag(row, table_.tag);
-            if (history.is_before(*newest, target)) put(table_.entry.staging != 0 ? staging_ : rows_, key, stored, row);
+            if (!history.is_before(*newest, target)) return {};
+            if (table_.entry.staging == 0)
+                put(rows_, key, stored, row);
+            else // a transaction still sees the row after it has expired, and then needs its staged form
+                put(staging_, key, reads_transaction_ ? Cell() : stored, row);
             return {};
         };
         return for_each_row(table_.entry.staging != 0 && staged != Stage(), stage_row, nothing);

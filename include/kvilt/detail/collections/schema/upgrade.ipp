@@ -71,6 +71,11 @@ public:
 
     Result<void> run(const RowWork& work, UpgradeTransaction*& begun) {
         KVILT_TRY(check());
+        // A step cannot run again for a row that a later one reads, so it must see the same rows, even if they expire.
+        for (const Step& step : steps_)
+            for (const UsedCollection& used : step.migration->uses)
+                if (Member* const member = member_named(used.name); member != nullptr && !step.is_applied())
+                    member->opener->is_used_ = !member->chain.is_shared && member->opener->needs_transaction();
         for (const Step& step : steps_) {
             Member& owner = *step.owner;
             if (step.is_applied() || (!owner.opener->exists() && !owner.has_draft)) continue;

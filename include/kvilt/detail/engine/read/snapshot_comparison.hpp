@@ -16,7 +16,8 @@ public:
     SnapshotComparison(const B& backend, const ReadPoint& earlier, const ReadPoint& later) noexcept
         : backend_(backend), earlier_{&earlier}, later_{&later} {}
 
-    // Repeats all reads in both snapshots, and returns whether they have the same results.
+    // Repeats all reads in both snapshots, and returns whether they have the same results. Expiry is no difference,
+    // as it leaves no record in the log either: the commit checks for it separately.
     Result<bool> has_same(const ReadSet& reads) const {
         for (const Bytes key : reads.keys()) {
             KVILT_TRY_ASSIGN(same, same_value(key));
@@ -39,6 +40,8 @@ private:
         detail::StoredValue after;
         KVILT_TRY_ASSIGN(was_present, detail::read_stored(backend_, key, earlier_, before));
         KVILT_TRY_ASSIGN(is_present, detail::read_stored(backend_, key, later_, after));
+        if constexpr (Provides<B, Trait::deadlines>)
+            if (was_present && !is_present) return before.deadline <= backend_.now();
         return was_present == is_present && before.value == after.value && before.deadline == after.deadline;
     }
 
@@ -55,15 +58,21 @@ private:
     }
 
     template <class Scan>
-    static Result<bool> same_entries(Scan before, Scan after) {
+    Result<bool> same_entries(Scan before, Scan after) const {
         bool same = true;
-        for (bool more = true; more && same;) {
-            more = before.next();
-            same = after.next() == more && (!more || (before.key() == after.key() && before.value() == after.value()));
+        bool has_more = after.next();
+        while (same && before.next()) {
+            if (has_more && after.key() <= before.key()) {
+                same = before.key() == after.key() && before.value() == after.value();
+                has_more = after.next();
+            } else {
+                KVILT_TRY_ASSIGN(has_expired, same_value(before.key()));
+                same = has_expired;
+            }
         }
         KVILT_TRY(before.status());
         KVILT_TRY(after.status());
-        return same;
+        return same && !has_more;
     }
 
     const B& backend_;
