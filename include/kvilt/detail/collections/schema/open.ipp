@@ -76,7 +76,8 @@ public:
 
     // Each round validates all collections, and then cleans up or makes one change.
     [[KVILT_COLD]] friend Result<void> open_all(std::span<Opener> all) {
-        for (const Opener& one : all) KVILT_TRY(one.check_declaration(all));
+        std::set<std::string> names;
+        for (const Opener& one : all) KVILT_TRY(one.check_declaration(names));
         KVILT_TRY(all.front().check_plain_keys(all));
         // Each round makes progress, unless programs keep cancelling each other.
         for (std::size_t rounds = 0; rounds < 10'000 * all.size(); ++rounds) {
@@ -210,13 +211,9 @@ private:
                        program_->name + ": " + error.subject + codec_advice(error.subject) + history);
     }
 
-    Result<void> check_declaration(std::span<const Opener> all) const {
-        bool is_repeated = false;
-        for (const Opener& other : all) {
-            is_repeated |= &other != this && other.program_->has_name(program_->name);
-            for (const std::string& former : program_->former_names)
-                is_repeated |= &other != this && other.program_->has_name(former);
-        }
+    Result<void> check_declaration(std::set<std::string>& names) const {
+        bool is_repeated = !names.insert(program_->name).second;
+        for (const std::string& former : program_->former_names) is_repeated |= !names.insert(former).second;
         if (is_repeated)
             return named({Errc::invalid_argument, 0, "", "it is declared twice: pass each collection once"});
         return check_computed_keys();
@@ -245,7 +242,8 @@ private:
                 is_kept |= same.field == used_note && same.migration == note.migration && same.shape.contains('*') &&
                            catalogue_.in_use()->is_upgraded_tenant(same.shape);
             is_kept |= catalogue_.in_use()->is_upgraded_tenant(note.shape);
-            for (const Opener& other : all) is_kept = is_kept || other.accounts_for(note);
+            for (std::size_t n = all.size(); n-- > 0 && !is_kept;) // the probes come last
+                is_kept = all[n].accounts_for(note);
             if (is_kept || (!migrates_ && is_guest())) continue;
             const std::string number = std::to_string(note.migration);
             return named({Errc::incompatible, 0, "",
@@ -292,10 +290,10 @@ private:
     // A retired collection stays declared if older stores may need it for a migration that takes a transaction, or
     // would take it for a tenant. A placeholder does not show which collections its migration used.
     Result<void> check_vacant_name(std::span<const Opener> all) const {
-        bool is_covered = false;
+        bool is_covered = matches_pattern(program_->pattern, program_->name);
         bool is_linked = work_.begin != nullptr;
         for (const Opener& one : all) {
-            is_covered = matches_pattern(one.program_->pattern, program_->name);
+            is_covered |= matches_pattern(one.program_->pattern, program_->name);
             if (is_covered) break;
             is_linked |= one.program_->placeholder != 0;
             for (const Conversion& migration : one.program_->conversions)
@@ -436,18 +434,16 @@ private:
                          (one.must_build() || !entry.upgrader.empty() || entry.staging != 0);
         }
         if (!is_needed) return false;
+        std::multimap<std::uint64_t, Opener*> by_number;
         for (Opener& one : all) {
             one.use_ = one.exclusive_ = nullptr;
             one.lock_ = {};
             one.locked_number_ = one.target_.number;
+            by_number.emplace(one.locked_number_, &one);
         }
-        for (;;) {
-            Opener* next = nullptr;
-            for (Opener& one : all)
-                if (!one.lock_ && (next == nullptr || one.locked_number_ < next->locked_number_)) next = &one;
-            if (next == nullptr) return true;
-            next->lock_ = std::unique_lock(next->catalogue_.in_use()->upgrade_mutex(next->locked_number_));
-        }
+        for (const auto& [number, one] : by_number)
+            one->lock_ = std::unique_lock(one->catalogue_.in_use()->upgrade_mutex(number));
+        return true;
     }
 
     // Keeps an older release from creating a tenant that would miss its place in the order of the migrations. The name

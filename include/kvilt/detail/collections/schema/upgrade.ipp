@@ -35,13 +35,15 @@ class MigrationOrder final : Drafts {
 public:
     explicit MigrationOrder(std::span<Opener> collections) {
         for (Opener& one : collections) members_.push_back({&one, *one.program_});
-        for (Member& member : members_)
-            for (const Conversion& migration : member.opener->program_->conversions) {
-                if (!migration.takes_transaction) continue;
-                steps_.push_back({&member, &migration});
-                for (std::size_t n = steps_.size() - 1; n > 0 && steps_[n].precedes(steps_[n - 1]); --n)
-                    std::swap(steps_[n - 1], steps_[n]);
-            }
+        for (Member& member : members_) {
+            named_.emplace(member.chain.name, &member);
+            for (const std::string& former : member.chain.former_names) named_.emplace(former, &member);
+            for (const Conversion& migration : member.opener->program_->conversions)
+                if (migration.takes_transaction) steps_.push_back({&member, &migration});
+        }
+        std::sort(steps_.begin(), steps_.end(), [](const Step& a, const Step& b) { return a.precedes(b); });
+        for (const Step& step : steps_)
+            if (step.is_applied()) last_applied_ = step.migration->order;
     }
 
     Result<void> check() {
@@ -51,8 +53,7 @@ public:
             Opener& owner = *step.owner->opener;
             if (step.is_applied()) owner.target_.add_note({step.migration->order, used_note});
             if (!has_pending && step.pattern().empty() && known().is_upgraded_tenant(owner.program_->name)) continue;
-            for (const Step& other : steps_) // they may share plain keys
-                if (other.owner != step.owner) KVILT_TRY(check_pair(step, other));
+            KVILT_TRY(check_other_steps(step));
             for (const UsedCollection& used : step.migration->uses) KVILT_TRY(add_use(step, used));
             if (step.migration->uses_plain_keys) KVILT_TRY(add_plain_keys(step));
             KVILT_TRY(check_other_calls(step));
@@ -88,7 +89,7 @@ public:
                 return failure(Errc::invalid_argument, "upgrade",
                                step.name() + " writes plain keys: add kvilt::plain_keys to its uses()");
             owner.entry.add_note({step.migration->order, used_note});
-            for (Member& member : members_) member.draft = nullptr;
+            for (const UsedCollection& used : step.migration->uses) member_named(used.name)->draft = nullptr;
         }
         for (Member& member : members_)
             if (member.has_draft) KVILT_TRY(finish(member));
@@ -150,9 +151,8 @@ private:
     }
 
     Member* member_named(std::string_view name) {
-        for (Member& member : members_)
-            if (member.chain.has_name(name)) return &member;
-        return nullptr;
+        const auto found = named_.find(name);
+        return found == named_.end() ? nullptr : found->second;
     }
 
     // ---- checking
@@ -178,6 +178,15 @@ private:
         return {};
     }
 
+    // Any two steps may share plain keys. Steps with the same number are neighbours.
+    Result<void> check_other_steps(const Step& step) {
+        const auto at = static_cast<std::size_t>(&step - steps_.data());
+        const bool is_late = step.is_new() && step.migration->order < last_applied_;
+        for (std::size_t n = at == 0 ? 0 : at - 1; n < steps_.size() && (is_late || n <= at + 1); ++n)
+            if (steps_[n].owner != step.owner) KVILT_TRY(check_pair(step, steps_[n]));
+        return {};
+    }
+
     // The steps of two calls would run in the order of the calls. Equal numbers are taken for the same step, which a
     // program applies to one set of collections after another.
     Result<void> check_other_calls(const Step& step) {
@@ -195,7 +204,8 @@ private:
             if (member_named(name) != nullptr) continue;
             KVILT_TRY_ASSIGN(other, catalogue().find(name));
             for (const CatalogueDefault& note : other.entry.defaults) {
-                bool is_foreign = note.field == used_note && note.value.empty();
+                if (note.field != used_note || !note.value.empty()) continue;
+                bool is_foreign = true;
                 for (const Step& own : steps_) is_foreign &= own.migration->order != note.migration;
                 for (const Member& member : members_) is_foreign &= member.chain.placeholder_order < note.migration;
                 if (is_foreign)
@@ -516,7 +526,9 @@ private:
     }
 
     detail::LeanVector<Member> members_{};
+    std::map<std::string_view, Member*> named_{}; // also by former names
     detail::LeanVector<Step> steps_{};
+    std::uint32_t last_applied_ = 0;  // the highest number of an applied step
     StoredEntry stored_plain_keys_{}; // read when the first step needs it
     CatalogueEntry plain_keys_{};
     bool has_compared_calls_ = false;
