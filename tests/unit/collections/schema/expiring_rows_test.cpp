@@ -45,10 +45,10 @@ TEST_CASE_ON(local, "an upgrade finishes although the rows that its migrations r
             return std::vector<char>(512_KiB);
         });
         const auto restore = migration<4>([](Login old) { return Login{old.id, -2 * old.token}; });
-        const auto logins =
-            std::get<0>(upgrade(db, Logins::declare("logins", negate.uses(), restore),
-                                Numbers::declare("first", wait.uses()), Texts::declare("texts", read.uses(used)))
-                            .value());
+        const auto logins = std::get<0>(upgrade(db, Logins::declare("logins", negate.uses(plain_keys), restore),
+                                                Numbers::declare("first", wait.uses(plain_keys)),
+                                                Texts::declare("texts", read.uses(used)))
+                                            .value());
         CHECK(logins.verify() == 1);
         CHECK(logins.get(100).required().token == 200);
         CHECK(logins.ttl(100).required() < 100min);

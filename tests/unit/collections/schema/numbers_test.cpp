@@ -55,20 +55,52 @@ TEST_CASE_ON(every_store, "a new name avoids the number that kvilt 0.23 gave to 
     CHECK(Numbers::open(db, "archive").value().count().value() == 0);
 }
 
-TEST_CASE_ON(disk, "an index that kvilt 0.23 shared between two tables is reported and can be rebuilt") {
+using kvilt::detail::collections::CatalogueEntry;
+
+inline std::uint64_t old_number(const std::string& purpose, const std::string& name, std::uint64_t generation) {
+    return ext::checksum64(purpose, ext::checksum64(name, generation)) | std::uint64_t{1} << 63;
+}
+
+inline void edit_entry(Database& db, const char* name, const std::function<void(CatalogueEntry&)>& edit) {
+    const auto catalogue = kvilt::detail::collections::catalogue_of(db).value();
+    auto stored = catalogue.find(name).value();
+    auto entry = stored.entry;
+    edit(entry);
+    for (int generation = 0; generation < 3; ++generation) catalogue.replace(stored, entry).value();
+}
+
+TEST_CASE_ON(every_store, "rows that kvilt 0.23 shared between two maps are reported and survive the drop of either") {
+    for (const std::string dropped : {"db0", "db5"}) {
+        {
+            Database db = site.open(dropped);
+            for (const char* name : {"db0", "db5"}) Numbers::open(db, name).value().put(1, 5).value();
+            edit_entry(db, "db0", [](CatalogueEntry& entry) { entry.number = old_number("rows", "db0", 3); });
+        }
+        Database db = site.open(dropped);
+        CHECK(Numbers::open(db, "db0").error().subject.contains("those of db5"));
+        if (site.kind() != databases::postgres) CHECK(Numbers::open(db, "db5").error() == Errc::corruption);
+        CHECK(Numbers::open_existing(db, dropped).value().get(1) == 5);
+        CHECK(drop_map(db, dropped).value());
+        CHECK(Numbers::open(db, dropped).value().count() == 0);
+        CHECK(Numbers::open(db, dropped == "db0" ? "db5" : "db0").value().get(1) == 5);
+    }
+}
+
+TEST_CASE_ON(local, "an index that kvilt 0.23 shared between two tables is rebuilt") {
     using Plain = Table<Row, PrimaryKey<&Row::id>>;
     using Indexed = Table<Row, PrimaryKey<&Row::id>, kvilt::Index<&Row::rank>>;
-    Database db = site.open();
-    for (const char* name : {"a", "b"}) Indexed::open(db, name).value();
-    const auto catalogue = kvilt::detail::collections::catalogue_of(db).value();
-    auto stored = catalogue.find("b").value();
-    auto entry = stored.entry;
-    entry.indexes = catalogue.find("a").value().entry.indexes;
-    catalogue.replace(stored, entry).value();
-    for (const char* name : {"a", "b"}) Indexed::open(db, name).value().put({name[0], 1}).value();
-    CHECK(Indexed::open(db, "a").value().verify().error() == Errc::corruption);
-    for (const char* name : {"a", "b"}) Plain::open(db, name).value().drop_index({"rank"}).value();
-    for (const char* name : {"a", "b"}) CHECK(Indexed::open(db, name).value().verify() == 1U);
+    for (const std::string first : {"open", "drop_index", "drop_table"}) {
+        for (Database db = site.open(first); const char* name : {"a", "b"}) {
+            Indexed::open(db, name).value();
+            edit_entry(db, name, [](CatalogueEntry& entry) { entry.indexes[0].number = old_number("index", "a", 1); });
+            Indexed::open(db, name).value().put({name[0], 1}).value();
+        }
+        Database db = site.open(first);
+        if (first == "drop_index") Plain::open(db, "a").value().drop_index({"rank"}).value();
+        if (first == "drop_table") drop_table(db, "a").value();
+        CHECK(Indexed::open(db, "a").value().verify() == (first == "drop_table" ? 0 : 1));
+        CHECK(Indexed::open(db, "b").value().verify() == 1);
+    }
 }
 
 } // namespace collection_numbers

@@ -72,6 +72,22 @@ TEST_CASE_ON(every_store, "tenants come and go after the upgrade") {
     }
 }
 
+TEST_CASE_ON(every_store, "a release that was rolled back creates no tenant that would lock the newer one out") {
+    for (const bool is_first : {true, false}) {
+        {
+            Database db = site.open();
+            if (is_first) add_tenants(db);
+            const auto sums = Numbers::declare("all", migration<2>(scale));
+            CHECK(std::get<1>(upgrade(db, each_with(move_to<1>("all")), sums).value()).get(1) == 600);
+        }
+        Database db = site.open();
+        CHECK(says(Numbers::open(db, "t/4"), "the same type and migrations"));
+        CHECK(says(upgrade(db, Numbers::declare("t/5"), Numbers::declare("scratch")), "the same type and migrations"));
+        Numbers::open(db, "scratch").value();
+        CHECK(says(rename_map(db, "scratch", "t/6"), "the same type and migrations"));
+    }
+}
+
 TEST_CASE_ON(disk, "the move of tenants cannot be forgotten when they are all gone") {
     const auto move = move_to<1>("all");
     const auto sums = Numbers::declare("all");

@@ -19,6 +19,7 @@
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
 class CollectionsInUse;
+struct CatalogueSurvey;
 
 // A decoded entry, together with the key and bytes that it was read from.
 struct StoredEntry {
@@ -76,6 +77,14 @@ public:
 
     // Returns the number for the rows of a new collection with the name of this entry.
     [[KVILT_COLD]] KVILT_DECL Result<std::uint64_t> number_for(const CatalogueEntry& vacant) const;
+
+    // Returns the other entries that list this number of the collection `name`. Only kvilt 0.23 and earlier made any.
+    [[KVILT_COLD]] KVILT_DECL Result<detail::LeanVector<StoredEntry>> sharers_of(std::uint64_t number,
+                                                                                 std::string_view name) const;
+
+    // Returns the probe of the narrowest pattern that matches `name`, or an empty entry: see Tenants. It may miss a
+    // pattern that was first upgraded after the store was opened.
+    [[KVILT_COLD]] KVILT_DECL Result<StoredEntry> probe_for(std::string_view name) const;
 
     // Returns the sorted names of all collections of this kind.
     KVILT_DECL Result<std::vector<std::string>> names(std::string_view kind) const;
@@ -147,6 +156,9 @@ private:
 
     KVILT_DECL Catalogue(void* backend, const Calls& calls, std::shared_ptr<void>& in_use,
                          const detail::CataloguePlace& place);
+
+    // Reads all entries, but only the first time. Skips those that are damaged.
+    [[KVILT_COLD]] KVILT_DECL Result<std::shared_ptr<const CatalogueSurvey>> survey() const;
 
     // Records an entry, and the id sequence of its table, in the CatalogueCopy.
     [[KVILT_COLD]] KVILT_DECL void protect(const StoredEntry& stored) const;

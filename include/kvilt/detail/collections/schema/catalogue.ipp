@@ -54,7 +54,7 @@ KVILT_DECL void Catalogue::protect_key(const std::string& key) const {
 }
 
 KVILT_DECL void Catalogue::protect(const Batch& written) const {
-    in_use_->knows_numbers() = false;
+    in_use_->set_survey(nullptr);
     CatalogueCopy& copy = in_use_->copy();
     written.for_each([&](const LogRecord& record) {
         const Bytes key = record.key();
@@ -185,26 +185,74 @@ KVILT_DECL Result<std::vector<std::string>> Catalogue::listed_names() const {
     return std::move(candidates);
 }
 
-// Up to kvilt 0.23, a collection that was created again could get the first number of another short name of the same
-// length. No such numbers arise any more, so a process looks for them only once.
-KVILT_DECL Result<std::uint64_t> Catalogue::number_for(const CatalogueEntry& vacant) const {
-    constexpr std::size_t short_input_max = 16; // of XXH3
-    const std::uint64_t number = derive_number(vacant, "rows");
-    if (vacant.generation != 0 || vacant.name.size() > short_input_max) return number;
-    if (!in_use_->knows_numbers()) {
-        const auto names = listed_names();
-        if (!names && names.error() != Errc::corruption) return std::unexpected(names.error());
-        if (!names) return number; // Redis has evicted a page
-        for (const std::string& name : *names) {
-            KVILT_TRY_ASSIGN(bytes, read(catalogue_key(entry_key_prefix, name)));
-            const Result<CatalogueEntry> entry = decode_entry(bytes.value_or(""));
-            if (!entry) continue;
-            if (entry->number != derive_number({.name = name}, "rows")) in_use_->is_taken(entry->number) = true;
-            for (const std::uint64_t garbage : entry->garbage) in_use_->is_taken(garbage) = true;
+// Up to kvilt 0.23, two short names of the same length could get the same number in different generations. No such
+// numbers arise any more, so a process looks for them only once.
+struct CatalogueSurvey {
+    std::map<std::uint64_t, std::string> owners{}; // the first entry that lists each number
+    std::vector<std::uint64_t> shared{};           // the numbers that another entry lists too
+    std::vector<std::string> patterns{};           // the names of probes
+};
+
+inline std::vector<std::uint64_t> numbers_of(const CatalogueEntry& entry) {
+    std::vector<std::uint64_t> numbers = entry.garbage;
+    if (!entry.kind.empty()) numbers.push_back(entry.number);
+    if (entry.staging != 0) numbers.push_back(entry.staging);
+    for (const CatalogueIndex& index : entry.indexes) numbers.push_back(index.number);
+    return numbers;
+}
+
+KVILT_DECL Result<std::shared_ptr<const CatalogueSurvey>> Catalogue::survey() const {
+    if (auto known = in_use_->survey()) return known;
+    const auto found = std::make_shared<CatalogueSurvey>();
+    const auto names = listed_names();
+    if (!names && names.error() != Errc::corruption) return std::unexpected(names.error());
+    if (!names) return found; // Redis has evicted a page
+    for (const std::string& name : *names) {
+        const Result<Value> bytes = read(catalogue_key(entry_key_prefix, name));
+        if (!bytes.ok() && bytes.error() != Errc::corruption) return std::unexpected(bytes.error());
+        const Result<CatalogueEntry> entry = decode_entry(bytes.ok() && *bytes ? Bytes(**bytes) : "");
+        if (!entry) continue;
+        if (entry->kind.empty() && name.contains('*')) found->patterns.push_back(name);
+        if (entry->number != derive_number({.name = name}, "rows"))
+            found->owners.emplace(entry->number, ""); // even a dropped collection keeps its number from new names
+        for (const std::uint64_t number : numbers_of(*entry)) {
+            std::string& owner = found->owners[number];
+            if (owner.empty()) owner = name;
+            if (owner != name) found->shared.push_back(number);
         }
-        in_use_->knows_numbers() = true;
     }
-    return in_use_->is_taken(number) ? derive_number(vacant, "other rows") : number;
+    in_use_->set_survey(found);
+    return found;
+}
+
+KVILT_DECL Result<std::uint64_t> Catalogue::number_for(const CatalogueEntry& vacant) const {
+    const std::uint64_t number = derive_number(vacant, "rows");
+    if (vacant.generation != 0 || vacant.name.size() > colliding_name_bytes_max) return number;
+    KVILT_TRY_ASSIGN(known, survey());
+    const auto owner = known->owners.find(number);
+    return owner == known->owners.end() || owner->second == vacant.name ? number : derive_number(vacant, "other rows");
+}
+
+KVILT_DECL Result<detail::LeanVector<StoredEntry>> Catalogue::sharers_of(std::uint64_t number,
+                                                                         std::string_view name) const {
+    detail::LeanVector<StoredEntry> sharers;
+    KVILT_TRY_ASSIGN(known, survey());
+    if (std::find(known->shared.begin(), known->shared.end(), number) == known->shared.end()) return sharers;
+    KVILT_TRY_ASSIGN(names, listed_names());
+    for (const std::string& other : names) {
+        KVILT_TRY_ASSIGN(stored, find(other));
+        for (const std::uint64_t listed : numbers_of(stored.entry))
+            if (listed == number && other != name) sharers.push_back(stored);
+    }
+    return sharers;
+}
+
+KVILT_DECL Result<StoredEntry> Catalogue::probe_for(std::string_view name) const {
+    KVILT_TRY_ASSIGN(known, survey());
+    std::string_view closest;
+    for (const std::string& pattern : known->patterns)
+        if (matches_pattern(pattern, name) && pattern.size() > closest.size()) closest = pattern;
+    return closest.empty() ? Result<StoredEntry>() : find(closest);
 }
 
 KVILT_DECL Result<std::vector<std::string>> Catalogue::names(std::string_view kind) const {

@@ -185,6 +185,9 @@ KVILT_DECL std::vector<std::string> prefixes_of_number(std::uint64_t number);
 // sequential numbers of legacy catalogues.
 KVILT_DECL std::uint64_t derive_number(const CatalogueEntry& entry, std::string_view purpose);
 
+// The longest name whose numbers kvilt 0.23 and earlier could also give to another: XXH3's limit for a short input.
+inline constexpr std::size_t colliding_name_bytes_max = 16;
+
 inline constexpr Bytes entry_key_prefix("\xffkvilt:m\0\xf8\0e", 12);
 inline constexpr Bytes lost_key_prefix("\xffkvilt:m\0\xf8\0l", 12); // marks a store with rows that have no entry
 inline constexpr Bytes page_key_prefix("\xffkvilt:m\0\xf8\0p", 12);

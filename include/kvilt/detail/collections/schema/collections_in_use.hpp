@@ -22,6 +22,8 @@
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
+struct CatalogueSurvey;
+
 // How this client upgrades the collections of a shared store. Tests change the values before they open a collection.
 struct UpgradePace {
     std::uint64_t lease_us = 10'000'000;
@@ -80,9 +82,9 @@ public:
     KVILT_DECL bool is_ordered(std::uint32_t migration);
     KVILT_DECL void note_ordered(std::uint32_t migration);
 
-    // The cache of Catalogue::number_for(): whether it is filled, and whether a new name must avoid this number.
-    std::atomic<bool>& knows_numbers() noexcept { return knows_numbers_; }
-    KVILT_DECL std::atomic<bool>& is_taken(std::uint64_t number);
+    // The cache of Catalogue::survey(). It is null until that has run, and after the catalogue has been overwritten.
+    KVILT_DECL std::shared_ptr<const CatalogueSurvey> survey();
+    KVILT_DECL void set_survey(std::shared_ptr<const CatalogueSurvey> survey);
 
     // Whether this program has shown that it keeps all migrations that write plain keys.
     std::atomic<bool>& plain_keys_were_audited() noexcept { return plain_keys_were_audited_; }
@@ -130,7 +132,6 @@ private:
         detail::LeanVector<std::weak_ptr<const Use>> uses{};
         std::vector<std::string> opened_keys{};
         std::atomic<bool> was_audited{false};
-        std::atomic<bool> is_taken{false};
         detail::ReentrantMutex upgrading{};
         ReservedIds reserved_ids{};
     };
@@ -145,8 +146,8 @@ private:
     detail::HookDeferringMutex<std::mutex> ring_mutex_{};
     CatalogueCopy copy_{};
     UpgradePace pace_{};
-    std::atomic<bool> knows_numbers_{false};
     std::atomic<bool> is_being_filled_{false};
+    std::shared_ptr<const CatalogueSurvey> survey_{};
 };
 
 // Returns CommitLink::entries. Call this after choosing the feed's position, so that no drop can fall in between.

@@ -16,7 +16,7 @@ KVILT_DECL const std::atomic<std::uint64_t>& CollectionsInUse::observe(std::uint
 }
 
 KVILT_DECL void CollectionsInUse::invalidate() {
-    knows_numbers_ = false;
+    set_survey(nullptr);
     const std::lock_guard lock(mutex_);
     for (auto& [number, collection] : collections_) {
         collection.generation.fetch_add(1);
@@ -67,9 +67,14 @@ KVILT_DECL std::atomic<bool>& CollectionsInUse::was_audited(std::uint64_t number
     return collections_[number].was_audited;
 }
 
-KVILT_DECL std::atomic<bool>& CollectionsInUse::is_taken(std::uint64_t number) {
+KVILT_DECL std::shared_ptr<const CatalogueSurvey> CollectionsInUse::survey() {
     const std::lock_guard lock(mutex_);
-    return collections_[number].is_taken;
+    return survey_;
+}
+
+KVILT_DECL void CollectionsInUse::set_survey(std::shared_ptr<const CatalogueSurvey> survey) {
+    const std::lock_guard lock(mutex_);
+    survey_ = std::move(survey);
 }
 
 KVILT_DECL bool CollectionsInUse::is_ordered(std::uint32_t migration) {

@@ -76,6 +76,11 @@ KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry st
 KVILT_DECL Result<void> check_not_retired_tenant(const Catalogue& catalogue, const std::string& name,
                                                  const std::string& own);
 
+// Fails if a release that was rolled back would create a tenant whose last migration is `migration`, although the
+// others have passed a later one with a transaction. That tenant might never be able to catch up.
+KVILT_DECL Result<void> check_not_older_tenant(const Catalogue& catalogue, const std::string& name,
+                                               std::uint32_t migration);
+
 // The error for a new collection that the next start would take for a tenant, although it has another outline.
 KVILT_DECL std::unexpected<Error> unlike_tenants(const std::string& name, const std::string& pattern);
 

@@ -15,9 +15,50 @@
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
+// Disables the indexes whose entries or rows another table has written too. The next open() rebuilds them.
+inline Result<void> disable_shared_index(const Catalogue& catalogue, const std::string& table, std::uint64_t number) {
+    for (;;) {
+        KVILT_TRY_ASSIGN(stored, catalogue.find(table));
+        CatalogueEntry next = stored.entry;
+        for (const CatalogueIndex& index : stored.entry.indexes)
+            if (index.number == number) next.cancel_upgrade();
+        for (CatalogueIndex& index : next.indexes)
+            if (index.number == number || next.number == number) index.state = IndexState::disabled;
+        if (next == stored.entry) return {};
+        KVILT_TRY(catalogue.replace(stored, std::move(next)));
+    }
+}
+
+// Erases the keys of a number that `name` has given up, unless they are also the rows of another collection.
+inline Result<void> erase_unshared(const Catalogue& catalogue, const std::string& name, std::uint64_t number,
+                                   const RowWork& work) {
+    KVILT_TRY_ASSIGN(sharers, catalogue.sharers_of(number, name));
+    for (const StoredEntry& other : sharers) {
+        KVILT_TRY(disable_shared_index(catalogue, other.entry.name, number));
+        if (!other.entry.kind.empty() && (other.entry.number == number || other.entry.staging == number)) return {};
+    }
+    return work.erase(work, number);
+}
+
+// Whether kvilt 0.23 or earlier derived one of the entry's numbers from a generation other than 0. That is true of at
+// least one of two collections that share a number, unless it has been renamed.
+inline bool has_old_number(const CatalogueEntry& entry) {
+    if (entry.name.size() > colliding_name_bytes_max) return false;
+    for (auto generation = std::min<std::uint64_t>(entry.generation, 4'096); generation > 0; --generation) {
+        const auto derives = [&](const std::string& purpose, std::uint64_t number) {
+            return (checksum64(purpose, checksum64(entry.name, generation)) | std::uint64_t{1} << 63) == number;
+        };
+        if (derives("rows", entry.number)) return true;
+        for (const CatalogueIndex& index : entry.indexes)
+            if (derives((index.unique ? "unique " : "index ") + index.members, index.number)) return true;
+    }
+    return false;
+}
+
 KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry stored, const RowWork& work) {
     if (stored.entry.garbage.empty() || stored.required.to_write != 0) return {};
-    for (const std::uint64_t number : stored.entry.garbage) KVILT_TRY(work.erase(work, number));
+    for (const std::uint64_t number : stored.entry.garbage)
+        KVILT_TRY(erase_unshared(catalogue, stored.entry.name, number, work));
     CatalogueEntry clean = stored.entry;
     clean.garbage.clear();
     KVILT_TRY(catalogue.replace(stored, std::move(clean)));
@@ -40,6 +81,16 @@ KVILT_DECL std::unexpected<Error> unlike_tenants(const std::string& name, const 
     return failure(Errc::incompatible, "create tenant",
                    name + " does not fit kvilt::declare_each(\"" + pattern +
                        "\"): give it the same type and migrations, or another name");
+}
+
+KVILT_DECL Result<void> check_not_older_tenant(const Catalogue& catalogue, const std::string& name,
+                                               std::uint32_t migration) {
+    KVILT_TRY_ASSIGN(probe, catalogue.probe_for(name));
+    for (const CatalogueDefault& note : probe.entry.defaults)
+        if (note.field == used_note && note.value.empty() &&
+            migration < std::min(note.migration, probe.entry.stage().first))
+            return unlike_tenants(name, probe.entry.name);
+    return {};
 }
 
 // Step 3 of an upgrade: see Upgrade.
@@ -126,6 +177,8 @@ private:
         for (Opener& one : all) KVILT_TRY(one.load(all));
         for (const Opener& one : all)
             if (is_first_round) KVILT_TRY(one.check_computed_entries());
+        for (const Opener& one : all)
+            if (Result<bool> is_apart = one.separate(); !is_apart.value_or(false)) return is_apart;
         if (lock_all(all)) return false;
         for (const Opener& one : all) KVILT_TRY(one.check_users(all));
         if (const RowWork* const work = ordered_work(all)) KVILT_TRY(work->check_order(all));
@@ -308,6 +361,8 @@ private:
         KVILT_TRY(check_not_retired_tenant(catalogue_, program_->name, own));
         for (const std::string& former : program_->former_names)
             KVILT_TRY(check_not_retired_tenant(catalogue_, former, own));
+        if (!is_covered && own.empty() && !program_->is_shared) // see check_not_late_tenant() for a shared store
+            return check_not_older_tenant(catalogue_, program_->name, program_->migration);
         if (is_covered || own.empty() || (pattern.outline == program_->outline() && own != program_->name)) return {};
         return unlike_tenants(program_->name, own);
     }
@@ -345,6 +400,35 @@ private:
                       "the index " + stale->members +
                           " was built by a function with other results: raise the version in its kvilt::computed<>, so "
                           "that open() rebuilds it"});
+    }
+
+    // Deals with keys that kvilt 0.23 or earlier also gave to another collection. Returns false if the entry must be
+    // reread. Finding them takes a read for each collection, which is too much for every client of a server.
+    Result<bool> separate() const {
+        const CatalogueEntry& entry = stored_.entry;
+        if (!exists() || (program_->is_remote && !has_old_number(entry))) return true;
+        KVILT_TRY_ASSIGN(sharers, catalogue_.sharers_of(entry.number, entry.name));
+        if (!sharers.empty()) { // it may just have been renamed
+            KVILT_TRY_ASSIGN(bytes, catalogue_.read(stored_.key));
+            if (bytes != stored_.bytes) return false;
+        }
+        for (const StoredEntry& other : sharers)
+            if (creates_ && other.entry.kind == entry.kind && other.entry.number == entry.number)
+                return named({Errc::corruption, 0, "",
+                              "kvilt 0.23 or earlier has mixed its rows with those of " + other.entry.name +
+                                  ": call open_existing(), move the rows of one of them to a new collection, and "
+                                  "drop that one; the other keeps the remaining rows"});
+        for (const CatalogueIndex& index : entry.indexes) {
+            if (index.state != IndexState::readable || !program_->declares(index)) continue;
+            KVILT_TRY_ASSIGN(tables, catalogue_.sharers_of(index.number, entry.name));
+            if (tables.empty()) continue;
+            if (const auto disabled = disable_shared_index(catalogue_, entry.name, index.number); !disabled)
+                return named({disabled.error().code, 0, "",
+                              "kvilt 0.23 or earlier has mixed an index with that of " + tables[0].entry.name +
+                                  ", and it cannot be rebuilt: " + disabled.error().message()});
+            return false;
+        }
+        return true;
     }
 
     // Returns the entry as it should be once the program has opened it, and sets history_.
@@ -610,7 +694,8 @@ private:
         const auto current = catalogue_.find(stored_.entry.name);
         if (!current || current->bytes != stored_.bytes) return false;
         for (const std::uint64_t number : garbage)
-            if (!work_.erase(work_, number) || !catalogue_.make_durable()) return false;
+            if (!erase_unshared(catalogue_, stored_.entry.name, number, work_) || !catalogue_.make_durable())
+                return false;
         return true;
     }
 

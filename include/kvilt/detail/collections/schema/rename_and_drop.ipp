@@ -32,7 +32,7 @@ inline Result<void> check_may_become_tenant(const Catalogue& catalogue, const Ca
                                             const std::string& name) {
     const CollectionsInUse::Pattern pattern = catalogue.in_use()->pattern_of(name);
     KVILT_TRY(check_not_retired_tenant(catalogue, name, pattern.text));
-    if (pattern.text.empty()) return {};
+    if (pattern.text.empty()) return check_not_older_tenant(catalogue, name, entry.stage().first);
     for (const CatalogueSchema& schema : entry.schemas)
         if (name != pattern.text && schema.stage() == entry.stage() &&
             pattern.outline.starts_with(outline_of(entry.kind, entry.key, schema)))
