@@ -107,12 +107,18 @@ enum class Fit : std::uint8_t { exact, below_all, above_all };
 template <class T, class Argument>
 Fit fit_part(std::string& to, const Argument& argument);
 
+// Unlike TimePoint, this includes std::chrono::local_time.
 template <class T>
-struct CheckedInteger;
+concept HasEpoch = requires(const T& time) {
+    { time.time_since_epoch() } -> DurationLike;
+};
+
 template <class T>
-inline constexpr bool is_checked_integer = false;
+struct CheckedKey;
 template <class T>
-inline constexpr bool is_checked_integer<CheckedInteger<T>> = true;
+inline constexpr bool is_checked_key = false;
+template <class T>
+inline constexpr bool is_checked_key<CheckedKey<T>> = true;
 
 // Appends the leading fields of a T.
 template <CompositeKey T, class... Arguments>
@@ -146,7 +152,12 @@ std::optional<T> convert_key(const Argument& argument) {
         // T{argument} rejects narrowing.
         constexpr bool converts = std::convertible_to<const Argument&, T> && requires { T{argument}; };
         static_assert(converts, "kvilt: this argument cannot be converted to the key type.");
-        if constexpr (Time<T> && Time<Argument>) {
+        if constexpr (converts && HasEpoch<T> && HasEpoch<Argument>) {
+            if (!codec::convert_key<decltype(T{argument}.time_since_epoch())>(argument.time_since_epoch()))
+                return std::nullopt;
+        } else if constexpr (converts && HasEpoch<Argument> && !UserKey<T> && std::convertible_to<T, Argument>) {
+            if (Argument(T{argument}) != argument) return std::nullopt; // the year of a date has only 16 bits
+        } else if constexpr (Time<T> && Time<Argument>) {
             if constexpr (std::integral<CountOf<T>>) { // one tick of the argument is then a whole number of T's ticks
                 constexpr auto ticks = std::ratio_divide<typename Argument::period, typename T::period>::num;
                 CountOf<T> count{};
@@ -163,21 +174,34 @@ std::optional<T> convert_key(const Argument& argument) {
 // Returns whether an argument that convert_key() has rejected is below or above the range of the key type.
 template <class Argument>
 Fit side_of(const Argument& argument) {
-    if constexpr (std::integral<Argument> || Time<Argument>)
+    if constexpr (std::integral<Argument> || DurationLike<Argument> || HasEpoch<Argument>)
         if (argument < Argument{}) return Fit::below_all;
     return Fit::above_all;
 }
 
-// An integer of any type, converted to T, that remembers whether it was out of range.
+// An integer or a time of any type, converted to T, that remembers whether it was out of range.
 template <class T>
-struct CheckedInteger {
+struct CheckedKey {
     template <std::integral Argument>
-    CheckedInteger(Argument argument) // NOLINT: implicit, to accept an integer in braces
+    CheckedKey(Argument argument) // NOLINT: implicit, to accept an integer in braces
         : value(static_cast<T>(argument)),
           fit(codec::convert_key<T>(argument) ? Fit::exact : codec::side_of(argument)) {}
 
     T value;
     Fit fit;
+};
+template <class T>
+    requires DurationLike<T> || HasEpoch<T>
+struct CheckedKey<T> {
+    CheckedKey() = default;
+    template <class Argument>
+        requires(!is_checked_key<Argument>) && std::convertible_to<const Argument&, T>
+    CheckedKey(const Argument& argument) // NOLINT: implicit, to accept a time in braces
+        : value(codec::convert_key<T>(argument).value_or(T())),
+          fit(codec::convert_key<T>(argument) ? Fit::exact : codec::side_of(argument)) {}
+
+    T value{};
+    Fit fit = Fit::exact;
 };
 
 // The parameter type for a braced key argument such as get({1, 300}), whose type C++ cannot deduce. The key type itself
@@ -189,10 +213,10 @@ struct BracedKeyOf {
 };
 template <class T>
 using BracedKey = typename BracedKeyOf<T>::type;
-template <std::integral T>
-    requires(!UserKey<T>)
+template <class T>
+    requires((std::integral<T> || DurationLike<T> || HasEpoch<T>) && !UserKey<T>)
 struct BracedKeyOf<T> {
-    using type = CheckedInteger<T>;
+    using type = CheckedKey<T>;
 };
 template <class... Ts>
     requires(!UserKey<std::tuple<Ts...>>)
@@ -216,7 +240,7 @@ Fit fit_part(std::string& to, const Argument& argument) {
         const Fit fit = KeyWrapper<T>::fit(bytes, argument);
         fit == Fit::exact ? append_escaped(to, bytes) : append_unterminated(to, bytes);
         return fit;
-    } else if constexpr (is_checked_integer<Argument>) {
+    } else if constexpr (is_checked_key<Argument>) {
         return argument.fit == Fit::exact ? codec::fit_part<T>(to, argument.value) : argument.fit;
     } else if constexpr (std::same_as<T, std::string> && BytesLike<Argument>) {
         append_escaped(to, Bytes(argument));
@@ -229,8 +253,9 @@ Fit fit_part(std::string& to, const Argument& argument) {
         return codec::fit_part<T>(to, std::tuple(argument));
     } else if constexpr (Nullable<T>::value && is_optional<Argument>) {
         return argument ? codec::fit_part<T>(to, *argument) : codec::fit_part<T>(to, T());
-    } else if constexpr (Nullable<T>::value && (std::is_arithmetic_v<Argument> || Time<Argument> ||
-                                                is_tuple<Argument> || BytesLike<Argument> || WrapsKey<Argument>)) {
+    } else if constexpr (Nullable<T>::value &&
+                         (std::is_arithmetic_v<Argument> || DurationLike<Argument> || HasEpoch<Argument> ||
+                          is_tuple<Argument> || BytesLike<Argument> || WrapsKey<Argument>)) {
         to.push_back('\1'); // see KeyPart<std::optional<T>>
         return codec::fit_part<typename T::value_type>(to, argument);
     } else {

@@ -1,5 +1,6 @@
 // Tests the conditions that SQLite has no counterpart for, or that sqlite_test.cpp does not generate.
 #include <kvilt/bulk_load.hpp>
+#include <kvilt/codec/calendar.hpp>
 #include <kvilt/codec/case_insensitive.hpp>
 #include <kvilt/codec/descending.hpp>
 #include <kvilt/codec/key_range.hpp>
@@ -97,4 +98,21 @@ TEST_CASE_ON(disk, "an error names the violated constraint and its table") {
     auto unindexed = [&] { return Table<Note, PrimaryKey<&Note::id>>::open(store, "old").value(); };
     for (const int id : {1, 2}) unindexed().insert({.id = id, .title = "Ann"}).value();
     CHECK(Notes::open(store, "old").error().constraint == "old(title)");
+}
+
+TEST_CASE_ON(disk, "a time beyond the range of its field does not wrap around") {
+    using namespace std::chrono;
+    Database store = site.open();
+    const year_month_day today = 2024y / 5 / 1, never = 9999y / 12 / 31;
+
+    auto events = Map<std::pair<int, sys_time<nanoseconds>>, int>::open(store, "events").value();
+    events.put({1, sys_days(today)}, 1).value();
+    CHECK(events.query().between({1, {}}, {1, sys_days(never)}).count() == 1);
+    CHECK_FALSE(events.put({1, sys_days(never)}, 1).ok());
+
+    auto shifts =
+        Map<std::pair<year_month_day, std::optional<local_time<nanoseconds>>>, int>::open(store, "shifts").value();
+    shifts.put({today, local_days(today)}, 1).value();
+    CHECK(shifts.query().between(sys_days::min(), sys_days::max()).count() == 1);
+    CHECK(shifts.query(sys_days(today)).between(local_days::min(), local_days(never)).count() == 1);
 }
