@@ -250,7 +250,9 @@ private:
         if (batch == nullptr)
             has_plain_writes = true;
         else if (state_->upgrade != nullptr)
-            batch->for_each([&](const auto& record) { has_plain_writes |= !detail::is_row_key(record.key()); });
+            batch->for_each([&](const auto& record) {
+                (detail::is_row_key(record.key()) ? state_->has_batched_rows : has_plain_writes) = true;
+            });
         return result;
     }
 

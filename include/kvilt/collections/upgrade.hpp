@@ -143,8 +143,8 @@ template <class Function>
 /// @retval Errc::exists Rows violate a unique index.
 /// @retval Errc::locked A collection must be migrated or indexed, but this process has it open with another type. In a
 ///     remote store, also if another version of the program is upgrading it.
-/// @retval Errc::conflict Data that a migration read through its transaction was changed by another thread. In a
-///     remote store, expiry counts too, and the call first tries again, at least four times and for ten seconds.
+/// @retval Errc::conflict Data that a migration read through its transaction was changed by another thread.
+///     A remote store first tries again, at least four times and for ten seconds.
 /// @retval Errc::invalid_argument A name is declared twice, a migration changed a primary key, the call was made
 ///     inside a transaction on `store`, or the migrations' transaction exceeds a server's limit for one commit.
 /// @retval Errc::closed The store is closed.

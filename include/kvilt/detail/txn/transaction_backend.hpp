@@ -85,13 +85,21 @@ public:
     // See engine::OptimisticCommit. Only a call before the first read rules out conflicts.
     void hold_back_writers(LeaseClock::duration expected) { commit_.hold_back_writers(expected); }
 
-    // Lets an upgrade of a local store commit although values that it has read have expired, because in a table of
-    // sessions some always have. Another writer may have claimed their unique keys, so erases are validated instead.
-    // Must directly precede try_commit().
+    // Lets an upgrade commit although rows that it has read have expired, because in a table of sessions some always
+    // have. Must directly precede try_commit().
     void ignore_expiry() {
-        if (remote || std::exchange(read_until_, no_deadline) == no_deadline) return;
-        for (WriteSet::Number key = 0; key < writes_.size(); ++key)
-            if (writes_.visible(key, writes_.last())->kind() != RecordKind::put) reads_.add(writes_.key(key));
+        if (std::exchange(read_until_, no_deadline) == no_deadline) return;
+        if constexpr (remote) { // a server takes expiry for a change, but nobody else can write these rows
+            const engine::ReadSet all = std::exchange(reads_, {});
+            for (const Bytes key : all.keys())
+                if (!is_row_key(key) || is_in_catalogue(key)) reads_.add(key);
+            for (const auto& [place, ranges] : all.ranges())
+                for (const Range& range : ranges)
+                    if (place.rows == KeySpace::user || !is_row_key(range.from)) reads_.add_range(place, range);
+        } else { // another writer may have claimed the unique key of an expired row
+            for (WriteSet::Number key = 0; key < writes_.size(); ++key)
+                if (writes_.visible(key, writes_.last())->kind() != RecordKind::put) reads_.add(writes_.key(key));
+        }
     }
 
     // Fails if the snapshot is lost, in which case the transaction cannot commit.

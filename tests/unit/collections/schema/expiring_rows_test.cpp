@@ -1,4 +1,4 @@
-// Tests upgrades of local stores during which rows expire.
+// Tests upgrades during which rows expire.
 #include <doctest/doctest.h>
 
 #include "../../../databases/every_store.hpp"
@@ -26,16 +26,18 @@ inline Database filled(databases::Site& site, const std::string& name, int texts
         for (int n = 0; n < texts; ++n) Texts::open(db, "texts").value().put(n, {}).value();
         Numbers::open(db, "first").value().put(1, 1).value();
     }
-    return site.open(name, {.memory_bytes_max = 16_MiB});
+    return site.kind() == databases::postgres ? site.open(name) : site.open(name, {.memory_bytes_max = 16_MiB});
 }
 
-TEST_CASE_ON(local, "an upgrade finishes although the rows that its migrations read keep expiring") {
+TEST_CASE_ON(every_store, "an upgrade finishes although the rows that its migrations read keep expiring") {
     auto& clock = site.simulate().clock();
     for (const int texts : {1, 40}) {
         Database db = filled(site, std::to_string(texts), texts);
         const auto used = Logins::declare("logins");
+        int attempts = 0;
         const auto wait = migration<1>([&](int n, Transaction<>& t) {
             CHECK_FALSE(t.contains("key").value());
+            CHECK(++attempts == 1);
             return clock.advance(61s), n;
         });
         const auto negate = migration<2>([](Login old, Transaction<>&) { return Login{old.id, -old.token}; });

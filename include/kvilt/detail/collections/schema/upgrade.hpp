@@ -48,7 +48,7 @@ public:
         KVILT_TRY_ASSIGN(unchanged, state_.backend.commit(entries, condition, {}));
         if (!unchanged) return false;
         const detail::HookDeferral deferral;
-        state_.backend.ignore_expiry();
+        if (!state_.has_batched_rows) state_.backend.ignore_expiry();
         KVILT_TRY_ASSIGN(committed, state_.commit({}));
         if (committed) return true;
         return failure(Errc::conflict, "upgrade",

@@ -76,7 +76,7 @@ public:
         for (const Step& step : steps_)
             for (const UsedCollection& used : step.migration->uses)
                 if (Member* const member = member_named(used.name); member != nullptr && !step.is_applied())
-                    member->opener->is_used_ = !member->chain.is_shared && member->opener->needs_transaction();
+                    member->opener->is_used_ = member->opener->needs_transaction();
         for (const Step& step : steps_) {
             Member& owner = *step.owner;
             if (step.is_applied() || (!owner.opener->exists() && !owner.has_draft)) continue;
