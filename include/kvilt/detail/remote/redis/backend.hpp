@@ -150,14 +150,15 @@ public:
             records.push_back(&record);
         });
         KVILT_TRY(valid);
-        return client_->call_many(requests, [&](std::size_t n, const Reply* reply) -> Result<void> {
+        const auto check = [&](std::size_t n, const Reply* reply) -> Result<void> {
             if (reply == nullptr) return failure(Errc::outcome_unknown, "copy", "a server did not respond");
-            if (!reply->is_error() && replicas_min_ == 0) return {};
+            if (!reply->is_error()) return {};
             // Repeat the write through put() or erase(), which follow redirections, retry, and wait for replicas.
             const LogRecord& record = *records[n];
             return record.kind() == RecordKind::put ? put(record.key(), record.value(), options_of(record))
                                                     : erase(record.key(), {});
-        });
+        };
+        return client_->call_many(requests, check, [&](Lease& written) { return confirm("copy", written, false); });
     }
     template <class Use>
     Result<void> read_each(std::span<const Bytes> keys, Use&& use) const {
@@ -392,7 +393,11 @@ private:
         Request request{.reply_type = ReplyType::value, .kind = kind};
         begin(request, "GET", key);
         KVILT_TRY_ASSIGN(answer, client_->call("get", request));
-        if (answer->reply().type == Reply::Type::nil) return false;
+        // A replica does not redirect: it reports the keys that have left in a slot migration as absent.
+        if (answer->reply().type == Reply::Type::nil)
+            return kind == Request::Kind::replica_read && client_->cluster().has_slots()
+                       ? view(key, Request::Kind::read, use)
+                       : false;
         use(Bytes(answer->reply().text));
         return true;
     }

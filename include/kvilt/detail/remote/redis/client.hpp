@@ -93,8 +93,9 @@ public:
     // Pipelines the requests, without following redirections or retrying. Calls use(n, const Reply*), which returns a
     // Result<void>, for each request in order. The pointer is null if there was no reply, or if the reply is neither an
     // error nor of the request's type.
-    template <class Use>
-    Result<void> call_many(std::span<const Request> requests, Use use) {
+    // Finally calls confirm(Lease&) on each connection.
+    template <class Use, class Confirm = Result<void> (*)(Lease&)>
+    Result<void> call_many(std::span<const Request> requests, Use use, Confirm confirm = &confirm_nothing) {
         struct Batch {
             std::string text{};
             std::size_t count = 0;
@@ -130,6 +131,8 @@ public:
             }
             KVILT_TRY(use(n, connection ? &connection->reply() : nullptr));
         }
+        for (auto& [server, batch] : batches)
+            if (batch.connection) KVILT_TRY(confirm(batch.connection));
         return {};
     }
 
@@ -155,6 +158,8 @@ private:
     Client(const Options& options, std::vector<Endpoint> endpoints, Access access)
         : request_timeout_(options.request_timeout), cluster_(std::move(endpoints), std::move(access), options) {}
 
+    static Result<void> confirm_nothing(Lease&) { return {}; }
+
     Result<void> start_refreshing(std::chrono::milliseconds interval) {
         refresher_ = ThreadExecutor().start([this] {
             constexpr std::chrono::seconds refresh_max(2); // short, because close() waits for the refresh
@@ -177,7 +182,7 @@ private:
             const std::uint64_t seen = cluster_.version();
             if (out_of_date_.load(std::memory_order_relaxed) && out_of_date_.exchange(false))
                 static_cast<void>(cluster_.refresh(seen, until));
-            if (target.server == nullptr) target.server = choose(request);
+            if (target.server == nullptr) target.server = choose(request, tries);
             RetryAction action = RetryAction::refresh;
             if (target.server != nullptr) {
                 Result<Lease> answer = send(operation, request, target, until);
@@ -206,9 +211,10 @@ private:
         }
     }
 
-    Server* choose(const Request& request) {
-        return request.kind == Request::Kind::replica_read ? cluster_.replica_of(request.slot)
-                                                           : cluster_.primary_of(request.slot);
+    // The primary stands in for a replica that does not answer.
+    Server* choose(const Request& request, unsigned tries) {
+        return request.kind == Request::Kind::replica_read && tries % 2 == 0 ? cluster_.replica_of(request.slot)
+                                                                             : cluster_.primary_of(request.slot);
     }
 
     // Makes one attempt, and returns a connection whose reply is an error or has the right type. Fails with

@@ -64,7 +64,7 @@ public:
                                endpoint.text() + " is unrelated to another server in .endpoints: list the nodes of one "
                                                  "cluster, or one primary and its replicas");
             KVILT_TRY(check_eviction(*report, one));
-            (*connection)->set_verified(true);
+            (*connection)->set_verified();
         }
         return {};
     }
@@ -180,8 +180,14 @@ private:
                            ".allow_eviction = true if the store is a cache");
     }
 
+    // Closes the connection on failure, because a new one to the same address may reach another server.
     Result<ServerReport> verify(Connection& connection, const Server& server, const TimeLimit& until) {
-        connection.set_verified(false);
+        Result<ServerReport> report = probe(connection, server, until);
+        if (!report) connection.abandon();
+        return report;
+    }
+
+    Result<ServerReport> probe(Connection& connection, const Server& server, const TimeLimit& until) {
         KVILT_TRY_ASSIGN(report, ServerProbe(connection, server.endpoint(), until).run());
         const std::lock_guard lock(mutex_);
         if (identity_ && !identity_->matches(report.identity, check_))
@@ -190,7 +196,7 @@ private:
                                                       "they were replaced on purpose, reopen the store");
         KVILT_TRY(check_eviction(report, server));
         identity_ = report.identity;
-        connection.set_verified(true);
+        connection.set_verified();
         return report;
     }
 

@@ -104,12 +104,14 @@ public:
 
     // Whether another call can use this connection. Leftover bytes would be mistaken for that call's reply.
     bool reusable() const noexcept { return !broken_ && replies_due_ == 0 && !reader_.has_unread_bytes(); }
-    // Call this after a reply that does not match its command, because later replies may be out of sync too.
+    bool is_broken() const noexcept { return broken_; }
+    // Call this if the server is the wrong one, or if a reply does not match its command.
     void abandon() noexcept { broken_ = true; }
 
-    // Whether the server at the other end has passed the identity check.
-    bool is_verified() const noexcept { return verified_; }
-    void set_verified(bool verified) noexcept { verified_ = verified; }
+    // Whether the server at the other end has passed the identity check recently. Repeating the check finds a demoted
+    // primary, a new eviction policy, and a connection that the network has dropped, before a write is sent.
+    bool is_verified() const noexcept { return !verified_.passed(); }
+    void set_verified() noexcept { verified_ = TimeLimit(std::chrono::seconds(30)); }
 
     // Checks whether the server closed this connection while it was idle. A write on a dead connection has an unknown
     // outcome, so the extra system call is worthwhile.
@@ -168,7 +170,7 @@ private:
     std::size_t replies_due_ = 0;
     int error_ = 0;
     bool broken_ = false;
-    bool verified_ = false;
+    TimeLimit verified_{TimeLimit::Clock::duration::zero()};
 };
 
 } // namespace kvilt::inline KVILT_ABI::remote::redis::detail

@@ -109,20 +109,26 @@ private:
         return Visit::more;
     }
 
-    // A standalone server has no slots, so it is listed with SCAN.
+    // A standalone server has no slots, so it is listed with SCAN. A cursor is valid only in the process that has
+    // returned it, and would skip keys after a restart or failover, so all pages come from one connection.
     template <class Visitor>
     Result<void> scan(Visitor& visit) const {
         std::string cursor = "0";
+        Lease connection;
         do {
             Request request{.reply_type = ReplyType::page_of_scan};
             CommandWriter(request.text, 4).add("SCAN").add(cursor).add("COUNT").add(1000);
-            Keys keys;
-            {
+            if (!connection) {
                 KVILT_TRY_ASSIGN(answer, client_.call("list keys", request));
-                const std::vector<Reply>& parts = answer->reply().elements;
-                cursor = parts[0].text;
-                KVILT_TRY(take(parts[1], keys));
+                connection = std::move(answer);
+            } else if (connection->exchange(request.text, TimeLimit(client_.request_timeout())) != Delivery::answered ||
+                       !has_type(connection->reply(), request.reply_type)) {
+                connection->abandon();
+                return failure(Errc::unavailable, "list keys", "the server failed during the listing: try again");
             }
+            Keys keys;
+            cursor = connection->reply().elements[0].text;
+            KVILT_TRY(take(connection->reply().elements[1], keys));
             if (visit_all(keys, visit) == Visit::stop) return {};
         } while (cursor != "0");
         return {};

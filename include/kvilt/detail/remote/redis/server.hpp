@@ -58,9 +58,11 @@ public:
     }
 
     void give_back(bool replica_reads, std::unique_ptr<Connection> connection) noexcept {
-        if (!connection->reusable()) return;
-        connection->shrink();
+        if (connection->reusable()) connection->shrink();
         const std::lock_guard lock(mutex_);
+        if (connection->is_broken()) // the others are likely to be dead too, and each would cost a write
+            for (auto& idle : idle_) idle.clear();
+        if (!connection->reusable()) return;
         KVILT_TRY_BLOCK { idle_[replica_reads].push_back(std::move(connection)); }
         KVILT_CATCH(...) {} // out of memory: just close the connection
     }
