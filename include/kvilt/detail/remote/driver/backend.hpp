@@ -144,8 +144,8 @@ public:
     template <class Use>
     Result<bool> read(Bytes key, ReadAt<ReadPoint> at, Use&& use) const {
         const detail::RunningCallback running(this);
-        KVILT_TRY_ASSIGN(entries, fetch({&key, 1}, at));
-        if (entries.empty() || !is_visible(entries.front(), at)) return false;
+        KVILT_TRY_ASSIGN(entries, fetch_visible({&key, 1}, at));
+        if (entries.empty()) return false;
         const DeadlineStamp stamp(entries.front().deadline);
         use(Record{.key = key, .cell = {.stamp = stamp.bytes(), .value = entries.front().value}});
         return true;
@@ -154,10 +154,10 @@ public:
     template <class Use>
     Result<void> read_many(std::span<const Bytes> keys, ReadAt<ReadPoint> at, Use&& use) const {
         const detail::RunningCallback running(this);
-        KVILT_TRY_ASSIGN(entries, fetch(keys, at));
+        KVILT_TRY_ASSIGN(entries, fetch_visible(keys, at));
         for (std::size_t n = 0; n < keys.size(); ++n) {
             const Entry* const entry = find(entries, keys[n]);
-            if (entry == nullptr || !is_visible(*entry, at)) continue;
+            if (entry == nullptr) continue;
             const DeadlineStamp stamp(entry->deadline);
             use(n, Record{.key = keys[n], .cell = {.stamp = stamp.bytes(), .value = entry->value}});
         }
@@ -223,9 +223,18 @@ private:
         const auto found = std::ranges::partition_point(entries, [&](const Entry& one) { return one.key < key; });
         return found != entries.end() && found->key == key ? &*found : nullptr;
     }
-    bool is_visible(const Entry& entry, ReadAt<ReadPoint> at) const {
-        if (at.snapshot != nullptr) return at.snapshot->note(entry);
-        return entry.deadline == no_deadline || entry.deadline > now();
+    // An entry that has expired while the reply was under way may have been renewed in time, so it is read again.
+    Result<std::vector<Entry>> fetch_visible(std::span<const Bytes> keys, ReadAt<ReadPoint> at) const {
+        const Deadline sent = at.snapshot == nullptr ? now() : 0;
+        Result<std::vector<Entry>> entries = fetch(keys, at);
+        const Deadline received = at.snapshot == nullptr ? now() : 0;
+        const auto is_unsure = [&](const Entry& one) { return sent < one.deadline && one.deadline <= received; };
+        if (entries && std::ranges::any_of(*entries, is_unsure)) entries = fetch(keys, at);
+        const auto has_expired = [&](const Entry& one) {
+            return at.snapshot != nullptr ? !at.snapshot->note(one) : one.deadline <= received;
+        };
+        if (entries) std::erase_if(*entries, has_expired);
+        return entries;
     }
 
     Result<Mutations> single(Bytes key, std::optional<Bytes> value, const PutOptions& options) const {
@@ -291,9 +300,11 @@ private:
             guards.keys.push_back(guess(key, value, condition.first_deadline.value_or(no_deadline)));
             keys.push_back(key);
         }
-        for (;;) {
+        for (bool is_guess = true;; is_guess = false) {
             Result<bool> committed = send(guards, checked, writes, nullptr);
-            if (!committed.ok() || *committed) return committed;
+            // A request that is too large with the expected values may fit with their versions.
+            if (committed.ok() ? *committed : !is_guess || committed.error() != Errc::invalid_argument)
+                return committed;
             KVILT_TRY_ASSIGN(entries, read_rejected(keys, checked));
             const Deadline time = now();
             if (!matches(condition, entries, time, writes)) return false;

@@ -110,8 +110,8 @@ private:
         return checksum64(one.value, checksum64(one.key, static_cast<std::uint64_t>(one.changed_at)));
     }
 
-    // Returns the store's digest at our revision. It includes entries that have expired but have not yet been erased.
-    Result<std::uint64_t> read_digest() const {
+    // Returns the store's digest at a revision. It includes entries that have expired but have not yet been erased.
+    Result<std::uint64_t> read_digest(Revision revision) const {
         std::uint64_t digest = 0;
         Result<bool> is_shown = true;
         const auto add = [&](const KeyValue& one) {
@@ -119,7 +119,7 @@ private:
             if (is_shown.value_or(false)) digest += hash_of(one);
             return is_shown.ok() ? Visit::more : Visit::stop;
         };
-        KVILT_TRY(keys_->for_each(stored_range(keys_->prefix(), {}), {.limit = 64, .revision = seen_.revision}, add));
+        KVILT_TRY(keys_->for_each(stored_range(keys_->prefix(), {}), {.limit = 64, .revision = revision}, add));
         KVILT_TRY(is_shown);
         return digest;
     }
@@ -146,7 +146,7 @@ private:
         if (present.cluster != seen_.cluster || present.revision < seen_.revision)
             return gap("the position belongs to another cluster, or to a newer state of this one: call "
                        "copy_and_subscribe()");
-        const auto digest = read_digest();
+        const auto digest = read_digest(seen_.revision);
         if (!digest.ok())
             return digest.error() == Errc::history_unavailable ? compacted() : std::unexpected(digest.error());
         if (seen_.digest.value_or(*digest) != *digest)
@@ -252,7 +252,8 @@ private:
 
     // Waits until every change made before this call has arrived. A newer cluster revision may be due to this store's
     // changes, which are still in flight, or to other stores' changes, which the stream never delivers. We cannot tell
-    // which, so we write a marker key and wait for its event.
+    // which, so we write a marker key and wait for its event. A client that cannot write waits until it has seen the
+    // current contents instead. That may postpone only the commits of a key that was created and erased again.
     Result<void> catch_up() {
         KVILT_TRY_ASSIGN(present, current_header());
         // An unchanged revision does not prove that the feed is up to date, because a cluster restored from a backup
@@ -261,11 +262,20 @@ private:
             KVILT_TRY(receive(gpr_time_0(GPR_CLOCK_MONOTONIC)));
             return stream_ != nullptr ? Result<void>() : open_stream();
         }
-        KVILT_TRY_ASSIGN(target, change_marker());
+        const Result<Revision> marked = change_marker();
+        std::optional<std::uint64_t> contents;
+        if (!marked.ok()) {
+            if (marked.error() != Errc::full && marked.error().os_code != os::access_denied) KVILT_TRY(marked);
+            KVILT_TRY_ASSIGN(digest, read_digest(present.revision));
+            contents = digest;
+        }
+        const auto is_behind = [&] {
+            return seen_.revision < marked.value_or(present.revision) && seen_.digest != contents;
+        };
         const gpr_timespec end = keys_->client().time_limit();
-        while (seen_.revision < target) {
+        while (is_behind()) {
             KVILT_TRY(receive(gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC), gpr_time_from_millis(100, GPR_TIMESPAN))));
-            if (gpr_time_cmp(gpr_now(GPR_CLOCK_MONOTONIC), end) >= 0 && seen_.revision < target)
+            if (gpr_time_cmp(gpr_now(GPR_CLOCK_MONOTONIC), end) >= 0 && is_behind())
                 return failure(Errc::unavailable, "subscribe", "timed out waiting for the servers to send the changes");
         }
         return {};

@@ -4,9 +4,10 @@
 
 #include <kvilt/detail/remote/driver/backend.hpp>
 #include <kvilt/detail/remote/etcd/change_feed.hpp>
+#include <kvilt/detail/remote/etcd/deadline_lease.hpp>
 #include <kvilt/detail/remote/etcd/key_space.hpp>
-#include <kvilt/detail/remote/etcd/lease_expiry.hpp>
 #include <kvilt/detail/remote/etcd/transaction_request.hpp>
+#include <kvilt/detail/remote/time_limit.hpp>
 #include <kvilt/remote/driver.hpp>
 
 #include <algorithm>
@@ -119,12 +120,18 @@ public:
 
     Result<bool> commit(const Guards& guards, const Mutations& writes, const Snapshot* at) const {
         for (const Mutation& write : writes.keys) KVILT_TRY(keys_.check_key(write.key));
-        for (const Deadline deadline : guards.expired) KVILT_TRY(LeaseExpiry(keys_, deadline).run());
+        for (const Deadline deadline : guards.expired) KVILT_TRY(DeadlineLease(keys_, deadline).expire());
         const bool is_plain =
             guards.keys.empty() && guards.ranges.empty() && writes.erased_ranges.empty() && writes.keys.size() == 1;
-        for (;;) {
+        const TimeLimit::Clock::time_point begin = TimeLimit::Clock::now();
+        for (bool is_retry = false;; is_retry = true) {
+            const std::set<Deadline> deadlines = leases_to_grant(guards, writes, is_retry);
+            // However short its TTL, the first lease must last until all the others have been granted.
+            const auto life_min = std::chrono::floor<std::chrono::seconds>(
+                4 * (TimeLimit::Clock::now() - begin) + std::chrono::milliseconds(10 * deadlines.size()));
+            for (const Deadline deadline : deadlines) KVILT_TRY(DeadlineLease(keys_, deadline).grant(life_min.count()));
             Result<bool> committed = is_plain ? write_alone(writes.keys.front()) : transact(guards, writes, at);
-            // Errc::not_found means that a lease has expired since it was granted, and that nothing was written.
+            // Errc::not_found means that a lease does not exist, and that nothing was written.
             if (committed.ok() || committed.error() != Errc::not_found) return committed;
         }
     }
@@ -188,24 +195,26 @@ private:
         return {};
     }
 
-    // Returns the lease for a put, or nothing if the key is to be erased. Consecutive puts often share a deadline. One
-    // that passes meanwhile is written nevertheless, or a row could lose some of its index entries.
-    Result<std::optional<std::int64_t>> lease_for(const Mutation& write, Deadline& granted) const {
-        if (!write.value) return std::nullopt;
-        if (write.deadline != granted && write.deadline != no_deadline && !write.keeps_deadline) {
-            KVILT_TRY(keys_.grant_lease(write.deadline));
-            granted = write.deadline;
-        }
-        return lease_of(write.deadline);
+    // Each grant takes a request, so the first attempt omits the leases that are likely to exist. A deadline that
+    // passes meanwhile is written nevertheless, or a row could lose some of its index entries.
+    static std::set<Deadline> leases_to_grant(const Guards& guards, const Mutations& writes, bool is_retry) {
+        std::set<Deadline> deadlines;
+        for (const Mutation& write : writes.keys)
+            if (write.value && lease_of(write.deadline) != 0 && !write.keeps_deadline) deadlines.insert(write.deadline);
+        if (is_retry) return deadlines;
+        if (deadlines.size() > 16 && guards.keys.size() >= deadlines.size()) return {}; // as in an index build
+        for (const KeyGuard& guard : guards.keys) deadlines.erase(guard.deadline);
+        return deadlines;
     }
 
     // Unlike a transaction, a plain erase is accepted even if the cluster is full.
     Result<bool> write_alone(const Mutation& write) const {
-        Deadline granted = no_deadline;
-        KVILT_TRY_ASSIGN(lease, lease_for(write, granted));
-        const auto put = [&](pbf_writer& to) { write_put(to, keys_.stored(write.key), *write.value, *lease); };
+        const auto put = [&](pbf_writer& to) {
+            write_put(to, keys_.stored(write.key), *write.value, lease_of(write.deadline));
+        };
         const auto erase = [&](pbf_writer& to) { write_erase(to, keys_.stored(write.key)); };
-        KVILT_TRY(lease ? keys_.send(Method::put, "put", put, true) : keys_.send(Method::erase, "erase", erase, true));
+        KVILT_TRY(write.value ? keys_.send(Method::put, "put", put, true)
+                              : keys_.send(Method::erase, "erase", erase, true));
         return true;
     }
 
@@ -228,7 +237,7 @@ private:
         return unknown_outcome("commit", "the reply is malformed");
     }
 
-    // LeaseExpiry has erased the expired entries.
+    // DeadlineLease::expire() has erased the expired entries.
     void add_guard(TransactionRequest& request, const KeyGuard& guard, const Guards& all) const {
         const StoredKey key = keys_.stored(guard.key);
         const auto compare = [&](Target target, std::int64_t wanted) {
@@ -243,14 +252,12 @@ private:
     }
 
     Result<void> add_writes(TransactionRequest& request, const Mutations& writes) const {
-        Deadline granted = no_deadline;
         for (const Mutation& write : writes.keys) {
-            KVILT_TRY_ASSIGN(lease, lease_for(write, granted));
             const StoredKey key = keys_.stored(write.key);
-            request.then(lease ? Operation::put : Operation::erase, [&](pbf_writer& to) {
-                if (!lease) return write_erase(to, key);
+            request.then(write.value ? Operation::put : Operation::erase, [&](pbf_writer& to) {
+                if (!write.value) return write_erase(to, key);
                 if (write.keeps_deadline) return write_put_in_lease(to, key, *write.value); // even another client's
-                write_put(to, key, *write.value, *lease);
+                write_put(to, key, *write.value, lease_of(write.deadline));
             });
         }
         for (const Range& range : writes.erased_ranges) {

@@ -37,7 +37,7 @@ inline std::optional<StoredRange> stored_part(const std::string& prefix, const R
     return stored;
 }
 
-// The prefix of the keys that change feeds and LeaseExpiry write for a moment. They cannot collide with row keys, in
+// The prefix of the keys that change feeds and DeadlineLease write for a moment. They cannot collide with row keys, in
 // which the second 0xFF would have to be followed by an eight-byte collection number.
 inline constexpr Bytes marker_prefix{"\xffkvilt:m\xff"
                                      "f"};
@@ -58,6 +58,7 @@ public:
     Client& client() const noexcept { return *client_; }
     Deadline now() const { return to_us(clock_.wall_time()); }
 
+    bool has_system_clock() const { return &clock_ == &conflict::Expiring::system_clock(); }
     StoredKey stored(Bytes key) const noexcept { return {prefix(), key}; }
 
     Result<void> check_key(Bytes key) const {
@@ -130,20 +131,6 @@ public:
     }
 
     // ---- writing
-
-    // Returns a lease that expires at or after the deadline. Values with the same deadline share a lease.
-    Result<std::int64_t> grant_lease(Deadline deadline) const {
-        const std::int64_t lease = lease_of(deadline);
-        if (lease == 0) return lease;
-        const auto left_s = static_cast<std::int64_t>((deadline - std::min(deadline, now())) / 1'000'000) + 1;
-        const auto write = [&](pbf_writer& to) {
-            to.add_int64(1, left_s);
-            to.add_int64(2, lease);
-        };
-        auto granted = send(Method::grant_lease, "grant lease", write, false);
-        if (!granted && granted.error() != Errc::exists) return std::unexpected(std::move(granted).error());
-        return lease;
-    }
 
     // Returns the parts of a range that may be erased. It skips the keys of other stores that use KeyLayout::terminated
     // and whose prefixes start with ours. Fails with Errc::incompatible if the range contains a store that uses

@@ -41,7 +41,7 @@ public:
         const std::size_t all = comparisons_.ends.size() + operations_.ends.size();
         std::size_t group = 1;
         while (group * group < all) ++group;
-        const bool twice = 2 * group > together_max;
+        const bool twice = 2 * group + 1 > together_max; // comparisons and operations never share a group
         if (twice)
             for (group = 1; group * group * group < all;) ++group;
         Fields groups;

@@ -1,7 +1,7 @@
-// Erases all of a store's entries with one deadline at once, as etcd itself will a little later.
+// Grants and ends the lease of one deadline.
 //
-// Revoking their lease does that. But stores share the lease of a deadline, and this client's clock may be ahead, so a
-// lease that also has the keys of other stores is left to expire. A transaction then erases this store's keys.
+// All stores share that lease, and a client whose clock is ahead must not end the values of the others. It therefore
+// revokes only a lease that is about to expire and has no foreign keys. Otherwise a transaction erases its own keys.
 //
 // etcd's list of a lease's keys is not linearizable: it may be old, or show part of a commit. The transaction must
 // nevertheless erase a row together with all of its index entries.
@@ -20,32 +20,67 @@
 
 namespace kvilt::inline KVILT_ABI::remote::etcd::detail {
 
-class LeaseExpiry {
+class DeadlineLease {
 public:
-    LeaseExpiry(const PrefixedKeys& keys, Deadline deadline) : keys_(keys), lease_(lease_of(deadline)) {}
+    DeadlineLease(const PrefixedKeys& keys, Deadline deadline)
+        : keys_(keys), deadline_(deadline), lease_(lease_of(deadline)) {}
 
-    Result<void> run() {
+    // Makes sure that the lease exists. A new one lasts until the deadline, and for more than `life_min_s` seconds.
+    Result<void> grant(std::int64_t life_min_s) const {
+        const auto write = [&](pbf_writer& to) {
+            to.add_int64(1, std::max(left_s(), life_min_s) + 1);
+            to.add_int64(2, lease_);
+        };
+        const Result<Slice> granted = keys_.send(Method::grant_lease, "grant lease", write, false);
+        if (granted) return {};
+        if (granted.error() != Errc::exists) return std::unexpected(granted.error());
+        if (!keys_.has_system_clock()) return {}; // another clock may stand still while the lease runs
+        for (const bool with_keys : {false, true}) {
+            KVILT_TRY_ASSIGN(listing, list(with_keys));
+            if (listing.left_s < 0 || listing.left_s >= left_s() - skew_max_s || !listing.own.empty()) return {};
+        }
+        return failure(Errc::incompatible, "grant lease",
+                       "etcd would erase the value early, because a client whose clock is ahead of this one has used "
+                       "the same expiry time: synchronize the clocks, and move the time by a microsecond");
+    }
+
+    // Erases all of the store's entries with this deadline at once, as etcd itself will later.
+    Result<void> expire() {
         Result<void> done = erase_or_revoke();
         if (!done && done.error() == Errc::not_found) return {}; // the lease has expired
         return done;
     }
 
 private:
+    static constexpr std::int64_t skew_max_s = 3; // etcd counts in seconds, and grants at least two
+
     struct Listing {
+        std::int64_t left_s = 0; // negative if the lease is gone
         std::set<std::string> own{};
         bool is_shared = false;
         bool has_marker = false;
     };
 
+    std::int64_t left_s() const {
+        return static_cast<std::int64_t>((deadline_ - std::min(deadline_, keys_.now())) / 1'000'000);
+    }
+
     Result<void> erase_or_revoke() {
         const gpr_timespec end = keys_.client().time_limit();
-        for (;;) {
+        for (std::size_t keys_max = SIZE_MAX;;) {
             KVILT_TRY_ASSIGN(listing, list());
-            if (!listing.is_shared) return revoke();
-            const Result<bool> erased = erase(listing.own);
-            if (erased.value_or(false)) return {};
-            if (!erased.ok() && erased.error() == Errc::invalid_argument) return revoke(); // too many for one request
-            if (!erased.ok() && erased.error() != Errc::conflict) return std::unexpected(erased.error());
+            if (!listing.is_shared && listing.left_s < skew_max_s) return revoke();
+            const Result<bool> erased = erase(listing.own, keys_max);
+            if (erased.value_or(false) && listing.own.size() <= keys_max) return {};
+            if (!erased.ok() && erased.error() != Errc::conflict) {
+                const bool is_too_large = erased.error() == Errc::invalid_argument;
+                if ((is_too_large || erased.error() == Errc::full) &&
+                    (!listing.is_shared || listing.left_s < skew_max_s))
+                    return revoke();
+                // In parts, which only a client of this store whose clock is behind can notice.
+                keys_max = std::min(keys_max, listing.own.size()) / 2;
+                if (!is_too_large || keys_max == 0) return std::unexpected(erased.error());
+            }
             if (gpr_time_cmp(gpr_now(GPR_CLOCK_MONOTONIC), end) >= 0)
                 return failure(Errc::unavailable, "commit",
                                "other clients keep writing values that have expired: synchronize the clocks");
@@ -58,14 +93,16 @@ private:
         return {};
     }
 
-    Result<Listing> list() const {
+    Result<Listing> list(bool with_keys = true) const {
         const auto write = [&](pbf_writer& to) {
             to.add_int64(1, lease_);
-            to.add_bool(2, true); // `keys`
+            to.add_bool(2, with_keys);
         };
         KVILT_TRY_ASSIGN(reply, keys_.send(Method::list_lease, "list lease", write, false));
         return parse(reply.bytes(), [&](pbf_reader message) {
             Listing listing;
+            if (pbf_reader ttl = message; ttl.next(3, protozero::pbf_wire_type::varint))
+                listing.left_s = ttl.get_int64();
             while (message.next(5, protozero::pbf_wire_type::length_delimited)) {
                 std::string key = message.get_string();
                 if (!key.starts_with(keys_.prefix()) || !keys_.owns(key.erase(0, keys_.prefix().size())))
@@ -80,7 +117,7 @@ private:
     }
 
     // Returns false, or Errc::conflict, unless `own` are exactly the store's keys in the lease.
-    Result<bool> erase(const std::set<std::string>& own) {
+    Result<bool> erase(const std::set<std::string>& own, std::size_t keys_max) {
         marker_ = marker_prefix;
         coding::append(marker_, detail::SystemRandom().next());
         const auto put = [&](pbf_writer& to) { write_put(to, keys_.stored(marker_), {}, lease_); };
@@ -90,6 +127,7 @@ private:
         KVILT_TRY_ASSIGN(header, parse(attached->bytes(), read_reply_header));
         KVILT_TRY_ASSIGN(listing, list());
         if (!listing.has_marker || listing.own != own) return false;
+        while (listing.own.size() > keys_max) listing.own.erase(std::prev(listing.own.end()));
         listing.own.insert(marker_);
         TransactionRequest request(keys_.prefix());
         for (const std::string& key : listing.own) {
@@ -105,6 +143,7 @@ private:
     }
 
     const PrefixedKeys& keys_;
+    const Deadline deadline_;
     const std::int64_t lease_;
     std::string marker_{};
 };
