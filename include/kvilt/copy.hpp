@@ -26,12 +26,11 @@ namespace kvilt::inline KVILT_ABI {
 ///
 /// Nothing else may write to either store until the copy is complete. After an error or a crash, call copy() again: it
 /// resumes where it stopped, or starts over if `from` is on Redis. The files of `from` are verified before and after
-/// the copy.
+/// the copy. A copy that was resumed, or whose source is a ring or a server, ends by comparing the stores.
 ///
 /// @return The amount of data copied, including by earlier attempts.
 /// @retval Errc::exists `to` contains unrelated keys or a finished copy.
-/// @retval Errc::conflict `from`, a local store without replication, was written to during the call. Start over with an
-///     empty store.
+/// @retval Errc::conflict `from` has changed since the copy began. Start over with an empty store.
 /// @retval Errc::incompatible `to` does not support a feature that the data uses, such as TTLs or indexes.
 /// @retval Errc::siblings A key has siblings, and `to` has no vector clocks. Merge them, and call copy() again.
 /// @retval Errc::invalid_argument An entry exceeds the size limits of `to`. The message names the key.
@@ -49,14 +48,18 @@ template <class From, class To>
     static_cast<void>(sizeof(detail::AreWholeStores<From, To>));
     detail::CopyInParts<From, To> parts(from, to, options);
     KVILT_TRY(parts.resume("copy", [] { return Result<std::string>(); }));
-    const auto count_writes = [&] { return detail::write_count(detail::BackendAccess::backend(parts.from())).records; };
-    const std::uint64_t writes = count_writes();
+    const auto count_writes = [&] { return detail::write_count(detail::BackendAccess::backend(parts.from())); };
+    const detail::WriteCount writes = count_writes();
     while (!parts.state.complete) {
         if constexpr (detail::collections::StoreKeys<From>::listed)
             KVILT_TRY(parts.copy_list());
         else
             KVILT_TRY(parts.copy_part());
-        if (count_writes() != writes) return parts.give_up();
+        if (count_writes().records != writes.records) return parts.give_up();
+    }
+    if (parts.is_resumed || writes.shards == 0) { // no count covers the whole copy
+        KVILT_TRY_ASSIGN(is_up_to_date, parts.is_up_to_date());
+        if (!is_up_to_date) return parts.give_up();
     }
     KVILT_TRY(parts.finish());
     return parts.progress();
@@ -91,27 +94,9 @@ template <class A, class B>
     KVILT_TRY(detail::collections::read_barrier(a, "compare stores"));
     KVILT_TRY(detail::collections::read_barrier(b, "compare stores"));
     Differences found;
-    bool lists_b = false;
-    const auto compare_key = [&](const std::vector<std::string>& key) -> Result<void> {
-        for (int attempt = 0; attempt < 2; ++attempt) { // the value may expire between the two reads
-            KVILT_TRY_ASSIGN(in_a, detail::collections::read_current(a, key));
-            if (lists_b && in_a[0].value) return {}; // already compared
-            KVILT_TRY_ASSIGN(in_b, detail::collections::read_current(b, key));
-            if (in_a[0].equals(in_b[0])) return {};
-        }
-        if (++found.count <= 100) found.keys.push_back(key[0]);
-        return {};
-    };
-    Result<void> compared;
-    const auto visit = [&](Bytes key) {
-        if (key != detail::collections::copy_state_key) compared = compare_key({std::string(key)});
-        return compared ? Visit::more : Visit::stop;
-    };
-    KVILT_TRY(detail::collections::StoreKeys<A>::visit(a, {}, visit));
-    KVILT_TRY(compared);
-    lists_b = true;
-    KVILT_TRY(detail::collections::StoreKeys<B>::visit(b, {}, visit));
-    KVILT_TRY(compared);
+    KVILT_TRY(detail::collections::find_differences(a, b, [&](const std::string& key, const auto&, const auto&) {
+        if (++found.count <= 100) found.keys.push_back(key);
+    }));
     return found;
 }
 
@@ -170,7 +155,7 @@ public:
 private:
     // After an error or exception, reloads the progress from the target, which is the only reliable record of it.
     Result<void> begin() {
-        if (std::exchange(ready_, false)) return parts_.check();
+        if (std::exchange(ready_, false)) return parts_.check_unfinished();
         feed_.reset();
         KVILT_TRY(parts_.resume("live copy", [this]() -> Result<std::string> {
             KVILT_TRY_ASSIGN(feed, subscribe(parts_.from()));
@@ -209,7 +194,26 @@ private:
         }
         if (records.empty()) return {};
         parts_.state.position = feed_->position();
-        return parts_.write(records);
+        Result<void> written = parts_.write(records);
+        if (written || written.error() != Errc::invalid_argument) return written;
+        return pass_on_current(records);
+    }
+
+    // The history keeps an entry that is too large for the target even after the program has replaced it. This writes
+    // the keys' current values instead, which the rest of the feed would lead to anyway.
+    Result<void> pass_on_current(const Batch& records) {
+        Batch current;
+        std::vector<std::string> keys;
+        records.for_each([&](const ext::LogRecord& record) {
+            if (record.kind() != RecordKind::put)
+                current.add(record.record());
+            else if (record.key() != detail::collections::copy_state_key)
+                keys.emplace_back(record.key());
+        });
+        KVILT_TRY_ASSIGN(values, detail::collections::read_current(parts_.from(), keys));
+        detail::collections::OtherSiblings none;
+        for (std::size_t n = 0; n < keys.size(); ++n) values[n].add_to(current, none, keys[n]);
+        return parts_.write(current);
     }
 
     detail::CopyInParts<From, To> parts_;

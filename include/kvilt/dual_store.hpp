@@ -51,6 +51,7 @@ public:
     /// After an error, call it again; entries that already match are not rewritten. You must also call it again after a
     /// restart, because the process may have died after writing a key to the first store but not to the second.
     ///
+    /// @retval Errc::exists The move is finished.
     /// @retval Errc::incompatible The second store does not support a feature that the data uses, such as TTLs or
     ///     indexes.
     /// @retval Errc::invalid_argument An entry exceeds the size limits of the second store.
@@ -64,7 +65,7 @@ public:
 
     /// Retries any writes that the second store missed, and completes the move. Stop all writes before calling it.
     ///
-    /// Afterwards, use the second store directly. No DualStore can write to it again.
+    /// Afterwards, use the second store directly. Writes through any DualStore fail with Errc::exists.
     ///
     /// @retval Errc::invalid_argument The second store may be incomplete. Call copy() until it succeeds.
     /// @retval Errc::closed One of the stores is closed.

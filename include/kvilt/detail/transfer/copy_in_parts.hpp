@@ -53,6 +53,7 @@ public:
         KVILT_TRY_ASSIGN(known, target.find_state(kind));
         if (!known || !known->complete) KVILT_TRY(collections::prepare_source(*from_));
         if (!known) KVILT_TRY(collections::check_collections_fit<To>(*from_));
+        is_resumed = known.has_value();
         if (known) {
             state = std::move(*known);
             return {};
@@ -64,9 +65,7 @@ public:
 
     // Copies a store that can list its keys but not scan them in order. After an error, the copy starts over.
     Result<void> copy_list() {
-        collections::KeysPerChunk chunk;
-        std::vector<std::string> keys;
-        const auto copy_keys = [&]() -> Result<void> {
+        const auto copy_keys = [&](const std::vector<std::string>& keys) -> Result<std::uint64_t> {
             KVILT_TRY_ASSIGN(values, collections::read_current(*from_, keys));
             Batch records;
             collections::OtherSiblings others;
@@ -76,19 +75,11 @@ public:
                 state.pairs += !collections::is_catalogue_key(keys[n]);
                 state.bytes += keys[n].size() + values[n].value->size();
             }
-            chunk.adapt(records.bytes().size(), options_.memory_bytes_max);
-            keys.clear();
-            return write(records, others);
+            KVILT_TRY(write(records, others));
+            return records.bytes().size();
         };
         state.pairs = state.bytes = 0;
-        Result<void> copied;
-        KVILT_TRY(collections::StoreKeys<From>::visit(*from_, {}, [&](Bytes key) {
-            if (key != collections::copy_state_key) keys.emplace_back(key);
-            if (keys.size() == chunk.count) copied = copy_keys();
-            return copied ? Visit::more : Visit::stop;
-        }));
-        KVILT_TRY(copied);
-        KVILT_TRY(copy_keys());
+        KVILT_TRY(collections::for_each_chunk(*from_, options_.memory_bytes_max, copy_keys));
         state.complete = true;
         return {};
     }
@@ -107,15 +98,40 @@ public:
         return check(); // on_progress may have closed a store
     }
 
+    // Compares the stores. Their clocks may disagree, and a server may drop a TTL of many decades.
+    Result<bool> is_up_to_date() {
+        if (detail::actual_capabilities(BackendAccess::backend(*to_)).has(Capability::evicting)) return true;
+        KVILT_TRY(collections::read_barrier(*from_, "copy store"));
+        KVILT_TRY(collections::CopyTarget<To>(*to_).read_barrier());
+        bool is_same = true;
+        const auto judge = [&](Bytes, const collections::CurrentValue& a, const collections::CurrentValue& b) {
+            constexpr Deadline minute_us = 60'000'000;
+            const Deadline now = system_time();
+            const Deadline first = std::min(a.deadline, b.deadline);
+            if (a.value && b.value)
+                is_same &= a.equals(b, first > now + minute_us * 60 * 24 * 365 * 30 ? no_deadline : minute_us);
+            else
+                is_same &= first < now + minute_us;
+        };
+        KVILT_TRY(collections::find_differences(*from_, *to_, judge));
+        KVILT_TRY(check());
+        return is_same;
+    }
+
     // Called if the source of an offline copy has changed. Keeps a later call from resuming the copy.
     std::unexpected<Error> give_up() {
         state.kind = "outdated";
         KVILT_TRY(collections::CopyTarget<To>(*to_).write_state(state));
         return failure(Errc::conflict, "copy store",
-                       "the source was written to during the copy: start over with an empty store, and either stop the "
+                       "the source was written to during the copy, or the new store has changed: start over with an "
+                       "empty store, and either stop the "
                        "writes or use LiveCopy");
     }
 
+    Result<void> check_unfinished() const {
+        KVILT_TRY(check());
+        return collections::CopyTarget<To>(*to_).check_unfinished();
+    }
     Result<void> make_durable() { return collections::CopyTarget<To>(*to_).make_durable(); }
     Result<void> finish() { return collections::CopyTarget<To>(*to_).finish(state); }
 
@@ -124,6 +140,7 @@ public:
     std::size_t memory_bytes_max() const noexcept { return options_.memory_bytes_max; }
 
     collections::CopyState state{};
+    bool is_resumed = false;
 
 private:
     Lease<From> from_;

@@ -244,8 +244,7 @@ struct CurrentValue {
     std::vector<std::string> siblings{}; // other than `value`, which is the greatest; sorted
 
     // Deadlines are compared with a tolerance, because some stores report only the remaining TTL, after a delay.
-    bool equals(const CurrentValue& other) const {
-        constexpr Deadline tolerance_us = 100'000;
+    bool equals(const CurrentValue& other, Deadline tolerance_us = 100'000) const {
         const auto [first, last] = std::minmax(deadline, other.deadline);
         return value == other.value && siblings == other.siblings && (!value || last - first <= tolerance_us);
     }
@@ -271,6 +270,11 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
         const std::vector<Bytes> bytes(keys.begin(), keys.end());
         KVILT_TRY(backend.read_each(std::span<const Bytes>(bytes), take));
         return values;
+    } else if constexpr (Provides<BackendOf<S>, Trait::deadlines, Trait::multi_get>) {
+        if (detail::actual_capabilities(backend).has(Trait::remote)) {
+            KVILT_TRY(detail::read_many(backend, std::vector<Bytes>(keys.begin(), keys.end()), {}, take));
+            return values;
+        }
     }
     for (std::size_t n = 0; n < keys.size(); ++n) {
         if constexpr (Provides<BackendOf<S>, Trait::deadlines>) {
@@ -309,6 +313,47 @@ struct KeysPerChunk {
 
     std::size_t count = 16;
 };
+
+// Calls act(keys) for all keys of a store, in chunks whose values total about `bytes_max`. It returns their size.
+template <class S, class Act>
+Result<void> for_each_chunk(S& store, std::size_t bytes_max, Act act) {
+    KeysPerChunk chunk;
+    std::vector<std::string> keys;
+    Result<std::uint64_t> bytes = 0U;
+    KVILT_TRY(StoreKeys<S>::visit(store, {}, [&](Bytes key) {
+        if (key != copy_state_key) keys.emplace_back(key);
+        if (keys.size() < chunk.count) return Visit::more;
+        bytes = act(std::exchange(keys, {}));
+        chunk.adapt(bytes.value_or(0U), bytes_max);
+        return bytes.ok() ? Visit::more : Visit::stop;
+    }));
+    KVILT_TRY(bytes);
+    if (!keys.empty()) KVILT_TRY(act(keys));
+    return {};
+}
+
+// Calls report(key, in_a, in_b) for each key that differs between two stores.
+template <class A, class B, class Report>
+Result<void> find_differences(A& a, B& b, Report report) {
+    bool lists_b = false;
+    const auto compare_keys = [&](const std::vector<std::string>& keys) -> Result<std::uint64_t> {
+        KVILT_TRY_ASSIGN(in_a, collections::read_current(a, keys));
+        KVILT_TRY_ASSIGN(in_b, collections::read_current(b, lists_b ? std::vector<std::string>() : keys));
+        std::uint64_t bytes = 0;
+        for (std::size_t n = 0; n < keys.size(); ++n) {
+            bytes += in_a[n].value ? in_a[n].value->size() : 0;
+            if (lists_b ? in_a[n].value.has_value() : in_a[n].equals(in_b[n])) continue;
+            KVILT_TRY_ASSIGN(first, collections::read_current(a, {keys[n]})); // it may have expired between the reads
+            KVILT_TRY_ASSIGN(second, collections::read_current(b, {keys[n]}));
+            if (!first[0].equals(second[0])) report(keys[n], first[0], second[0]);
+        }
+        return bytes;
+    };
+    KVILT_TRY(collections::for_each_chunk(a, 1_MiB, compare_keys));
+    lists_b = true;
+    if constexpr (StoreKeys<B>::can_be_found) KVILT_TRY(collections::for_each_chunk(b, 1_MiB, compare_keys));
+    return {};
+}
 
 // Refuses the collections that a store of type To cannot hold, before anything is written to it.
 template <class To, class From>
@@ -401,6 +446,20 @@ public:
         if (is_ring<S> && state) KVILT_TRY(write_state(*state)); // as begin_copy() requires
         return state;
     }
+    // Fails with Errc::exists after the cutover, which another object or process may have made.
+    Result<void> check_unfinished() const {
+        KVILT_TRY_ASSIGN(state,
+                         detail::read_value<CopyState>(backend_, copy_state_key, collections::newest_of(store_)));
+        if (!state || !state->finished) return {};
+        return failure(Errc::exists, "copy store", "the move is finished: use the new store directly");
+    }
+
+    // Makes reads see everything that was copied.
+    Result<void> read_barrier() const {
+        if constexpr (is_ring<S>) return backend_.bulk().read_barrier("copy store", backend_.bulk().write_level());
+        return {};
+    }
+
     // Marks the copy as finished. The program may now write to the target, so the copy must never be resumed.
     Result<void> finish(CopyState& state) {
         KVILT_TRY(make_durable());
@@ -525,21 +584,26 @@ private:
         }
         return some.empty() ? Result<void>() : write_some(some);
     }
+    // A batch that exceeds a limit is written key by key, so that the error can name the culprit.
     Result<void> write_some(const Batch& some) {
+        Result<void> done;
         if constexpr (pipelined)
-            return backend_.write_each(some);
+            done = backend_.write_each(some);
         else if constexpr (has_batches)
-            return add_key_to_error(some, backend_.commit(some, Always(), WriteOptions()));
-        else
-            return {};
+            done = backend_.commit(some, Always(), WriteOptions());
+        if (done || done.error() != Errc::invalid_argument) return done;
+        done = {};
+        some.for_each([&](const LogRecord& record) {
+            if (!done || (done = write_one(record)).ok() || done.error() != Errc::invalid_argument) return;
+            if (record.kind() == RecordKind::tombstone)
+                done = {}; // the store cannot have this key
+            else
+                done = failure(Errc::invalid_argument, "copy store",
+                               printable_key(record.key()) + ": " + done.error().subject);
+        });
+        return done;
     }
-    // An oversized value ends up in a batch of its own. Add its key to the error, so that the user can find it.
-    static Result<void> add_key_to_error(const Batch& some, Result<void> done) {
-        if (done || done.error() != Errc::invalid_argument || some.count() != 1) return done;
-        std::string name;
-        some.for_each([&](const LogRecord& record) { name = printable_key(record.key()); });
-        return failure(Errc::invalid_argument, "copy store", name + ": " + done.error().subject);
-    }
+
     Result<void> write_one(const LogRecord& record) {
         if (record.kind() == RecordKind::tombstone) {
             KVILT_TRY(backend_.write(record.key(), std::nullopt, Always(), typename S::EraseOptions()));
@@ -574,12 +638,16 @@ private:
         constexpr std::size_t keys_max = 1'000;
         for (;;) {
             Batch keys;
+            Result<void> erased;
             KVILT_TRY(StoreKeys<S>::visit(store_, range, [&](Bytes key) {
                 if (key != copy_state_key) keys.add({.key = key, .cell = {.kind = RecordKind::tombstone}});
+                // A scan can start over cheaply, but a listing would pass all other keys again.
+                if (StoreKeys<S>::listed && keys.count() == keys_max && (erased = write(keys)).ok()) keys.clear();
                 return keys.count() < keys_max ? Visit::more : Visit::stop;
             }));
-            if (keys.empty()) return {};
+            if (!erased || keys.empty()) return erased;
             KVILT_TRY(write(keys));
+            if (StoreKeys<S>::listed) return {};
         }
     }
 

@@ -2,6 +2,7 @@
 // docs/decisions/0041-migrate-between-live-stores-with-lock-free-dual-writes.md
 #pragma once
 
+#include <kvilt/detail/collections/schema/pause.hpp>
 #include <kvilt/detail/core/running_transaction.hpp>
 #include <kvilt/detail/transfer/copy_rows.hpp>
 
@@ -53,6 +54,8 @@ struct CursorsOf<B> {
 //      is propagated again by finish(), after the program has stopped writing.
 //   4. If a key may differ without being in either set (after an exception, or when a set is full), `lost_` is
 //      incremented. finish() fails unless a complete copy() pass has started since the last increment.
+//   5. After the cutover, writes and copy() fail, because they would overwrite newer data in the second store.
+//   6. After a timeout, writers leave the second store alone for ten times as long, and only record their keys.
 //
 // Implements Backend: see docs/design/backend.md.
 template <class From, class To>
@@ -103,6 +106,7 @@ public:
     std::conditional_t<std::same_as<Condition, Always>, WriteResult, Result<bool>>
     write(Bytes key, std::optional<Bytes> value, const Condition& condition, const Options& options,
           const SchemaChecks&... schema_checks) {
+        KVILT_TRY(refuse_if_finished());
         Unfinished unfinished{&lost_};
         auto written = first_.write(key, value, condition, options, schema_checks...);
         bool changed = written.ok();
@@ -162,6 +166,8 @@ public:
         const detail::RunningCallback in_first(
             detail::identity_of(detail::BackendAccess::backend(from_))); // for options.on_progress
         const detail::RunningCallback in_second(detail::identity_of(detail::BackendAccess::backend(to_)));
+        KVILT_TRY(CopyTarget<To>(to_).check_unfinished());
+        paused_until_us_.store(0);
         const std::uint64_t lost = lost_.load();
         if (copied_ != lost || !std::exchange(resumes_, false)) {
             copied_.reset();
@@ -170,10 +176,7 @@ public:
             KVILT_TRY(for_each_chunk(from_, options, [this](auto& keys) { propagate_batch(keys); }));
             KVILT_TRY(collections::verify_copied(from_));
             // An earlier attempt may have copied keys that the first store no longer has.
-            if constexpr (is_ring<To>) {
-                const auto ring = detail::BackendAccess::backend(to_).bulk();
-                KVILT_TRY(ring.read_barrier("copy store", ring.write_level()));
-            }
+            KVILT_TRY(CopyTarget<To>(to_).read_barrier());
             KVILT_TRY(for_each_chunk(to_, options, [this](auto& keys) { erase_absent(keys); }));
             copied_ = lost;
         }
@@ -187,6 +190,7 @@ public:
         if (copied_ != lost_.load())
             return failure(Errc::invalid_argument, "finish move",
                            "the new store may be incomplete: call copy() until it succeeds");
+        if (missed() != 0) KVILT_TRY(CopyTarget<To>(to_).check_unfinished());
         KVILT_TRY(retry_keys(missed_));
         KVILT_TRY(retry_keys(unsure_));
         CopyState state{.kind = kind, .complete = true};
@@ -209,11 +213,31 @@ private:
         }
     };
 
+    // Implements invariant 6.
+    template <class Call>
+    Result<void> unless_paused(Call call) {
+        constexpr std::uint64_t timeout_min_us = 250'000;
+        const std::uint64_t begin_us = monotonic_us();
+        if (begin_us < paused_until_us_.load())
+            return failure(Errc::unavailable, "copy store", "a store is not answering");
+        Result<void> done = call();
+        if (done || (done.error() != Errc::unavailable && done.error() != Errc::outcome_unknown)) return done;
+        const std::uint64_t took_us = monotonic_us() - begin_us;
+        if (took_us >= timeout_min_us) paused_until_us_.store(begin_us + 11 * took_us);
+        return done;
+    }
+
+    // Implements invariant 5, as far as invariant 2 allows.
+    Result<void> refuse_if_finished() {
+        Result<void> checked = unless_paused([&] { return CopyTarget<To>(to_).check_unfinished(); });
+        return !checked && checked.error() == Errc::exists ? checked : Result<void>();
+    }
+
     // Copies the key's current value to the second store. If that fails, or if `unsure` is set, remembers the key for a
     // later retry (invariants 2 and 3). `unsure` means that the outcome of the write to the first store is unknown.
     void propagate_or_record(Bytes key, bool unsure = false) {
         std::string copy(key);
-        const Result<void> passed = propagate(copy);
+        const Result<void> passed = unless_paused([&] { return propagate(copy); });
         if (passed && !unsure) return;
         // A write to the second store with an unknown outcome may also still take effect.
         unsure = unsure || passed.error() == Errc::outcome_unknown;
@@ -265,22 +289,18 @@ private:
     // Calls act(keys) for all keys of a store, in chunks whose values total about options.memory_bytes_max bytes.
     template <class S, class Act>
     Result<void> for_each_chunk(S& store, const CopyOptions& options, Act act) {
-        KeysPerChunk chunk;
-        std::vector<std::string> keys;
-        const auto act_on_keys = [&] {
+        const auto act_on_keys = [&](const std::vector<std::string>& keys) -> Result<std::uint64_t> {
+            KVILT_TRY(refuse_if_finished());
+            if (monotonic_us() < paused_until_us_.load()) { // a second failure ends the pass
+                KVILT_TRY(CopyTarget<To>(to_).check_unfinished());
+                paused_until_us_.store(0);
+            }
             const std::uint64_t before = progress_.bytes;
             act(keys);
-            chunk.adapt(progress_.bytes - before, options.memory_bytes_max);
-            keys.clear();
             if (options.on_progress) options.on_progress(progress_);
+            return progress_.bytes - before;
         };
-        KVILT_TRY(StoreKeys<S>::visit(store, {}, [&](Bytes key) {
-            if (key != copy_state_key) keys.emplace_back(key);
-            if (keys.size() >= chunk.count) act_on_keys();
-            return Visit::more;
-        }));
-        if (!keys.empty()) act_on_keys();
-        return {};
+        return collections::for_each_chunk(store, options.memory_bytes_max, act_on_keys);
     }
 
     // Propagates the recorded keys again. Stops at the first failure and returns its error.
@@ -304,6 +324,7 @@ private:
     To& to_;
     First& first_;
     CopyProgress progress_{};
+    std::atomic<std::uint64_t> paused_until_us_{0};
     mutable std::mutex mutex_{};
     // Keys that may differ between the stores (invariants 2 and 3). Guarded by mutex_.
     std::set<std::string> missed_{};
