@@ -55,6 +55,7 @@ public:
     const TestCertificate& certificate() const { return *certificate_; }
     ServerProcesses& processes() noexcept { return processes_; }
 
+    void set_quota(std::uint64_t bytes) { options_.quota_bytes = bytes; } // from the next start()
     void kill(std::size_t n) { processes_.kill(n); }
     void pause(std::size_t n) { processes_.pause(n); }
     void resume(std::size_t n) { processes_.resume(n); }

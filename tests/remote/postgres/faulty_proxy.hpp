@@ -56,6 +56,13 @@ public:
             return fate;
         });
     }
+    // Sends new connections to another server, as a changed DNS record does.
+    void redirect(ServerAddress server) {
+        const std::lock_guard lock(mutex_);
+        server_ = std::move(server);
+    }
+    // The open connections will be cut when they are next used, as by a NAT that has forgotten them.
+    void forget_connections() noexcept { ++epoch_; }
     int faults() const noexcept { return faults_; }
 
     // Returns once the server has executed the held bytes.
@@ -74,6 +81,7 @@ private:
     struct Link {
         int client;
         int server;
+        int epoch;
     };
 
     static sockaddr_in socket_address(const ServerAddress& place) {
@@ -114,10 +122,11 @@ private:
 
     void accept() {
         const Link link{::accept4(listener_, nullptr, nullptr, SOCK_CLOEXEC),
-                        ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
+                        ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), epoch_};
         const int on = 1;
         for (const int socket : {link.client, link.server})
             ::setsockopt(socket, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+        const std::lock_guard lock(mutex_);
         const sockaddr_in server = socket_address(server_);
         if (::connect(link.server, reinterpret_cast<const sockaddr*>(&server), sizeof server) != 0) return close(link);
         links_.push_back(link);
@@ -125,7 +134,7 @@ private:
 
     bool forward(Link& link, bool to_server) {
         std::string bytes = receive(to_server ? link.client : link.server);
-        if (bytes.empty()) return false;
+        if (bytes.empty() || link.epoch != epoch_) return false;
         const std::lock_guard lock(mutex_);
         const Fate fate = filter_ ? filter_(to_server, bytes) : Fate::pass;
         if (fate == Fate::pass) return send_all(to_server ? link.server : link.client, bytes);
@@ -134,7 +143,7 @@ private:
         return false;
     }
 
-    const ServerAddress server_;
+    ServerAddress server_;
     const ServerAddress address_{"127.0.0.1", free_port()};
     const int listener_ = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     std::list<Link> links_{};
@@ -142,6 +151,7 @@ private:
     Filter filter_{};
     std::vector<std::pair<int, std::string>> held_{};
     std::atomic<int> faults_ = 0;
+    std::atomic<int> epoch_ = 0;
     std::jthread thread_{};
 };
 
