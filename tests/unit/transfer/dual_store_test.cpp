@@ -332,7 +332,9 @@ TEST_CASE("a key that an exception kept from reaching the new store is not forgo
     set_failing(to, 100);
     both.put("a", "1").value();
     set_failing(to, 0);
-    kvilt::detail::BackendAccess::backend(to).meanwhile = [] { throw std::bad_alloc(); };
+    kvilt::detail::BackendAccess::backend(to).meanwhile = [calls = 0]() mutable {
+        if (++calls > 1) throw std::bad_alloc(); // the first call reads the state of the move
+    };
     CHECK_THROWS_AS((void)both.finish(), std::bad_alloc);
     kvilt::detail::BackendAccess::backend(to).meanwhile = nullptr;
     CHECK(both.finish().error() == Errc::invalid_argument);
