@@ -341,6 +341,14 @@ TEST_CASE("a store can leave PostgreSQL again, and a copy into it stops at a key
     local.put(noise(3'000), "").value();
     Database target = Postgres::open(new_store()).value();
     CHECK(copy(local, target).error() == Errc::invalid_argument);
+
+    Database second = Postgres::open(new_store()).value();
+    auto moving = write_to_both(mirrored, second).value();
+    const std::string too_long(3'000, 'k');
+    moving.put(too_long, "").value();
+    CHECK(moving.copy().error() == Errc::invalid_argument);
+    moving.erase(too_long).value();
+    CHECK(moving.copy());
 }
 
 TEST_CASE("a Database on PostgreSQL refuses feeds, backups and engine metrics") {
