@@ -94,6 +94,10 @@ void check_cluster(Bytes message) {
     static_cast<void>(decode(message, read_reply_header));
     static_cast<void>(decode(message, read_leader));
     static_cast<void>(decode(message, read_erased_count));
+    std::size_t key_bytes = 0;
+    const auto count = [&](Bytes key) { key_bytes += 2 + key.size(); };
+    static_cast<void>(decode(message, [&](pbf_reader reply) { return read_lease_reply(reply, count); }));
+    expect(key_bytes <= message.size(), "every key of a lease has arrived");
     if (const auto token = decode(message, read_token))
         expect(!token->contains('\n') && !token->contains('\0'), "a token is valid as metadata");
     const auto list = decode(message, read_member_list);

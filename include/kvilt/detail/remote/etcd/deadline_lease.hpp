@@ -101,17 +101,14 @@ private:
         KVILT_TRY_ASSIGN(reply, keys_.send(Method::list_lease, "list lease", write, false));
         return parse(reply.bytes(), [&](pbf_reader message) {
             Listing listing;
-            if (pbf_reader ttl = message; ttl.next(3, protozero::pbf_wire_type::varint))
-                listing.left_s = ttl.get_int64();
-            while (message.next(5, protozero::pbf_wire_type::length_delimited)) {
-                std::string key = message.get_string();
+            listing.left_s = read_lease_reply(message, [&](std::string key) {
                 if (!key.starts_with(keys_.prefix()) || !keys_.owns(key.erase(0, keys_.prefix().size())))
                     listing.is_shared = true;
                 else if (key.starts_with(marker_prefix))
                     listing.has_marker = listing.has_marker || key == marker_;
                 else
                     listing.own.insert(std::move(key));
-            }
+            });
             return listing;
         });
     }

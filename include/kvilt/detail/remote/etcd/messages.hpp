@@ -220,6 +220,12 @@ inline Header read_reply_header(pbf_reader message) {
     return read_header(message.get_message());
 }
 
+// Calls use() with each key in a reply to LeaseTimeToLive, and returns the seconds that the lease has left.
+std::int64_t read_lease_reply(pbf_reader message, auto use) {
+    for (pbf_reader keys = message; keys.next(5, protozero::pbf_wire_type::length_delimited);) use(keys.get_string());
+    return message.next(3, protozero::pbf_wire_type::varint) ? message.get_int64() : 0;
+}
+
 // Returns the ID of the leader in a reply to Status, or 0.
 inline std::uint64_t read_leader(pbf_reader message) {
     return message.next(4, protozero::pbf_wire_type::varint) ? message.get_uint64() : 0;
