@@ -170,7 +170,6 @@ concept KeepsMaintenancePromises = requires(B& b, const B& reader) {
     requires !Provides<B, Capability::checkpoints> || requires {
         { b.checkpoint(std::string()) } -> ResultOf<void>;
     };
-    requires !Provides<B, Capability::checkpoints, Capability::sharded> || requires { b.wait_for_checkpoint(); };
 };
 
 // Checks the members required by the capabilities that only monitored stores, type-erased handles and Redis have.

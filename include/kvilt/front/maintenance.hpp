@@ -105,10 +105,10 @@ public:
     /// Writes a consistent point-in-time copy of the store to `directory`, which must be empty or not yet exist.
     ///
     /// The checkpoint can be opened as an independent store with the same policies. With table::Lsm, the memtables are
-    /// flushed first and the SSTables are hard-linked, or copied if linking fails.
+    /// flushed first and the SSTables are hard-linked, or copied if linking fails. The rest of the WAL is copied.
+    /// Other threads can keep writing, and the store may be read-only or have a full disk.
     ///
     /// @retval Errc::exists `directory` is not empty.
-    /// @retval Errc::read_only The memtables need to be flushed, but the store is read-only.
     /// @retval Errc::invalid_argument This is a Database that wraps a remote or replicated store.
     /// @retval Errc::full There is not enough disk space.
     /// @retval Errc::io A file operation failed.

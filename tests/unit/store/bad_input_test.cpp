@@ -324,14 +324,9 @@ TEST_CASE("a closed store rejects every call") {
     CHECK(!store.stats().writable);
 }
 
-TEST_CASE("a read-only store refuses a checkpoint that would omit the records in its WAL") {
+TEST_CASE("a checkpoint of a read-only store includes the records in its WAL") {
     StoreFixture fixture;
     fixture.fill();
-    const auto refused = fixture.open({.read_only = true}).value().checkpoint("copy");
-    REQUIRE(!refused);
-    CHECK(refused.error() == Errc::read_only);
-    CHECK(!fixture.environment.files->exists("copy").value());
-    fixture.open().value().flush().value();
     fixture.open({.read_only = true}).value().checkpoint("copy").value();
     CHECK(Ledger::open("copy", {}, fixture.environment).value().get("last").value() == "in the log");
 }

@@ -183,7 +183,6 @@ public:
     virtual Result<std::uint64_t> verify() const = 0;
     virtual Result<void> resume() = 0;
     virtual Result<void> checkpoint(const std::string& directory) = 0;
-    virtual void wait_for_checkpoint() = 0;
     virtual Stats stats() const = 0;
     virtual Result<bool> refresh() { return false; }           // only a secondary can fall behind
     virtual bool apply_foreign_commit(Bytes) { return false; } // see Engine; false if the store is of another kind

@@ -232,9 +232,6 @@ public:
         if constexpr (Provides<B, Capability::syncs>) return backend_.sync();
         return {};
     }
-    void wait_for_checkpoint() override {
-        if constexpr (Provides<B, Capability::checkpoints, Capability::sharded>) backend_.wait_for_checkpoint();
-    }
 
     Result<void> flush() override {
         if constexpr (forwards<Capability::sstables>) return backend_.flush();

@@ -194,7 +194,6 @@ public:
     Result<std::uint64_t> verify() const { return owner().verify(); }
     Result<void> resume() { return owner().resume(); }
     Result<void> checkpoint(const std::string& directory) { return owner().checkpoint(directory); }
-    void wait_for_checkpoint() { owner().wait_for_checkpoint(); }
     Stats stats() const { return owner().stats(); }
 
     Result<void> check_may_close() const { return owner().check_may_close(); }

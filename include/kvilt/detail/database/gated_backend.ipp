@@ -229,9 +229,6 @@ public:
         if (const CallGate::Pass pass{gate}) return real_->checkpoint(directory);
         return store_is_closed();
     }
-    void wait_for_checkpoint() final {
-        if (const CallGate::Pass pass{gate}) real_->wait_for_checkpoint();
-    }
     Stats stats() const final {
         if (const CallGate::Pass pass{gate}) return real_->stats();
         return {.writable = false};

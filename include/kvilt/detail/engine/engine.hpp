@@ -10,9 +10,9 @@
 #include <kvilt/detail/backend/operations.hpp>
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/thread_annotations.hpp>
-#include <kvilt/detail/engine/checkpoint.hpp>
 #include <kvilt/detail/engine/compaction/maintenance_scheduler.hpp>
 #include <kvilt/detail/engine/expiry/expiry.hpp>
+#include <kvilt/detail/engine/live_files.hpp>
 #include <kvilt/detail/engine/read/memtable_size.hpp>
 #include <kvilt/detail/engine/read/reader.hpp>
 #include <kvilt/detail/engine/read/scan.hpp>
@@ -445,13 +445,23 @@ public:
         requires P::on_disk
     {
         const auto entered = state_->exclusive_use.enter();
-        KVILT_TRY(checkpoint_data(directory));
-        KVILT_TRY(state_->disk.copy_catalogue_to(directory));
-        if constexpr (P::keeps_history)
-            KVILT_TRY(state_->log->history().copy_settings_to(*disk().environment.files,
-                                                              disk().resolve_user_path(directory)));
-        if constexpr (expires)
-            if (!is_shard()) return expiry_.copy_clock(directory);
+        KVILT_TRY(flush_for_checkpoint());
+        detail::UniqueLock maintaining(state_->maintainer);
+        detail::UniqueLock writing(state_->writer);
+        LiveFiles<P> files(*state_);
+        writing.unlock();
+        maintaining.unlock();
+        return files.checkpoint(directory);
+    }
+
+    // Leaves a checkpoint less of the WAL to copy. With a WAL, the checkpoint also works if the store cannot write.
+    Result<void> flush_for_checkpoint() {
+        if constexpr (P::tables) {
+            if (state_->options.read_only || (P::durable && !healthy())) return {};
+            const detail::MutexLock lock(state_->maintainer);
+            auto flushed = flush_under_lock();
+            if (!flushed && !(P::durable && flushed.error() == Errc::full && healthy())) return flushed;
+        }
         return {};
     }
 
@@ -880,7 +890,7 @@ private:
         return commit_or_expire<sync_by>(body_bytes, prepare, Always(), append, {});
     }
 
-    // Shards share one TTL clock, so the router rather than the engine saves it on checkpoint and on close.
+    // Shards share one TTL clock, so the router rather than the engine saves it on close.
     bool is_shard() const noexcept { return state_->shard_group != nullptr; }
 
     Result<void> begin_range_tombstones_for([[maybe_unused]] const Batch& batch) {
@@ -941,17 +951,6 @@ private:
     bool may_reclaim_space() KVILT_REQUIRES(maintainer_lock) {
         maintenance_.maintainer().measure_space();
         return state_->health.healthy() && state_->space.keeps_headroom();
-    }
-
-    Result<void> checkpoint_data(const std::string& directory)
-        requires P::on_disk
-    {
-        if constexpr (P::tables) {
-            const detail::MutexLock lock(state_->maintainer);
-            if (!state_->options.read_only) KVILT_TRY(flush_under_lock());
-            return checkpoint_tables(*state_, state_->disk.resolve_user_path(directory));
-        } else
-            return checkpoint_log(*state_, state_->disk.resolve_user_path(directory));
     }
 
     // Whether a full disk has kept the store from writing since it was opened. The worker must have stopped.

@@ -1,10 +1,10 @@
-// A point-in-time view of an engine's files, which a backup can copy while the engine keeps running.
+// A point-in-time view of an engine's files, which a backup or a checkpoint copies while the engine keeps running.
 // docs/decisions/0038-make-backups-incremental-by-hard-linking-files-between-them.md
 #pragma once
 
 #include <kvilt/detail/engine/any_engines.hpp>
-#include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/state.hpp>
+#include <kvilt/detail/engine/store_copies.hpp>
 
 #include <algorithm>
 #include <memory>
@@ -16,6 +16,9 @@
 #include <vector>
 
 namespace kvilt::inline KVILT_ABI::detail::engine {
+
+template <class P>
+class Engine;
 
 // Pins the SSTables and log segments that were live at construction. The engine must outlive this object.
 template <class P>
@@ -46,15 +49,7 @@ public:
 
     Result<void> write(BackupTarget& to, const std::string& place) override {
         KVILT_TRY(manifest_.required.check_write(state_->disk.directory));
-        if constexpr (P::durable) {
-            for (const Segment& segment : segments_) {
-                // Verify before copying, because a corrupt record length would derail the copy.
-                KVILT_TRY(verify(segment));
-                KVILT_TRY(write_segment(to, place, segment));
-                KVILT_TRY(verify(segment));
-            }
-            segments_in_use_.reset(); // the log may now free the segments
-        }
+        KVILT_TRY(copy_segments([&](const Segment& segment) { return write_segment(to, place, segment); }));
         if constexpr (P::tables)
             for (const TableFile& table : state_->tables->files(*tables_)) {
                 std::string name;
@@ -63,18 +58,30 @@ public:
                 KVILT_TRY(state_->tables->verify_copy(table.number, *to.environment().files,
                                                       detail::join_path(to.directory(), place + name)));
             }
-        if constexpr (P::expires)
-            if (has_format(manifest_.formats, expiry_format)) {
-                KVILT_TRY(state_->snapshots.clock().copy_to(*to.environment().files,
-                                                            detail::join_path(to.directory(), place)));
-                KVILT_TRY(to.add_existing(place + "CLOCK"));
-            }
-        if constexpr (P::keeps_history) {
-            KVILT_TRY_ASSIGN(copied, state_->log->history().copy_settings_to(*to.environment().files,
-                                                                             detail::join_path(to.directory(), place)));
-            if (copied) KVILT_TRY(to.add_existing(place + "HISTORY"));
-        }
+        KVILT_TRY(copy_settings(*to.environment().files, detail::join_path(to.directory(), place),
+                                [&](const char* name) { return to.add_existing(place + name); }));
         return to.add_manifest(place, manifest_);
+    }
+
+    // Writes a copy that can be opened as a store, and shares the SSTables if they can be hard-linked.
+    Result<void> checkpoint(const std::string& directory) {
+        const StoreDirectory& disk = state_->disk;
+        FileSystem& files = *disk.environment.files;
+        const std::string to = disk.resolve_user_path(directory);
+        const auto copy = [&](const Segment& segment) -> Result<void> {
+            KVILT_TRY_ASSIGN(file, files.open(detail::join_path(to, name_of(segment.number)), OpenMode::create));
+            std::uint64_t at = 0;
+            KVILT_TRY(read_segment(segment, 0, segment.end, [&](Bytes part) {
+                return file->write_at(std::exchange(at, at + part.size()), part);
+            }));
+            return file->sync();
+        };
+        return write_checkpoint(disk.environment, to, disk.permissions(), manifest_, [&]() -> Result<void> {
+            KVILT_TRY(disk.copy_catalogue_to(directory));
+            KVILT_TRY(copy_segments(copy));
+            if constexpr (P::tables) KVILT_TRY(state_->tables->link(*tables_, to));
+            return copy_settings(files, to, [](const char*) { return Result<void>(); });
+        });
     }
 
 private:
@@ -95,6 +102,34 @@ private:
         const auto end = static_cast<std::uint32_t>(contents.size());
         segments_.push_back({number, end, contents.data()});
         manifest_.log.sealed.push_back({number, end});
+    }
+
+    Result<void> copy_segments([[maybe_unused]] detail::FunctionRef<Result<void>(const Segment&)> copy) {
+        if constexpr (P::durable) {
+            for (const Segment& segment : segments_) {
+                // Verify before copying, because a corrupt record length would derail the copy.
+                KVILT_TRY(verify(segment));
+                KVILT_TRY(copy(segment));
+                KVILT_TRY(verify(segment));
+            }
+            segments_in_use_.reset(); // the log may now free the segments
+        }
+        return {};
+    }
+
+    // Writes the TTL clock and the settings of the change feed, and reports the name of each file.
+    Result<void> copy_settings([[maybe_unused]] FileSystem& files, [[maybe_unused]] const std::string& to,
+                               [[maybe_unused]] detail::FunctionRef<Result<void>(const char*)> written) const {
+        if constexpr (P::expires)
+            if (has_format(manifest_.formats, expiry_format)) {
+                KVILT_TRY(state_->snapshots.clock().copy_to(files, to));
+                KVILT_TRY(written("CLOCK"));
+            }
+        if constexpr (P::keeps_history) {
+            KVILT_TRY_ASSIGN(copied, state_->log->history().copy_settings_to(files, to));
+            if (copied) return written("HISTORY");
+        }
+        return {};
     }
 
     Result<void> verify(const Segment& segment) const {

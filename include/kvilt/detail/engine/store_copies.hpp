@@ -2,6 +2,7 @@
 // imported stores.
 #pragma once
 
+#include <kvilt/detail/core/function_ref.hpp>
 #include <kvilt/detail/engine/manifest.hpp>
 
 #include <optional>
@@ -38,6 +39,12 @@ KVILT_DECL Result<void> prepare_checkpoint(const Environment& environment, const
 // `written` holds the paths of files that are known to belong to the copy, even if they are damaged. CURRENT goes last.
 KVILT_DECL Result<void> remove_copy(FileSystem& files, const std::string& directory,
                                     const std::vector<std::string>& written = {});
+
+// Prepares `directory`, calls `write_files`, and completes the store with its manifest. A failed copy is removed,
+// because its hard links would keep the original from reclaiming space.
+KVILT_DECL Result<void> write_checkpoint(const Environment& environment, const std::string& directory,
+                                         const StorePermissions& permissions, const ManifestState& manifest,
+                                         detail::FunctionRef<Result<void>()> write_files);
 
 } // namespace kvilt::inline KVILT_ABI::detail::engine
 

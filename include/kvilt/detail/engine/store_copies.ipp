@@ -83,4 +83,17 @@ KVILT_DECL Result<void> remove_copy(FileSystem& files, const std::string& direct
     return detail::remove_own(files, Manifest::current_path(directory));
 }
 
+KVILT_DECL Result<void> write_checkpoint(const Environment& environment, const std::string& directory,
+                                         const StorePermissions& permissions, const ManifestState& manifest,
+                                         detail::FunctionRef<Result<void>()> write_files) {
+    KVILT_TRY(manifest.required.check_write(directory));
+    KVILT_TRY(prepare_checkpoint(environment, directory, permissions));
+    if (auto written = write_files(); !written) {
+        static_cast<void>(remove_copy(*environment.files, directory, {}));
+        return written;
+    }
+    KVILT_TRY(Manifest::create(environment, directory, manifest));
+    return {};
+}
+
 } // namespace kvilt::inline KVILT_ABI::detail::engine

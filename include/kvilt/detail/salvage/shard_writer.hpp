@@ -2,8 +2,9 @@
 #pragma once
 
 #include <kvilt/core/storage/deadline.hpp>
-#include <kvilt/detail/engine/checkpoint.hpp>
 #include <kvilt/detail/engine/space/work_memory.hpp>
+#include <kvilt/detail/engine/state.hpp>
+#include <kvilt/detail/engine/store_copies.hpp>
 #include <kvilt/detail/log/segment_file.hpp>
 #include <kvilt/detail/table/builder.hpp>
 #include <kvilt/table/filter_locator.hpp>

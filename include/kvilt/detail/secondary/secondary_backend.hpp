@@ -91,7 +91,6 @@ public:
                        "a secondary has no change feed: subscribe in the process that writes, or call refresh()");
     }
     Result<void> sync() override { return {}; }
-    void wait_for_checkpoint() override {}
     Result<void> check_may_close() const override { return newest()->store->check_may_close(); }
     void stop_events() noexcept override { newest()->store->stop_events(); }
     Result<void> close() override { return {}; } // the destructor releases the files

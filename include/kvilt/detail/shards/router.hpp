@@ -292,29 +292,29 @@ public:
         return closed;
     }
 
-    // Blocks cross-shard batches during the checkpoint, so that each batch is either in all of the copied shards or in
-    // none. The shard with the catalogue is copied last, so that the catalogue lists every collection that has rows in
-    // the other copied shards.
+    // Copies all shards as they were at one point in time.
     Result<void> checkpoint(const std::string& directory)
         requires P::on_disk
     {
-        const std::lock_guard lock(batches_.mutex());
+        const auto entered = exclusive_use_.enter();
         const std::string target = disk_.resolve_user_path(directory);
-        KVILT_TRY(engine::prepare_checkpoint(disk_.environment, target, disk_.permissions()));
-        const std::size_t last = shard_index(map_catalogue_key);
-        for (std::size_t n = 1; n <= shards_.size(); ++n) {
-            const std::size_t shard = (last + n) % shards_.size();
-            KVILT_TRY(shards_[shard]->checkpoint(shard_directory(target, shard)));
-        }
-        auto made = engine::Manifest::create(disk_.environment, target, disk_.manifest->state());
-        if (!made) return std::unexpected(std::move(made).error());
-        if constexpr (expires) KVILT_TRY(shards_.front()->expiry().copy_clock(shard_directory(directory, 0)));
-        return {};
+        const auto copy_shards = [&]() -> Result<void> {
+            std::vector<Engine*> engines;
+            for (const auto& shard : shards_) KVILT_TRY(engines.emplace_back(shard.get())->flush_for_checkpoint());
+            auto held = hold_back_checkpoints();
+            auto pinned = engine::pin_live_files(engines, [] {});
+            held.unlock();
+            for (std::size_t shard = 0; shard < pinned.size(); pinned[shard++].reset())
+                KVILT_TRY(
+                    static_cast<engine::LiveFiles<P>&>(*pinned[shard]).checkpoint(shard_directory(target, shard)));
+            return {};
+        };
+        return engine::write_checkpoint(disk_.environment, target, disk_.permissions(), disk_.manifest->state(),
+                                        copy_shards);
     }
 
-    // Blocks checkpoints for as long as the returned lock is held.
+    // Keeps checkpoints and backups from pinning their files for as long as the returned lock is held.
     auto hold_back_checkpoints() { return std::unique_lock(batches_.mutex()); }
-    void wait_for_checkpoint() { const std::lock_guard passed(batches_.mutex()); }
 
     Result<std::uint64_t> verify() const
         requires P::on_disk
@@ -356,15 +356,12 @@ private:
     }
 
     // The first write with a TTL changes the on-disk format, and shard 0 records that change for the whole store.
-    // Checkpoints are blocked during the change. Otherwise a checkpoint could contain a record with a deadline but lack
-    // the format marker.
     Result<void> enable_expiry_for(const PutOptions& options)
         requires expires
     {
         auto& expiry = shards_.front()->expiry();
         if (!options.has_deadline() || expiry.enabled()) [[likely]]
             return {};
-        const auto held = hold_back_checkpoints();
         return expiry.enable();
     }
 

@@ -154,7 +154,6 @@ public:
     Result<void> sync() { return first_.sync(); }
     Result<void> flush() { return first_.flush(); }
     Result<void> checkpoint(const std::string& directory) { return first_.checkpoint(directory); }
-    void wait_for_checkpoint() { first_.wait_for_checkpoint(); }
     std::shared_ptr<void>& collections_in_use() noexcept { return first_.collections_in_use(); }
 
     // ---- migration

@@ -120,7 +120,7 @@ public:
     // Fails with Errc::corruption if `vacant` may be the name of a collection whose entry salvage could not recover.
     KVILT_DECL Result<void> check_not_lost(const CatalogueEntry& vacant) const;
 
-    // Orders all earlier writes before all later ones, for crashes and for checkpoints: see settle_shards().
+    // Orders all earlier writes before all later ones, in case of a crash: see settle_shards().
     Result<void> settle() const { return calls_.settle(backend_); }
 
     // Returns the time of a remote store's TTL clock, or no_deadline if it has none.
@@ -220,14 +220,9 @@ private:
         return {};
     }
 
-    // Called before a catalogue entry records that all rows have been processed. Makes the rows durable, and waits for
-    // any running checkpoint to finish. A checkpoint copies the shards one by one and the catalogue last, so it could
-    // otherwise combine the new entry with rows from before the processing.
+    // Called before a catalogue entry records that all rows have been processed. Makes the rows durable.
     template <class S>
     static Result<void> settle_shards(void* backend) {
-        if constexpr (Provides<BackendOf<S>, Trait::type_erased> ||
-                      Provides<BackendOf<S>, Capability::sharded, Capability::checkpoints>)
-            static_cast<BackendOf<S>*>(backend)->wait_for_checkpoint();
         if constexpr (Provides<BackendOf<S>, Trait::partition_commits, Capability::syncs>)
             return static_cast<BackendOf<S>*>(backend)->sync();
         return sync_shards<S>(backend);

@@ -197,7 +197,7 @@ inline constexpr Bytes ring_entry_key_prefix("\xffkvilt:m\0\0", 10); // of kvilt
 // See ReplicaState. This is not a catalogue key and, like copy_state_key, cannot be mistaken for a row key.
 inline constexpr Bytes replica_state_key("\xffkvilt:m\xf8\0r", 11);
 
-// All catalogue keys are partitioned like the root, so they share one shard. Checkpoints copy that shard last.
+// All catalogue keys are partitioned like the root, so they share one shard.
 KVILT_DECL std::string catalogue_key(Bytes prefix, std::string_view name);
 
 // Returns the key of a table's id sequence. It contains the table's number, so a rename does not affect it.

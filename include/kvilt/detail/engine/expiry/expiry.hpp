@@ -88,12 +88,6 @@ public:
         return {};
     }
 
-    // Writes the CLOCK file for a checkpoint of this engine.
-    Result<void> copy_clock(const std::string& directory) const {
-        if (!enabled()) return {};
-        return clock().copy_to(*state_.disk.environment.files, state_.disk.resolve_user_path(directory));
-    }
-
     void settle_clock() { clock().settle(); }
 
     // Freezes the time that maintenance uses to drop expired records, until the returned guard is destroyed.

@@ -206,7 +206,6 @@ public:
     Stats stats() const { return local_->stats(); }
     bool opened_read_only() const noexcept { return local_->opened_read_only(); }
     std::shared_ptr<void>& collections_in_use() noexcept { return local_->collections_in_use(); }
-    void wait_for_checkpoint() { local_->wait_for_checkpoint(); }
     auto hold_back_checkpoints() { return local_->hold_back_checkpoints(); }
     const auto& disk() const noexcept { return local_->disk(); }
     std::size_t engine_count() const noexcept { return local_->engine_count(); }

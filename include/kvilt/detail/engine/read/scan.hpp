@@ -78,7 +78,6 @@ public:
     Bytes value() const noexcept { return reverse_ ? Bytes(value_) : record_->cell.value; }
     Cell cell() const noexcept { return {RecordKind::put, reverse_ ? Bytes(stamp_) : record_->cell.stamp, value()}; }
     Result<void> status() const { return merge_.status(); }
-    Sequence last_visible() const noexcept { return at_; }
 
     // See detail::count_some(), and docs/decisions/0115-count-rows-by-the-block.md.
     std::uint64_t count_some(std::uint64_t count_max) {
