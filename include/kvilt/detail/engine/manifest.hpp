@@ -32,11 +32,11 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 // 6. After a failed write, nothing more is appended to the file. The next edit starts a new manifest.
 // 7. Older manifests are deleted only after CURRENT durably names the new one. keep() takes their absence as proof.
 // 8. rewrite() cancels the deferred syncs after the new manifest is durable and before it deletes the kept one.
-// 9. An edit that fails transiently before CURRENT is replaced changes nothing, and does not make it broken().
+// 9. A rewrite that fails transiently or finds no room before CURRENT is replaced changes nothing, not even broken().
 class Manifest {
 public:
     static constexpr std::uint32_t version = 4; // the newest format, which has RequiredFlags; see version_of()
-    static constexpr std::uint64_t rewrite_bytes = 8 << 20; // a manifest is rewritten once it reaches this size
+    static constexpr std::uint64_t rewrite_bytes = 8 << 20; // a larger manifest is rewritten once it has doubled
 
     // A copy of a store keeps the original's identity, because the checksums depend on it. This file distinguishes the
     // two, so that their backups do not replace each other. See docs/formats/backup.md.

@@ -88,10 +88,9 @@ KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
     if (only_frees) encoded.add(edit.freed);
     ManifestState next = state_;
     next.apply(std::move(edit));
-    if (broken_ || offset_ >= rewrite_bytes || crowds_disk(next)) {
-        // Flushes need not wait for a scanner that holds CURRENT, as long as the old file can take the edit.
-        if (auto rewritten = rewrite(next); rewritten || broken_ || !os::is_transient(rewritten.error().os_code))
-            return rewritten;
+    if (broken_ || offset_ >= std::max(rewrite_bytes, 2 * first_edit_end_) || crowds_disk(next)) {
+        auto written = rewrite(next);
+        if (written || broken_) return written; // otherwise the old file may still take the edit
     }
     if (!only_frees) encoded.add(next.log);
     if (auto synced = sync_kept(); !synced) {
@@ -315,7 +314,8 @@ KVILT_DECL Result<void> Manifest::switch_to(std::uint32_t number, const Manifest
     Result<void> written = next.write_new_file(state);
     const std::uint32_t previous = std::exchange(number_, next.number_); // never reuse one that CURRENT may name
     if (written) written = replace_current(current_text(number_));
-    if (!written && os::is_transient(written.error().os_code)) { // invariant 9
+    const int os_code = written ? 0 : written.error().os_code;
+    if (os::is_transient(os_code) || os::is_disk_full(os_code)) { // invariant 9
         if (next.file_ != nullptr) remove_if_possible(*files_, next.path());
         number_ = previous;
         broken_ = was_broken;

@@ -279,6 +279,16 @@ struct State {
         return written;
     }
 
+    // The room to reserve for a new manifest, which holds the first and last key of each SSTable twice. It is 0 unless
+    // the keys are long or the files many. A ring node has Engine::room_to_reclaim() instead.
+    std::size_t manifest_reserve_bytes() const KVILT_REQUIRES(writer_lock) {
+        if (options.node_device != nullptr) return 0;
+        std::size_t bytes = 0;
+        for (const TableFile& file : current_view().tables->files())
+            bytes += 2 * (file.key_first.size() + file.key_last.size() + 112);
+        return bytes < 32_KiB ? 0 : round_up(bytes + bytes / 2, 32_KiB);
+    }
+
     // Puts the store into read-only mode if its files have been deleted.
     Result<void> check_present() {
         if constexpr (P::on_disk)

@@ -573,7 +573,8 @@ private:
         state_.free_ready();
         state_.log->limit_spare_bytes(std::max<std::size_t>(spare_bytes_min, table_bytes() / 16));
         if constexpr (P::durable) { // otherwise only the next WAL segment would resize the reserve
-            const std::size_t needed = ReservedSpace::bytes_for_erases(table_bytes() + state_.log->disk_bytes());
+            const std::size_t needed = ReservedSpace::bytes_for_erases(table_bytes() + state_.log->disk_bytes()) +
+                                       state_.manifest_reserve_bytes();
             if (state_.space.keeps_headroom() && state_.reserved_space.bytes() / 2 > needed)
                 state_.reserved_space.shrink(needed, state_.disk);
         }

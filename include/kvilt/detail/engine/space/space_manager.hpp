@@ -32,8 +32,7 @@ enum class SpaceState : std::uint8_t {
 //    store can therefore still open, erase a range and drop a collection.
 // 7. The nodes of a ring reclaim space independently, so each leaves headroom for all that share its device.
 // 8. A node must write in order to start. Its erases therefore stay out of the segments in the last part of the
-// reserve,
-//    which Recovery can then free, and no segment takes the room for the manifest.
+//    reserve, which Recovery can then free, and no segment takes the room for the manifest.
 //
 // The caller holds the writer lock, except where noted.
 class SpaceManager {
@@ -67,6 +66,7 @@ public:
         std::size_t largest_table_bytes = 0;
         std::size_t log_bytes = 0;       // all WAL files, including their unused parts
         std::size_t unflushed_bytes = 0; // the frames in those files
+        std::size_t manifest_bytes = 0;  // see State::manifest_reserve_bytes()
     };
 
     SpaceManager(const Options& options, const StoreDirectory& disk, ReservedSpace& reserve) noexcept
@@ -186,7 +186,7 @@ private:
 
     std::size_t last_part_bytes() const noexcept { return std::max<std::size_t>(reserve_bytes_ / 8, 48_KiB); }
     static std::size_t erase_reserve_bytes(const Usage& usage) noexcept {
-        return ReservedSpace::bytes_for_erases(usage.table_bytes + usage.unflushed_bytes);
+        return ReservedSpace::bytes_for_erases(usage.table_bytes + usage.unflushed_bytes) + usage.manifest_bytes;
     }
 
     const Options options_;

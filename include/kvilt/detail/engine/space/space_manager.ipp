@@ -180,14 +180,14 @@ KVILT_DECL Result<void> SpaceManager::start_as_planned(Wal& wal, const Usage& us
 // but its last part (invariant 6).
 KVILT_DECL bool SpaceManager::start_segment_for_erase(Wal& wal, const Usage& usage, std::size_t body_bytes) {
     const bool is_last_try = state() == SpaceState::exhausted;
-    const std::size_t reserve = reserve_bytes_ = erase_reserve_bytes(usage);
+    const std::size_t reserve = reserve_bytes_ = erase_reserve_bytes(usage) - usage.manifest_bytes;
     const std::size_t step = std::max(reserve / 8, round_up(body_bytes + 1_KiB, 4_KiB));
     const std::size_t needed = std::max(usage.largest_table_bytes, usage.unflushed_bytes + step);
     const bool has_surplus = disk_.free_bytes().value_or(0) >= needed + needed / 16 + 2 * step;
     reserve_.adopt(disk_);
     const bool is_node = options_.node_device != nullptr;
     if (is_node && !admits_erase()) return false;
-    const std::size_t kept = is_last_try ? last_part_bytes() : reserve / 2;
+    const std::size_t kept = usage.manifest_bytes + (is_last_try ? last_part_bytes() : reserve / 2);
     bool begun = ((has_surplus || is_last_try) && wal.start_segment(body_bytes, step)) ||
                  start_in_reserve(wal, body_bytes, step, kept);
     const bool is_drop =

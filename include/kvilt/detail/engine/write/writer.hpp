@@ -361,7 +361,8 @@ public:
         const SuperVersion<P>& view = state_.current_view();
         SpaceManager::Usage used{.table_bytes = state_.tables->stats(*view.tables).bytes,
                                  .largest_table_bytes = state_.tables->largest_file_bytes(*view.tables),
-                                 .log_bytes = state_.log->disk_bytes()};
+                                 .log_bytes = state_.log->disk_bytes(),
+                                 .manifest_bytes = state_.manifest_reserve_bytes()};
         for (const auto* memtable = view.active; memtable != nullptr; memtable = view.older(memtable))
             used.unflushed_bytes += memtable->log_bytes;
         if constexpr (TablesOf<P>::type::rewrites_on_flush) used.largest_table_bytes += used.unflushed_bytes;
