@@ -35,4 +35,28 @@ TEST_CASE_ON(disk, "a new manifest that does not fit leaves no file behind") {
     db.flush().value();
 }
 
+TEST_CASE_ON(disk, "repeated trims leave few range tombstones under a snapshot and after recovery") {
+    site.simulate();
+    int end = 10'000;
+    const auto trim = [&](Database& db) { // erases key by key once there are more range tombstones than keys
+        for (int n = 0; n < 66; ++n) db.put(std::to_string(end++), "").value();
+        const auto before = db.stats().sequence;
+        db.erase_range(range("1", std::to_string(end))).value();
+        REQUIRE(db.stats().sequence == before + 1);
+    };
+    {
+        Database db = site.open();
+        trim(db);
+        const std::string kept = std::to_string(end);
+        db.put(kept, "old").value();
+        const auto snapshot = db.snapshot();
+        for (int n = 0; n < 70; ++n) trim(db);
+        CHECK(snapshot.get(kept).value() == "old");
+        CHECK(!snapshot.get("10000").value());
+    }
+    Database db = site.open();
+    CHECK(!db.get(std::to_string(end - 1)).value());
+    trim(db);
+}
+
 } // namespace

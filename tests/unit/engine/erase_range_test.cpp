@@ -168,18 +168,23 @@ TEST_CASE("a set of range tombstones hides the union of its ranges from every re
     const auto below = [&](std::size_t bound) { return static_cast<std::size_t>(random() % bound); };
     for (int round = 0; round < 50; ++round) {
         RangeTombstonesPtr set;
-        Sequence first_reader = 0;
+        std::vector<Sequence> readers{0};
         for (Sequence now = 10; now < 500; now += 10) {
             RangeTombstone added;
             added.from = key_of(below(100));
             added.to = below(10) == 0 ? "" : key_of(below(100) + 1);
             added.sequence = now;
             if (!added.ends_above(added.from)) continue;
-            if (below(3) == 0) first_reader += below(now - first_reader);
-            set.reset(set ? new RangeTombstones(*set, added, first_reader) : new RangeTombstones(std::vector{added}));
+            if (below(3) == 0) readers.push_back(readers.back() + below(now - readers.back()));
+            if (readers.size() > 3) readers.erase(readers.begin() + static_cast<int>(below(3)));
+            set.reset(set ? new RangeTombstones(*set, added, readers) : new RangeTombstones(std::vector{added}));
+            const RangeTombstonesPtr recovered = kvilt::detail::set_of_recovered(set->elements());
             for (int look = 0; look < 50; ++look) {
                 const std::string key = key_of(below(100));
-                const Sequence written = below(now), at = first_reader + below(now + 5 - first_reader);
+                const Sequence written = below(now);
+                const Sequence at =
+                    below(2) == 0 ? readers[below(readers.size())] : readers.back() + below(now + 5 - readers.back());
+                REQUIRE(recovered->hides(key, written, now) == set->hides(key, written, now));
                 const auto hides = [&](const RangeTombstone& one) {
                     return one.contains(key) && written < one.sequence && one.sequence <= at;
                 };

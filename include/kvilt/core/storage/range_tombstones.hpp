@@ -10,6 +10,7 @@
 #include <kvilt/detail/core/search.hpp>
 
 #include <memory>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
@@ -64,11 +65,11 @@ public:
     KVILT_DECL explicit RangeTombstones(std::vector<RangeTombstone> elements);
     /// Builds a copy of `older` with `newest` added.
     ///
-    /// `first_reader` must be a lower bound on the sequence numbers of all current and future readers. Every reader
-    /// sees the tombstones at or below that number, so each fragment needs to keep only the newest of them. This limits
-    /// the number of fragments when many ranges are nested. A tombstone that no fragment needs any more is left out
-    /// if its sequence number is at least `first_removable`.
-    KVILT_DECL RangeTombstones(const RangeTombstones& older, RangeTombstone newest, Sequence first_reader,
+    /// `readers` is ascending and not empty. Every current and future reader must be at one of these sequence numbers,
+    /// or after the last. Each fragment keeps only the newest tombstone that each reader sees, which limits the number
+    /// of fragments when many ranges are nested. A tombstone that no fragment needs any more is left out if its
+    /// sequence number is at least `first_removable`.
+    KVILT_DECL RangeTombstones(const RangeTombstones& older, RangeTombstone newest, std::span<const Sequence> readers,
                                Sequence first_removable = sequence_max);
 
     /// Returns the tombstones in ascending order of sequence number.
@@ -115,10 +116,7 @@ private:
 
     KVILT_DECL void divide_at(const std::string& key);
 
-    KVILT_DECL void simplify(Sequence first_reader);
-
-    // Removes the sequence numbers that are at or below `first_reader`, except for the highest of them.
-    KVILT_DECL static void drop_first(std::vector<Sequence>& sequences, Sequence first_reader) noexcept;
+    KVILT_DECL void simplify(std::span<const Sequence> readers);
 
     std::vector<RangeTombstone> elements_{};
     detail::LeanVector<Piece> pieces_{}; // ascending
@@ -134,6 +132,10 @@ namespace kvilt::inline KVILT_ABI::detail {
 /// Builds a set from `elements`, which must be sorted by ascending sequence number. Returns null if `elements` is
 /// empty.
 KVILT_DECL RangeTombstonesPtr set_of(std::vector<RangeTombstone> elements);
+
+/// Like set_of(), for tombstones from a WAL, which every reader sees. Except for the first `listed` elements, it leaves
+/// out those that it finds within a newer one, because a set grows with the square of its nested ranges.
+KVILT_DECL RangeTombstonesPtr set_of_recovered(std::vector<RangeTombstone> elements, std::size_t listed = 0);
 
 /// Counts the tombstones that are older than `sequence`. They must be sorted by ascending sequence number.
 KVILT_DECL std::size_t count_before(const std::vector<RangeTombstone>& tombstones, Sequence sequence) noexcept;

@@ -5,6 +5,7 @@
 #include <kvilt/detail/core/assert.hpp>
 
 #include <cstdlib>
+#include <map>
 
 namespace kvilt::inline KVILT_ABI::ext {
 
@@ -23,12 +24,12 @@ KVILT_DECL RangeTombstones::RangeTombstones(std::vector<RangeTombstone> elements
     for (std::size_t at = 0; at < elements_.size(); ++at) add(at);
 }
 
-KVILT_DECL RangeTombstones::RangeTombstones(const RangeTombstones& older, RangeTombstone newest, Sequence first_reader,
-                                            Sequence first_removable)
+KVILT_DECL RangeTombstones::RangeTombstones(const RangeTombstones& older, RangeTombstone newest,
+                                            std::span<const Sequence> readers, Sequence first_removable)
     : pieces_(older.pieces_) {
     KVILT_ASSERT(older.elements_.empty() || older.elements_.back().sequence < newest.sequence);
     elements_.reserve(older.elements_.size() + 1);
-    simplify(first_reader);
+    simplify(readers);
     detail::LeanVector<bool> needed(older.elements_.size());
     for (const Piece& piece : pieces_)
         for (const Sequence sequence : piece.sequences)
@@ -72,21 +73,21 @@ KVILT_DECL void RangeTombstones::divide_at(const std::string& key) {
     for (std::size_t last = pieces_.size() - 1; last > at; --last) std::swap(pieces_[last], pieces_[last - 1]);
 }
 
-KVILT_DECL void RangeTombstones::simplify(Sequence first_reader) {
+KVILT_DECL void RangeTombstones::simplify(std::span<const Sequence> readers) {
     std::size_t kept = 0;
     for (Piece& piece : pieces_) {
-        drop_first(piece.sequences, first_reader);
+        std::vector<Sequence>& all = piece.sequences;
+        std::size_t seen = 0;
+        for (std::size_t at = 0; at < all.size(); ++at) {
+            const std::size_t reader =
+                detail::first_index(readers.size(), [&](std::size_t n) { return readers[n] >= all[at]; });
+            if (at + 1 == all.size() || reader == readers.size() || readers[reader] < all[at + 1])
+                all[seen++] = all[at];
+        }
+        while (all.size() > seen) all.pop_back();
         if (kept == 0 || piece.sequences != pieces_[kept - 1].sequences) std::swap(pieces_[kept++], piece);
     }
     while (pieces_.size() > kept) pieces_.pop_back();
-}
-
-KVILT_DECL void RangeTombstones::drop_first(std::vector<Sequence>& sequences, Sequence first_reader) noexcept {
-    const std::size_t later =
-        detail::first_index(sequences.size(), [&](std::size_t n) { return sequences[n] > first_reader; });
-    if (later < 2) return;
-    for (std::size_t n = later - 1; n < sequences.size(); ++n) sequences[n - (later - 1)] = sequences[n];
-    for (std::size_t n = 1; n < later; ++n) sequences.pop_back();
 }
 
 } // namespace kvilt::inline KVILT_ABI::ext
@@ -97,6 +98,22 @@ KVILT_DECL RangeTombstonesPtr set_of(std::vector<RangeTombstone> elements) {
     RangeTombstonesPtr set;
     if (!elements.empty()) set.reset(new RangeTombstones(std::move(elements)));
     return set;
+}
+
+KVILT_DECL RangeTombstonesPtr set_of_recovered(std::vector<RangeTombstone> elements, std::size_t listed) {
+    std::map<Bytes, Bytes> newer; // the ends of the kept ranges, by their starts
+    for (std::size_t at = elements.size(); at-- > listed;) {
+        RangeTombstone& one = elements[at];
+        auto other = newer.upper_bound(one.from);
+        if (other != newer.begin() && ((--other)->second.empty() || !one.ends_above(other->second)))
+            one.sequence = 0;
+        else
+            newer[one.from] = one.to;
+    }
+    std::vector<RangeTombstone> kept;
+    for (RangeTombstone& one : elements)
+        if (one.sequence != 0) kept.push_back(std::move(one));
+    return set_of(std::move(kept));
 }
 
 KVILT_DECL std::size_t count_before(const std::vector<RangeTombstone>& tombstones, Sequence sequence) noexcept {

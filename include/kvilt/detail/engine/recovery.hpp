@@ -228,7 +228,8 @@ private:
         state_->may_erase_ranges.store(has_format(state_->options.formats, range_tombstone_format) ||
                                        has_format(state_->options.formats, replica_format));
         if (!range_tombstones_.empty()) {
-            auto all = std::make_unique<RangeTombstonesPtr>(set_of(std::move(range_tombstones_)));
+            auto all = std::make_unique<RangeTombstonesPtr>(
+                set_of_recovered(std::move(range_tombstones_), disk().manifest->state().range_tombstones.size()));
             if constexpr (P::tables)
                 state_->view.load()->range_tombstones = std::move(*all);
             else

@@ -82,7 +82,7 @@ KVILT_DECL RangeTombstonesPtr ShardReader::erased_ranges(std::vector<RangeTombst
     std::sort(all.begin(), all.end(), [](const auto& a, const auto& b) { return a.sequence < b.sequence; });
     all.erase(std::unique(all.begin(), all.end()), all.end());
     if (!all.empty()) highest = std::max(highest, all.back().sequence);
-    return set_of(std::move(all));
+    return set_of_recovered(std::move(all));
 }
 
 KVILT_DECL std::vector<TableScanner::Table> ShardReader::live_tables() const {

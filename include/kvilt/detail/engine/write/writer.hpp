@@ -32,12 +32,14 @@ public:
     [[KVILT_NOINLINE]] void stage(const LogRecord& record) KVILT_REQUIRES(writer_lock) {
         const RangeTombstonesPtr current = next_ != nullptr ? *tombstones_of(*next_) : published();
         const RangeTombstone added(record);
-        const Sequence first_reader = std::min(state_.snapshots.oldest(), state_.published.load());
+        auto readers = state_.snapshots.list();
+        readers.push_back(state_.published.load());
         // A tombstone may replace another only within a memtable, because both then become durable in the same flush.
         Sequence& first_own = state_.active->first_range_tombstone;
         if (P::tables) first_own = std::min(first_own, added.sequence);
-        RangeTombstonesPtr set(current == nullptr ? new RangeTombstones(std::vector{added})
-                                                  : new RangeTombstones(*current, added, first_reader, first_own));
+        RangeTombstonesPtr set(current == nullptr
+                                   ? new RangeTombstones(std::vector{added})
+                                   : new RangeTombstones(*current, added, {readers.data(), readers.size()}, first_own));
         state_.reserve_to_retire(0, 1);
         if (next_ == nullptr) next_ = copy_current(); // the last step that may fail
         *tombstones_of(*next_) = std::move(set);
