@@ -59,4 +59,25 @@ TEST_CASE_ON(disk, "repeated trims leave few range tombstones under a snapshot a
     trim(db);
 }
 
+TEST_CASE_ON(disk, "a long verify() keeps only the files that it checks") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open();
+    const auto overwrite = [&] {
+        db.put("key", std::string(100'000, 'v')).value();
+        db.compact().value();
+    };
+    overwrite();
+    std::uint64_t used = 0;
+    world.on_call([&](const Call& call) {
+        if (used != 0 || !call.path.contains("table-")) return;
+        used = 1;
+        for (int n = 0; n < 30; ++n) overwrite();
+        used = world.used_bytes();
+    });
+    db.verify().value();
+    world.on_call({});
+    CHECK(used > 100'000);
+    CHECK(used < 3'000'000);
+}
+
 } // namespace

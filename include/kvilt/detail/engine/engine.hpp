@@ -482,8 +482,10 @@ public:
             bytes += in_log;
         }
         if constexpr (P::tables) {
-            const Pin pin(state_->epochs);
-            KVILT_TRY_ASSIGN(in_tables, state_->tables->verify(*state_->current_view().tables));
+            detail::UniqueLock lock(state_->maintainer);
+            const auto version = state_->tables->prepare({}).version; // an epoch pin would keep all later garbage too
+            lock.unlock();
+            KVILT_TRY_ASSIGN(in_tables, state_->tables->verify(*version));
             bytes += in_tables;
         }
         return bytes;
