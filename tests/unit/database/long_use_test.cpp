@@ -1,10 +1,10 @@
-// A store whose manifest, range tombstones or running calls have grown large.
+// A store whose manifest, range tombstones or running calls have grown large, and syncs without a write.
 #include <kvilt/bulk_load.hpp>
 
 #include "../../databases/every_store.hpp"
 #include <cerrno>
+#include <future>
 #include <string>
-#include <utility>
 
 namespace {
 
@@ -78,6 +78,35 @@ TEST_CASE_ON(disk, "a long verify() keeps only the files that it checks") {
     world.on_call({});
     CHECK(used > 100'000);
     CHECK(used < 3'000'000);
+}
+
+TEST_CASE_ON(unreplicated, "an empty bulk load makes earlier writes durable") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open();
+    db.put("key", "value").value();
+    BulkLoad(db).commit().value();
+    const auto after = world.crash(CrashChoice::nothing_unsynced());
+    CHECK(site.open_in(*after).get("key").value() == "value");
+}
+
+TEST_CASE_ON(disk, "with sync_every_write a conditional write does not rely on an unsynced value") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open("store", {.sync_every_write = true});
+    db.put("first", "value").value();
+    std::future<bool> is_durable;
+    const auto repeat = [&] {
+        if (db.put_if_absent("key", "again").value()) return false;
+        const auto after = world.crash(CrashChoice::nothing_unsynced());
+        return site.open_in(*after).get("key").value() == "value";
+    };
+    world.on_call([&](const Call& call) {
+        if (call.kind != CallKind::sync || is_durable.valid()) return;
+        is_durable = std::async(std::launch::async, repeat);
+        is_durable.wait_for(std::chrono::milliseconds(100));
+    });
+    db.put("key", "value").value();
+    CHECK(is_durable.get());
+    world.on_call({});
 }
 
 } // namespace

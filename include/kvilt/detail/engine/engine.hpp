@@ -139,7 +139,7 @@ public:
         if constexpr (P::tables && P::durable)
             if (desired.has_value() && !grows) state_->space.announce_drop();
         KVILT_TRY(commit_frame(bytes, grows, compare, append_desired, {.sync = options.sync}));
-        if (!equal && options.sync) KVILT_TRY(sync_unwritten());
+        if (!equal && syncs({.sync = options.sync})) KVILT_TRY(sync_unwritten());
         return equal;
     }
 

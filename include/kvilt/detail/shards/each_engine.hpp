@@ -127,6 +127,8 @@ public:
             std::size_t loaded_shards = 0;
             for (const auto& run : runs_) loaded_shards += !run->empty();
             if (loaded_shards > 1) return install_marked(schema_checks);
+        } else if constexpr (Provides<B, Capability::syncs>) {
+            if (runs_[0]->empty()) return backend_.sync();
         }
         return install_runs(schema_checks);
     }
