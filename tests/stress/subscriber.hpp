@@ -17,7 +17,7 @@ private:
     void step() {
         Window window(life_.oracles);
         const kvilt::Result<void> updated = shared_.replica_is_complete ? follow(window) : copy(window);
-        if (!updated && shared_.feed_may_have_gap && is_gap(updated.error())) {
+        if (!updated && shared_.feed_may_have_gap && updated.error() == Errc::history_unavailable) {
             shared_.replica_is_complete = false;
             return life_.count("error: gap in the feed");
         }
@@ -25,11 +25,6 @@ private:
         shared_.replica_is_complete = true;
         shared_.feed_may_have_gap = life_.feed_has_gaps;
         Dataset(*replica_).audit(window);
-    }
-
-    // Known fault: a read that races with the trimming of the history returns not_found.
-    static bool is_gap(const kvilt::Error& error) {
-        return error == Errc::history_unavailable || error == Errc::not_found;
     }
 
     kvilt::Result<void> copy(Window& window) {

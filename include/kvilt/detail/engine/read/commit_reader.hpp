@@ -27,7 +27,8 @@ public:
             history.timeline().id == 0 && position.timeline == 0 && position.seen == state.published.load();
         if (!is_end_of_copy &&
             (!history.contains(position.timeline, position.seen) || position.seen > state.published.load()))
-            return history_gap("the position is not in the history of this store, which may be a restored copy");
+            return history_gap("the position is not in the history of this store, which may be a restored copy, "
+                               "or may have been opened more than 4,096 times since");
         // If the store has been reopened since the position was saved, recovery may have discarded empty frames before
         // the position and appended new frames in their place. The saved offset might then not be a frame boundary, so
         // start from the beginning of the segment.
