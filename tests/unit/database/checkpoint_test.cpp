@@ -1,4 +1,6 @@
-// Checkpoints of a store that is being written, or cannot write.
+// Checkpoints and live copies of a store that is being written, or cannot write.
+#include <kvilt/copy.hpp>
+
 #include "../../databases/every_store.hpp"
 #include <cerrno>
 #include <string>
@@ -63,6 +65,27 @@ TEST_CASE_ON(unreplicated, "a checkpoint needs no room beside the store and can 
     const Database copy = site.open("copy");
     CHECK(copy.get("flushed").value() == "1");
     CHECK(copy.get("logged").value() == "2");
+}
+
+TEST_CASE_ON(unreplicated, "a live copy keeps no write that a power loss undid in its source") {
+    MemoryWorld& world = site.simulate();
+    MemoryWorld elsewhere;
+    Database source = site.open("store", {.change_feed = true});
+    Database target = site.open_in(elsewhere);
+    std::unique_ptr<MemoryWorld> after, target_after;
+    const auto lose_power = [&](const CopyProgress&) {
+        if (after) return;
+        after = world.crash(CrashChoice::nothing_unsynced());
+        target_after = elsewhere.kill();
+    };
+    elsewhere.on_call([&](const Call&) { source.put("unsynced", "value").value(); }); // once the feed has started
+    LiveCopy(source, target, {.on_progress = lose_power}).catch_up().value();
+    elsewhere.on_call({});
+    Database recovered = site.open_in(*after);
+    Database resumed = site.open_in(*target_after);
+    LiveCopy(recovered, resumed).finish().value();
+    CHECK(resumed.get("unsynced").value() == "value");
+    CHECK(recovered.get("unsynced").value() == "value");
 }
 
 } // namespace

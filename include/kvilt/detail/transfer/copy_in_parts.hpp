@@ -93,6 +93,10 @@ public:
         return write(records, others);
     }
     Result<void> write(Batch& records, const collections::OtherSiblings& others = {}) {
+        // The feed would never report that a power loss has undone a write that the scan saw.
+        if constexpr (!std::is_const_v<From> && collections::Has<From, Capability::syncs> &&
+                      !collections::Has<From, Capability::replicated> && !collections::Has<From, Trait::remote>)
+            if (!state.position.empty()) KVILT_TRY(BackendAccess::backend(*from_).sync());
         KVILT_TRY(collections::CopyTarget<To>(*to_).write(records, others, state));
         if (options_.on_progress) options_.on_progress(progress());
         return check(); // on_progress may have closed a store
