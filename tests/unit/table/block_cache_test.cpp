@@ -99,6 +99,22 @@ TEST_CASE("the first of two blocks inserted for one key is kept") {
     CHECK(first.bytes().data() == second.bytes().data());
 }
 
+TEST_CASE("a block that is larger than a shard is cached within the budget") {
+    Cache cache(16_MiB);
+    for (std::uint64_t block = 0; block < 300; ++block) {
+        const bool is_large = block % 50 == 49;
+        const Cache::Key key{is_large ? 1U : 0U, block};
+        cache.insert(key, block_of(is_large ? 3_MiB : 100_KiB, 'a'), {});
+        REQUIRE(cache.find(key));
+        REQUIRE(cache.stats().bytes <= 16_MiB);
+    }
+    auto reservation = cache.reserve(8_MiB);
+    reservation.charge();
+    CHECK(cache.stats().bytes <= 16_MiB);
+    for (const std::uint64_t file : {0U, 1U}) cache.erase(file, 300);
+    CHECK(cache.stats().bytes == 8_MiB);
+}
+
 TEST_CASE("reads through a small cache are correct and a large cache reads nothing twice") {
     const Records records = edge_case_records(11, 300, 2);
     Fixture fixture;

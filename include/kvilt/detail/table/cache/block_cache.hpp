@@ -23,7 +23,9 @@ struct BlockCacheStats {
 
 // Uses SIEVE eviction. Blocks are queued in insertion order, and a hit only sets the block's visited bit. To evict, a
 // hand sweeps from the oldest block to the newest, clearing visited bits, and removes the first unvisited block. A scan
-// therefore does not displace hot blocks. The cache is sharded, and is thread-safe under threads::Many.
+// therefore does not displace hot blocks. The cache is sharded, and is thread-safe under threads::Many. Blocks that are
+// too large for their shard share an extra one, which may borrow half of the space. Every seek near a large value would
+// otherwise read it again.
 //
 // Resident indexes and filters (see cached_metadata.hpp) count against the same budget, through reservations. Optional
 // reservations are granted up to half of the budget. Mandatory ones are always granted, and blocks always get an
@@ -88,10 +90,7 @@ public:
         void charge() {
             if (std::exchange(charged_, true)) return;
             cache_->charged_.fetch_add(bytes_, std::memory_order_relaxed);
-            for (Shard& shard : cache_->shards_) {
-                const std::lock_guard lock(shard.mutex);
-                shard.shrink_to(cache_->shard_capacity());
-            }
+            cache_->shrink();
         }
 
     private:
@@ -105,8 +104,8 @@ public:
     // `bytes_max` limits the size of the cached blocks, including overhead, plus the charged reservations. Evicted
     // blocks that are still pinned do not count.
     explicit BlockCache(std::size_t bytes_max)
-        : shards_(Threads::many ? std::clamp<std::size_t>(bytes_max / shard_bytes_min, 1, shards_max) : 1),
-          bytes_max_(bytes_max) {}
+        : hashed_shards_(Threads::many ? std::clamp<std::size_t>(bytes_max / shard_bytes_min, 1, shards_max) : 1),
+          shards_(hashed_shards_ + 1), bytes_max_(bytes_max) {}
     BlockCache(const BlockCache&) = delete;
     BlockCache& operator=(const BlockCache&) = delete;
     ~BlockCache() {
@@ -126,14 +125,9 @@ public:
         Shard& shard = shard_of(hash);
         const std::lock_guard lock(shard.mutex);
         Block* const block = shard.find(key, hash, wanted);
-        if (block == nullptr) {
-            ++shard.misses;
-            return {};
-        }
-        ++shard.hits;
-        block->visited = true;
-        block->references.fetch_add(1, std::memory_order_relaxed);
-        return Pin(block);
+        Pin found = block != nullptr ? visit(block) : find_large(key, hash);
+        ++(found ? shard.hits : shard.misses);
+        return found;
     }
 
     // Allocates a block without inserting it, and points `data` at its 8-byte-aligned buffer for the caller to fill.
@@ -151,10 +145,12 @@ public:
         block->key = key;
         block->hash = hash_of(key);
         block->view = view;
-        Shard& shard = shard_of(block->hash);
-        const std::lock_guard lock(shard.mutex);
-        const std::size_t capacity = shard_capacity();
+        std::size_t capacity = shard_capacity();
+        const bool is_large = block->charge() > capacity;
+        if (is_large) capacity = block_capacity() / 2;
         if (block->charge() > capacity) return pin;
+        Shard& shard = is_large ? shards_.back() : shard_of(block->hash);
+        std::unique_lock lock(shard.mutex);
         if (Block* const present = shard.find(key, block->hash, Lines())) {
             present->references.fetch_add(1, std::memory_order_relaxed);
             return Pin(present);
@@ -162,6 +158,8 @@ public:
         shard.shrink_to(capacity - block->charge());
         shard.add(block);
         block->references.fetch_add(1, std::memory_order_relaxed);
+        lock.unlock();
+        if (is_large) shrink();
         return pin;
     }
 
@@ -173,6 +171,11 @@ public:
             const std::lock_guard lock(shard.mutex);
             if (Block* const block = shard.find(key, hash, Lines())) shard.remove(block);
         }
+        Shard& large = shards_.back();
+        const std::lock_guard lock(large.mutex);
+        for (Block* next = large.oldest; next != nullptr;)
+            if (Block* const block = std::exchange(next, next->newer); block->key.file == file) large.remove(block);
+        large_bytes_.store(large.bytes, std::memory_order_relaxed);
     }
 
     // Makes a mandatory reservation.
@@ -297,15 +300,42 @@ private:
     };
 
     static std::uint64_t hash_of(const Key& key) noexcept { return mix(key.file, key.block); }
-    Shard& shard_of(std::uint64_t hash) noexcept { return shards_[(hash >> 32) % shards_.size()]; }
+    Shard& shard_of(std::uint64_t hash) noexcept { return shards_[(hash >> 32) % hashed_shards_]; }
 
-    bool fits(std::size_t reserved) const noexcept { return reserved <= bytes_max_ / 2; }
-    std::size_t shard_capacity() const noexcept {
-        const std::size_t charged = std::min(charged_.load(std::memory_order_relaxed), bytes_max_ - bytes_max_ / 8);
-        return (bytes_max_ - charged) / shards_.size();
+    static Pin visit(Block* block) noexcept {
+        block->visited = true;
+        block->references.fetch_add(1, std::memory_order_relaxed);
+        return Pin(block);
     }
 
-    std::vector<Shard> shards_; // never resized
+    Pin find_large(const Key& key, std::uint64_t hash) {
+        if (large_bytes_.load(std::memory_order_relaxed) == 0) return {};
+        const std::lock_guard lock(shards_.back().mutex);
+        Block* const block = shards_.back().find(key, hash, Lines());
+        return block != nullptr ? visit(block) : Pin();
+    }
+
+    // Begins with the large blocks, because the other shards get the space that those leave.
+    void shrink() {
+        for (std::size_t at = shards_.size(); at-- != 0;) {
+            const std::lock_guard lock(shards_[at].mutex);
+            shards_[at].shrink_to(at == hashed_shards_ ? block_capacity() / 2 : shard_capacity());
+            if (at == hashed_shards_) large_bytes_.store(shards_[at].bytes, std::memory_order_relaxed);
+        }
+    }
+
+    bool fits(std::size_t reserved) const noexcept { return reserved <= bytes_max_ / 2; }
+    std::size_t block_capacity() const noexcept {
+        return bytes_max_ - std::min(charged_.load(std::memory_order_relaxed), bytes_max_ - bytes_max_ / 8);
+    }
+    std::size_t shard_capacity() const noexcept {
+        const std::size_t capacity = block_capacity();
+        return (capacity - std::min(large_bytes_.load(std::memory_order_relaxed), capacity / 2)) / hashed_shards_;
+    }
+
+    std::size_t hashed_shards_;
+    std::vector<Shard> shards_; // never resized; the last has the large blocks, and is locked last
+    std::atomic<std::size_t> large_bytes_{0};
     std::size_t bytes_max_;
     std::atomic<std::size_t> reserved_{0}; // by all reservations
     std::atomic<std::size_t> charged_{0};  // by the reservations that are in use
