@@ -6,6 +6,7 @@
 #include <kvilt/detail/env/os/error_codes.hpp>
 #include <kvilt/detail/ring/open/replica_source.hpp>
 #include <kvilt/detail/ring/open/ring_directory.hpp>
+#include <kvilt/detail/ring/open/staged_files.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::removal {
 
@@ -320,7 +321,10 @@ private:
         KVILT_TRY(lock(node));
         KVILT_TRY_ASSIGN(own, engine::list_store_files(files_, node));
         const auto is_data = [](Bytes name) { return has_records(name) || name.starts_with("manifest-"); };
-        if (locked_.size() > locked_before && std::any_of(own.begin(), own.end(), is_data)) ++nodes_found_;
+        const bool is_being_restored =
+            History::has(*names, detail::rebuilding_name) || History::has(*names, ring::StagedFiles::subdirectory);
+        if (locked_.size() > locked_before && (is_being_restored || std::any_of(own.begin(), own.end(), is_data)))
+            ++nodes_found_;
         nodes_.push_back({node, std::move(own)});
         return {};
     }
@@ -364,6 +368,7 @@ private:
     Result<void> remove_node(const std::string& node, const Names& own) {
         KVILT_TRY_ASSIGN(there, files_.exists(node));
         if (!there) return {}; // listed twice
+        KVILT_TRY(ring::StagedFiles(files_, node).discard());
         KVILT_TRY(remove_data(node, own));
         // A damaged CURRENT is the node's only if there was a manifest for it to name.
         if (std::any_of(own.begin(), own.end(), [](Bytes name) { return name.starts_with("manifest-"); }))

@@ -1,5 +1,5 @@
 // Bad bits on several disks: maintenance restores every key that has an intact, current copy, and invents nothing.
-#include <kvilt/detail/ring/restore/staged_files.hpp>
+#include <kvilt/detail/ring/open/staged_files.hpp>
 
 #include "../isolation/slow_world.hpp"
 #include <optional>

@@ -1,4 +1,6 @@
 // Wherever a crash interrupts a rebuild, the node is either whole or known to be incomplete.
+#include <kvilt/destroy.hpp>
+
 #include "../../../from_environment.hpp"
 #include "../../../rings.hpp"
 #include "../ring.hpp"
@@ -68,6 +70,42 @@ TEST_CASE("a marker that an earlier release has left behind condemns no node") {
         world.files().remove("disk2/CURRENT").value();
     }
     CHECK(store.cluster().start(rebuilt).error() == Errc::corruption);
+}
+
+TEST_CASE("no copy of the data is left behind by a rebuild or a repair that was killed") {
+    MemoryWorld world;
+    auto store = open<presets::Mirrored>(world);
+    for (int n = 0; n < rows; ++n) store.put(key(n), value(n)).value();
+    store.flush().value();
+    SUBCASE("rebuild") {}
+    SUBCASE("repair") {
+        const auto names = world.files().list("disk2").value();
+        for (const std::string& name : names)
+            if (const std::string path = "disk2/" + name; name.starts_with("table-"))
+                world.flip(path, world.contents(path).value().find(value(7)), 1).value();
+    }
+    std::vector<std::unique_ptr<MemoryWorld>> kills;
+    world.on_call([&](const Call& call) {
+        if (call.done && call.path.starts_with("disk2") &&
+            (call.kind == CallKind::remove || call.kind == CallKind::rename))
+            kills.push_back(world.kill());
+    });
+    store.cluster().rebuild(rebuilt).value();
+    world.on_call({});
+
+    REQUIRE(kills.size() > 3);
+    const auto count_files = [](MemoryWorld& in, const char* path) {
+        return in.files().list(path).value_or(std::vector<std::string>()).size();
+    };
+    for (const auto& killed : kills) {
+        const auto reopened = killed->kill();
+        if (open<presets::Mirrored>(*reopened).cluster().nodes().back().is_up)
+            CHECK(count_files(*reopened, "disk2/KVILT-REPAIR") == 0);
+        destroy("ring", {.node_directories = {"disk0", "disk1", "disk2"}, .environment = killed->environment()})
+            .value();
+        CHECK(count_files(*killed, "disk2/KVILT-REPAIR") == 0);
+        CHECK(count_files(*killed, "disk2") == 0);
+    }
 }
 
 } // namespace interrupted_rebuild

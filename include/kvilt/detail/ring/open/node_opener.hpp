@@ -8,6 +8,7 @@
 #include <kvilt/detail/ring/open/node_directories.hpp>
 #include <kvilt/detail/ring/open/replica_source.hpp>
 #include <kvilt/detail/ring/open/ring_identity.hpp>
+#include <kvilt/detail/ring/open/staged_files.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
@@ -264,10 +265,18 @@ public:
         // The disk may have been swapped while the node was running.
         if (const auto own = identify(node); !own && own.error() == Errc::incompatible) return own;
         if (removal == Removal::after_leaving) return directories_.remove_files(node, placement_->members());
-        return directories_.remove_files(node, removal);
+        KVILT_TRY(directories_.remove_files(node, removal));
+        discard_unfinished_repair(node);
+        return {};
     }
 
 private:
+    // Only for a node that has opened or has given up its files. An error merely wastes space.
+    void discard_unfinished_repair(NodeId node) const {
+        if (const auto files = root_->files_at(directory_of(node)))
+            (void)StagedFiles(**files, directory_of(node)).discard();
+    }
+
     Result<std::unique_ptr<FileSystem>> files_in(const std::string& directory) const {
         if (!root_) return failure(Errc::not_found, "read node", "it has no files");
         KVILT_TRY_ASSIGN(files, root_->files_at(directory));
@@ -570,6 +579,7 @@ private:
         return keep_if(opened(), [&](NodeId node) -> Result<void> {
             ring_identity_->assign_ring_id(*environment_.random); // if no node is open, a damaged one may yet have it
             KVILT_TRY(directories_.claim(node));
+            discard_unfinished_repair(node);
             return ring_identity_->write_generation(node, *engines_[node.number], opened());
         });
     }

@@ -9,9 +9,9 @@
 
 #include <kvilt/detail/ring/leader/key_set.hpp>
 #include <kvilt/detail/ring/open/node_lifecycle.hpp>
+#include <kvilt/detail/ring/open/staged_files.hpp>
 #include <kvilt/detail/ring/repair/throttle.hpp>
 #include <kvilt/detail/ring/restore/restore_plan.hpp>
-#include <kvilt/detail/ring/restore/staged_files.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
