@@ -64,6 +64,7 @@ protected:
     }
     const Leader& leader() const noexcept { return leader_; }
     Position target() const noexcept { return target_; }
+    const std::string& last_refusal() const noexcept { return last_refusal_; } // to be appended to an error
     bool has_no_room(NodeId node) const noexcept {
         for (const FollowerProgress& follower : followers_)
             if (follower.node == node) return follower.is_full;
@@ -117,11 +118,11 @@ protected:
 private:
     using Step = CatchUpChunk::Step;
 
-    // Catches up one follower at a time, and suspects last, because a session blocks the sessions of other requests.
+    // Catches up one follower at a time, and slow ones last, because a session blocks the sessions of other requests.
     void on_stalled() final {
-        for (const bool is_suspect : {false, true})
+        for (const bool is_slow : {false, true})
             for (std::size_t at = 0; at < followers_.size() && !this->done(); ++at) {
-                if (this->coordinator().suspects(followers_[at].node) != is_suspect) continue;
+                if (this->may_take_long(followers_[at].node) != is_slow) continue;
                 if (!std::exchange(followers_[at].is_postponed, false)) continue;
                 catch_up(followers_[at].node, GroupStatus(followers_[at].status), true);
                 if (at < followers_.size() && followers_[at].is_catching_up) return;
@@ -186,6 +187,7 @@ private:
             }
         if (!is_catch_up(sent)) return on_refusal(sent, code, why);
         if (!is_current(sent)) return;
+        last_refusal_ = ": " + std::string(why);
         const std::size_t at = follower_index(sent);
         if (sent.purpose != Purpose::read_catch_up || !this->gives_up_leader(sent.node, code, why, followers_[at].node))
             return fail_follower(at);
@@ -277,6 +279,7 @@ private:
     std::uint64_t generation_ = 0; // incremented whenever the target changes
     std::vector<FollowerProgress> followers_{};
     std::uint64_t cells_sent_ = 0;
+    std::string last_refusal_{};
     bool syncs_ = false, is_background_ = false, has_rejected_write_ = false;
 };
 

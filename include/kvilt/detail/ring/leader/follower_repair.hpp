@@ -183,7 +183,8 @@ private:
             result_ = failure(Errc::full, "catch up",
                               name_of(node) + " has no room for its data: free some space, or use a larger disk");
         if (result_)
-            result_ = failure(Errc::unavailable, "catch up", name_of(node) + " could not catch up with its leader");
+            result_ = failure(Errc::unavailable, "catch up",
+                              name_of(node) + " could not catch up with its leader" + this->last_refusal());
         conclude();
     }
     void on_deposed() override {

@@ -353,6 +353,7 @@ public:
     Result<GroupStatus> take(const Leader& leader, const CatchUpChunk& chunk, std::string& request,
                              detail::FunctionRef<bool(std::uint64_t)> may_be_torn) {
         const std::lock_guard lock(mutex_);
+        const Taking taking(*this);
         KVILT_TRY_ASSIGN(accepted, accept_leader(leader));
         if (!accepted || leading_term() != 0) return make_status(false);
         const bool is_current =
@@ -375,14 +376,22 @@ public:
 private:
     using Session = CatchUpSession<P>;
 
+    struct Taking {
+        explicit Taking(GroupParticipant& of) noexcept : group(of) { group.is_taking_.store(true); }
+        ~Taking() { group.is_taking_.store(false); }
+        GroupParticipant& group;
+    };
     struct WaitingPin {
         Position at;
         std::weak_ptr<Pin> pin;
     };
 
-    // For calls that may run on a client's thread. The owner of the lock may be waiting for the disk.
+    // For calls that may run on a client's thread. The owner of the lock may be waiting for the disk. A snapshot asks a
+    // follower while it holds the leader's lock, so it must not spin during work that is known to take long.
     Result<std::unique_lock<typename P::Threads::Mutex>> lock_for_client() const {
-        if (!detail::lock_unless_stuck(mutex_)) return detail::would_wait();
+        const bool is_in_vain = detail::NoWait::is_active() &&
+                                (is_taking_.load(std::memory_order_relaxed) || replica_store_.engine().is_reclaiming());
+        if (!(is_in_vain ? mutex_.try_lock() : detail::lock_unless_stuck(mutex_))) return detail::would_wait();
         return std::unique_lock(mutex_, std::adopt_lock);
     }
 
@@ -664,6 +673,7 @@ private:
     std::uint64_t too_far_ = 0; // a follower before this sequence number needs more than one chunk
     typename P::Threads::template Atomic<std::uint64_t> last_erase_{unknown}; // an upper bound
     typename P::Threads::template Atomic<std::size_t> owed_bytes_{0};
+    typename P::Threads::template Atomic<bool> is_taking_{false}; // take() holds the lock
     typename P::Threads::template Atomic<std::uint64_t> leading_term_{0};
     typename P::Threads::template Atomic<std::uint64_t> last_sequence_{0}, term_start_{0};
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable typename P::Threads::Mutex mutex_{};

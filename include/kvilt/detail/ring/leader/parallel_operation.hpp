@@ -114,7 +114,7 @@ protected:
     virtual void handle_refusal(const SentRequest& sent, Errc code, Bytes why) = 0;
     virtual void handle_loss(const SentRequest& sent) = 0;
     virtual bool gives_up_on(const SentRequest& sent) const = 0;
-    // Called when the operation is not done, and only suspects can still reply.
+    // Called when the operation is not done, and only nodes that may_take_long() can still reply.
     virtual void on_stalled() = 0;
 
     // The bytes that `message` refers to must outlive the operation. If its context or payload do not, pass them in
@@ -135,6 +135,8 @@ protected:
     }
 
     bool waits_for_any() const noexcept { return !unanswered_.empty(); }
+    // A node with a full disk answers only after it has reclaimed space.
+    bool may_take_long(NodeId node) const { return coordinator_.suspects(node) || coordinator_.may_be_full(node); }
 
     Coordinator& coordinator() const noexcept { return coordinator_; }
 
@@ -232,8 +234,8 @@ private:
     bool refill_outbox() {
         if (!outbox_.empty() || done() || !(has_queues() || unanswered_.empty())) return !outbox_.empty();
         sending_turn_ = {};
-        const auto is_to_suspect = [this](const SentRequest& sent) { return coordinator_.suspects(sent.node); };
-        if (std::all_of(unanswered_.begin(), unanswered_.end(), is_to_suspect)) on_stalled();
+        const auto is_delayed = [this](const SentRequest& sent) { return may_take_long(sent.node); };
+        if (std::all_of(unanswered_.begin(), unanswered_.end(), is_delayed)) on_stalled();
         return !outbox_.empty();
     }
 
