@@ -83,7 +83,8 @@ public:
             if (!cluster.known(NodeId{number})) continue;
             auto& node_slot = cluster.node_slot(NodeId{number});
             auto guard = std::make_unique<Guard>(node_slot.in_flight());
-            if (!*guard || node_slot.is_congested() || NodeId{number} == left_out) {
+            if (!*guard || node_slot.is_congested() || is_avoidably_slow(NodeId{number}) ||
+                NodeId{number} == left_out) {
                 places_.left_out.push_back(NodeId{number});
                 continue;
             }
@@ -129,6 +130,16 @@ private:
     std::size_t index_of(NodeId node) const {
         return static_cast<std::size_t>(std::find(nodes_.begin(), nodes_.end(), node) - nodes_.begin());
     }
+    // Pinning waits for the background work of each node, and holds up that of the others meanwhile.
+    bool is_avoidably_slow(NodeId node) const {
+        if (!is_mirror || !cluster_.nodes().is_slow(node)) return false;
+        for (const NodeId other : cluster_.nodes().members(node))
+            if (const auto& slot = cluster_.node_slot(other);
+                !slot.is_running() || slot.is_failing() || cluster_.nodes().is_slow(other) || is_damaged(other))
+                return false;
+        return true;
+    }
+
     bool is_damaged(NodeId node) const {
         const auto files = cluster_.node_slot(node).read_state().files();
         return files != decltype(files)::intact;
