@@ -175,4 +175,35 @@ TEST_CASE("the threads of a burst end although light traffic continues") {
     CHECK(eventually([&] { return store.put("key", "value") && threads() <= before + 6; }));
 }
 
+TEST_CASE("a follower of a mirror catches up although no run lasts until maintenance begins") {
+    SlowWorld world;
+    presets::Mirrored::Options options;
+    options.replication.maintenance.every = 1h;
+    {
+        auto store = world.open<presets::Mirrored>(options);
+        store.cluster().stop(NodeId{2}).value();
+        store.put("missed", "value").value();
+    }
+    CHECK(eventually([&] {
+        auto store = world.open<presets::Mirrored>(options);
+        return has_recovered(store, 2);
+    }));
+}
+
+TEST_CASE("maintenance restarts a node while the disk of another is slow") {
+    SlowWorld world;
+    auto store = world.open<presets::Mirrored>(synced<presets::Mirrored>());
+    store.put("key", "old").value();
+    world.hang([](const Call& call) { return is_on(call, 2) && call.kind == CallKind::sync; });
+    store.put("key", "new").value();
+    REQUIRE(eventually([&] {
+        const NodeStatus slow = store.cluster().nodes().back();
+        return !slow.is_up || (slow.liveness == Liveness::suspect && slow.disk_latency > 500ms);
+    }));
+    store.cluster().faults().crash(NodeId{1}).value();
+    store.cluster().maintain({.time_max = never, .anti_entropy_interval = never, .scrub_interval = never});
+    CHECK(store.cluster().nodes()[1].is_up);
+    world.heal();
+}
+
 } // namespace stalls

@@ -86,8 +86,20 @@ struct ControlPlane::Parts {
         auto timeouts = lifecycle.before_stopping_all();
         ring.drain();
         scheduler.stop();
-        if (lifecycle.is_serving()) lifecycle.clock_keeper().settle();
+        if (lifecycle.is_serving()) catch_up_mirror(), lifecycle.clock_keeper().settle();
         return timeouts;
+    }
+
+    // Background maintenance never gets a turn in a short-lived process, which would leave a follower behind for good.
+    // While the ring closes, a catch-up ends after a few megabytes, and the next one resumes there.
+    void catch_up_mirror() {
+        if (!ring.traits().has_leader || ring.placement().shards() != 1 || !scheduler.is_scheduled()) return;
+        const std::lock_guard lock(ring.operator_mutex());
+        for (const NodeId node : ring.members())
+            if (ring.liveness(node) != Liveness::alive || ring.may_be_full(node)) return;
+        AntiEntropyRound round(ring, /*is_full=*/false);
+        for (RepairWork work; round.has_work() && round.result() && round.step(repairer, work);) {
+        }
     }
 
     Result<void> repair_damaged(bool only_suspects, std::uint64_t& repaired) {

@@ -205,9 +205,16 @@ private:
     // Advises a rebuild only if the ring would carry it out.
     void add_lost(NodeId node, const std::string& down) {
         const Result<RestorePlan> plan = plan_restore(known_facts(ring_, node));
+        const auto is_damaged = [this](NodeId peer) {
+            return ring_.slot(peer).read_state().files() == NodeFiles::damaged;
+        };
+        const char* const first =
+            std::ranges::any_of(ring_.members(node), is_damaged)
+                ? "first try rebuild(), which lets the damaged nodes repair each other and loses nothing. If it fails, "
+                : "";
         if (!plan && plan.error() == Errc::corruption)
             return note(Kind::node_needed, node,
-                        "may have had the only copy of some writes" + down + plan.error().subject);
+                        "may have had the only copy of some writes" + down + first + plan.error().subject);
         note(Kind::node_lost, node,
              "has lost its data" + down +
                  (plan ? count(plan->shards, "shard") + (plan->shards == 1 ? " has" : " have") +

@@ -2,6 +2,8 @@
 //
 // The decision to restart, probe, rebuild or remove a node is made and carried out without releasing operator_mutex().
 // Otherwise, it could undo a stop(), crash() or start() that came in between. No task accepts the loss of data.
+//
+// A node is restarted even while another has a slow disk, because clients would otherwise depend on that disk.
 #pragma once
 
 #include <kvilt/detail/ring/maintenance/member_changes.hpp>
@@ -41,8 +43,7 @@ public:
                 return true;
             }
             const auto lock = lock_if([&] { return slot.read_state().phase() == NodePhase::stalled && is_due(node); });
-            if (lock && opener_.check_not_hung(node) && ring_.check_none_congested())
-                return attempt(node, [&] { return restart(node); });
+            if (lock && opener_.check_not_hung(node)) return attempt(node, [&] { return restart(node); });
         }
         return false;
     }
@@ -94,12 +95,12 @@ private:
             slot.down_us() < to_us(options_.remove_after))
             return false;
         const auto replica = slot.enter();
-        if (!replica) return (state.down_reason() || slot.down_us() >= drill_us) && ring_.check_none_congested();
+        if (!replica) return state.down_reason() || slot.down_us() >= drill_us;
         if (state.failed_writes() != 0) (void)replica->storage().check_present();
         const bool is_healthy = replica->can_write() && !replica->storage().rejects_puts() &&
                                 replica->knows_members() && !failed_probes_.contains({node, state.run()});
         if (is_healthy && has_failed_before(node) && !needs_scrub(node)) slot.report()->on_attempt({}, 0, 0);
-        return !is_healthy && ring_.check_none_congested();
+        return !is_healthy;
     }
 
     // A node keeps running after its files are deleted or its disk is pulled, and would otherwise notice only on its
@@ -166,8 +167,9 @@ private:
         if (found || found.error() != Errc::full) return {};
         (void)lifecycle_.share_members_if_needed();
         if (RepairWork work; ring_.traits().has_leader) {
-            (void)repairer_.repair_followers(node, work);
-        } else if (const std::uint64_t began_us = ring_.now_us(); began_us >= next_erases_us_[node]) {
+            (void)repairer_.repair_followers(node, work, /*only_node=*/!ring_.check_none_congested());
+        } else if (const std::uint64_t began_us = ring_.now_us();
+                   began_us >= next_erases_us_[node] && ring_.check_none_congested()) {
             repairer_.send_missed_erases(node);
             next_erases_us_[node] = began_us + 50 * (ring_.now_us() - began_us);
         }

@@ -62,8 +62,9 @@ public:
     Result<void> restart(NodeId node) const {
         KVILT_TRY(lifecycle_.start(node));
         RepairWork work;
-        if (ring_.traits().has_leader) (void)repair_followers(node, work); // or else after its group's next election
-        (void)deliver_hints(node, no_node, work);                          // a failure would be another node's
+        if (ring_.traits().has_leader) // or else after its group's next election
+            (void)repair_followers(node, work, /*only_node=*/!ring_.check_none_congested());
+        (void)deliver_hints(node, no_node, work); // a failure would be another node's
         return deliver_hints(no_node, node, work);
     }
 

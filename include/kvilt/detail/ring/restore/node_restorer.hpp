@@ -59,7 +59,11 @@ public:
     // intact sources, and running ones last, because they may hold data that a lost node needs.
     Result<RebuildReport> rebuild(std::vector<NodeId> nodes, Relocate relocate = {}) {
         const NodeId moved = relocate ? nodes.front() : no_node;
-        KVILT_TRY(ring_.check_none_congested(moved));
+        for (const NodeId node : nodes) {
+            if (!ring_.is_running(node) && !ring_.check_none_congested())
+                (void)lifecycle_.examine(node); // its disk may have been swapped
+            KVILT_TRY(check_disks_respond(node, moved));
+        }
         const bool verifies = loss_ == DataLoss::accept || !std::ranges::all_of(nodes, [&](NodeId node) {
                                   return gives_up_no_copy(node, node == moved);
                               });
@@ -93,6 +97,19 @@ public:
     }
 
 private:
+    // The fence makes clients wait for every disk. That is worth it for a slow one only if `node` is out of service,
+    // because the slow disk can then be neither avoided nor replaced.
+    Result<void> check_disks_respond(NodeId node, NodeId except) const {
+        const ReplicaSlot& slot = ring_.slot(node);
+        const bool is_out = slot.is_running() ? slot.is_failing() : slot.read_state().files() != NodeFiles::intact;
+        const auto blocks = [&](NodeId each) {
+            const ReplicaSlot& other = ring_.slot(each);
+            return other.is_congested() && (!is_out || each == node || other.is_quarantined() ||
+                                            other.isolated()->latency_us() >= Supervisor::short_timeout_us);
+        };
+        return std::ranges::any_of(ring_.members(except), blocks) ? ring_.check_none_congested(except) : Result<void>();
+    }
+
     // A copy verifies what it reads. The sources need to be verified beforehand only if it would then be too late to
     // repair them from the node's old files, and they may not be able to repair each other.
     bool gives_up_no_copy(NodeId node, bool keeps_files) {
@@ -129,8 +146,9 @@ private:
             if (!verifies && state.files() == NodeFiles::intact && (lifecycle_.is_working(node) || among(wanted, node)))
                 continue;
             const Result<void> intact = lifecycle_.examine(node);
-            is_any_damaged = is_any_damaged || (!intact && is_damage(intact.error()));
-            if (intact || intact.error() != Errc::corruption) continue;
+            if (intact || !is_damage(intact.error())) continue;
+            is_any_damaged = true;
+            if (intact.error() != Errc::corruption && !opener_.probe_disk(node)) continue; // not just a bad sector
             const Result<void> repaired = restore(node, /*is_damaged=*/true);
             if (repaired && std::erase(wanted, node) == 0) report_.rebuilt.pop_back();
             if (!repaired && needs_consent(repaired.error())) // health() must no longer call a rebuild safe
@@ -141,7 +159,7 @@ private:
 
     // Updates what is known about the other nodes, and returns those that are lost.
     Result<std::vector<NodeId>> prepare(NodeId node) {
-        KVILT_TRY(ring_.check_none_congested(node));
+        KVILT_TRY(check_disks_respond(node, node));
         KVILT_TRY(lifecycle_.check_stoppable(node));
         ring_.drain();
         for (const NodeId peer : ring_.members(node))
@@ -197,7 +215,7 @@ private:
 
     Result<void> restore(NodeId node, bool is_damaged) {
         KVILT_ASSERT(!is_damaged || !relocate_);
-        if (!relocate_) KVILT_TRY(ring_.check_none_congested());
+        if (!relocate_) KVILT_TRY(check_disks_respond(node, no_node));
         if (!relocate_) KVILT_TRY(opener_.check_not_hung(node));
         if (const Replica* const running = ring_.slot(node).replica();
             running && !relocate_ && opener_.directories().is_displaced(running->storage().disk()) &&
