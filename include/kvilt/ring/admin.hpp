@@ -30,6 +30,7 @@ namespace kvilt::inline KVILT_ABI {
 /// Shards move in batches while the store continues to serve requests. All other nodes must be running, except that
 /// remove() and replace() tolerate nodes whose data is lost. If a change fails or the process exits partway through,
 /// the ring remains usable, and continue_moves(), maintain() or the next membership change moves the remaining shards.
+/// If the shards do not fit, join(), leave() and set_capacity() move them back and fail with `Errc::full`.
 /// The ring persists its membership, so the options must keep listing as many nodes as it was created with.
 template <class Ring>
 class ClusterAdmin {
@@ -331,6 +332,7 @@ public:
     }
 
     /// Changes the weight of a node, and moves shards until every node has its proportional share.
+    /// This cancels an interrupted leave() of the node.
     ///
     /// @param node The node to change.
     /// @param capacity The node's new weight relative to the other nodes, from 1e-9 to 1e9.

@@ -319,6 +319,68 @@ TEST_CASE_TEMPLATE("a node joins although another one is full and lags", Store, 
     full.check_rows();
 }
 
+TEST_CASE_TEMPLATE("a membership change that does not fit is undone", Store, DynamoDb, ReadmeRing) {
+    SmallRing<Store> full;
+    const auto cluster = [&] { return full.store->cluster(); };
+    const auto check_undone = [&](const Result<MoveReport>& moved) {
+        REQUIRE(!moved);
+        CHECK(moved.error() == Errc::full);
+        CHECK_MESSAGE(moved.error().message().contains("undone"), moved.error().message());
+    };
+    full.worlds[3].files().create_directory("3").value();
+    SUBCASE("a join, and then a higher capacity") {
+        full.add_rows(200);
+        full.worlds[3].set_capacity(1_MiB);
+        check_undone(cluster().join({.directory = "3/d"}));
+        CHECK(cluster().nodes().size() == 3);
+        check_undone(cluster().set_capacity(cluster().join({.directory = "3/d", .capacity = 0.1}).value().node, 2));
+    }
+    SUBCASE("a leave") {
+        const NodeId large = cluster().join({.directory = "3/d", .capacity = 2}).value().node;
+        full.add_rows(360);
+        check_undone(cluster().leave(large));
+    }
+    full.add_rows(10);
+    full.check_heals();
+    CHECK(cluster().differences().value() == 0);
+    cluster().stop(NodeId{1}).value();
+    full.check_rows();
+}
+
+TEST_CASE("a node is not removed while the others have no room for its shards") {
+    SmallRing<ReadmeRing> full;
+    auto cluster = full.store->cluster();
+    const NodeId large = cluster.join({.directory = "3", .capacity = 2}).value().node;
+    full.add_rows(360);
+    cluster.stop(large).value();
+    CHECK(cluster.remove(large).error() == Errc::full);
+    full.add_rows(5);
+    for (int n = 0; n < 200; ++n) full.store->erase(key(n)).value();
+    full.store->compact().value();
+    cluster.remove(large).value();
+    full.check_rows(200);
+}
+
+TEST_CASE_TEMPLATE("a new change replaces moves that are stuck on a full disk", Store, DynamoDb, ReadmeRing) {
+    SmallRing<Store> full;
+    const auto cluster = [&] { return full.store->cluster(); };
+    const NodeId large = cluster().join({.directory = "3", .capacity = 2}).value().node;
+    full.add_rows(360);
+    for (const NodeStatus& status : cluster().nodes()) cut_off(*full.store, {status.node}); // interrupts the leave
+    REQUIRE(!cluster().leave(large));
+    full.open();
+    REQUIRE(cluster().continue_moves().error() == Errc::full);
+    for (int n = 0; n < 5; ++n) full.store->erase(key(n)).value(); // the source misses these
+    SUBCASE("the node stays") { cluster().set_capacity(large, 2).value(); }
+    SUBCASE("another node takes its place") { cluster().join({.capacity = 2}).value(); }
+    CHECK(cluster().nodes().size() == 4);
+    full.add_rows(10);
+    full.check_heals();
+    CHECK(cluster().differences().value() == 0);
+    for (int n = 0; n < 5; ++n) CHECK(!full.store->get(key(n)).value());
+    full.check_rows(5);
+}
+
 // The disks differ in size and never grow, so only erases can end a shortage. At most one node is stopped.
 template <class Store>
 class Shortage {

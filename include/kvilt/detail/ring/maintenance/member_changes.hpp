@@ -10,6 +10,8 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // Drives MemberTableOperation for a ring in one process. Client requests do not fail during a change: they wait at the
 // gate while a fence is in progress, and a read that needs a replica waits until its shard has arrived.
 class MemberChanges : ControlContext {
+    using Kind = MemberChange::Kind;
+
 public:
     explicit MemberChanges(const ControlContext& context) : ControlContext(context) {}
 
@@ -31,7 +33,7 @@ public:
             opener_.keep_path(spec);
             KVILT_TRY(start_empty(node, spec));
         }
-        auto joined = run({MemberChange::Kind::join, node, spec}, progress, {.node = node});
+        auto joined = run_or_undo({Kind::join, node, spec}, {Kind::leave, node}, progress);
         const Lock lock{*this};
         if (ring_.is_running(node)) ring_.slot(node).replica()->storage().set_filling(false);
         if (!placement().is_member(node)) retire(node, /*has_left=*/false); // the next join removes any leftovers
@@ -58,10 +60,11 @@ public:
         if (ring_.is_running(node) && !ring_.slot(node).is_congested())
             return failure(Errc::invalid_argument, "remove node",
                            name_of(node) + " is running: use leave(), or stop() it first");
-        MemberChange change{.kind = MemberChange::Kind::remove, .node = node};
+        MemberChange change{.kind = Kind::remove, .node = node};
         MemberTable table = placement().members();
         KVILT_TRY(apply(change, table));
         KVILT_TRY_ASSIGN(lost, restorer(loss).plan_removal(node));
+        if (!ring_.traits().has_leader && ring_.traits().is_on_disk) KVILT_TRY(check_room_without(node, table));
         KVILT_TRY(lifecycle_.kill(node));
         bool settled = false;
         return lost.empty() ? move_batch(change, settled, report) : change_table(change, settled, lost);
@@ -84,7 +87,7 @@ public:
                 ? 0
                 : ring_.slot(node).replica()->storage().approximate_size(prefix(StoredKey::all_data()));
         return restorer(loss).rebuild({node}, [&](const std::vector<NodeId>& lost) -> Result<void> {
-            MemberChange change{MemberChange::Kind::replace, node, spec};
+            MemberChange change{Kind::replace, node, spec};
             bool settled = false;
             Result<void> changed = opener_.prepare_directory(node, spec);
             if (changed) changed = check_room(node, bytes);
@@ -98,14 +101,17 @@ public:
     // Makes a change that needs no node to start or stop, or continues the pending moves. `specify` sets only the
     // capacity.
     Result<MoveReport> change(MemberChange change, const MoveProgress& progress) {
-        using Kind = MemberChange::Kind;
         RequestGate::Pass pass(ring_.gate()); // another thread may be replacing the table
         if (change.kind == Kind::none && placement().members_version() == 0) return MoveReport();
-        if (change.kind == Kind::leave || change.kind == Kind::specify) KVILT_TRY(ring_.check_known(change.node));
-        if (change.kind == Kind::specify) {
+        if (change.kind == Kind::leave || change.kind == Kind::specify) {
+            KVILT_TRY(ring_.check_known(change.node));
             KVILT_TRY(check_capacity(change.spec.capacity));
-            change.spec.capacity =
-                std::exchange(change.spec, placement().members().members[change.node.number].spec).capacity;
+            const NodeSpec spec = placement().members().members[change.node.number].spec;
+            change.spec.capacity = std::exchange(change.spec, spec).capacity;
+            change.cancels_leave = !is_active(); // only one that was interrupted
+            pass.end();
+            return run_or_undo(
+                change, {.kind = Kind::specify, .node = change.node, .spec = spec, .cancels_leave = true}, progress);
         }
         pass.end();
         for (const std::string& key : change.keys)
@@ -171,6 +177,26 @@ private:
                            " MiB: use a larger disk, or stop() the node to try anyway");
     }
 
+    // Shards cannot move back to a dead node, so a removal that does not fit would leave its receivers full.
+    Result<void> check_room_without(NodeId dead, const MemberTable& table) const {
+        std::map<NodeId, std::uint64_t> needed;
+        const MovePlan plan(table, placement().shard_sizes());
+        for (const ShardMove& move : plan.moves())
+            for (const NodeId source : table.replicas_of(move.shard)) {
+                if (move.from != dead || !lifecycle_.is_working(source) || !lifecycle_.is_working(move.to)) continue;
+                needed[move.to] += ring_.slot(source).replica()->storage().approximate_size(
+                    stored_range(placement().stored_shards(), move.shard));
+                break;
+            }
+        for (const auto& [node, bytes] : needed)
+            if (const auto files = opener_.files_of(node);
+                files && (*files)->free_bytes(opener_.directory_of(node)) < bytes)
+                return failure(Errc::full, "remove node",
+                               name_of(node) + " has no room for about " + std::to_string((bytes >> 20) + 1) +
+                                   " MiB: replace() " + name_of(dead) + " instead, or erase data and compact()");
+        return {};
+    }
+
     // Every node except `dead` must be running, because each has to store the new member table.
     Result<void> check_running(NodeId dead) const {
         const char* const text = " is down: start() it first, or, if it is lost, replace(), rebuild() or remove() it";
@@ -212,7 +238,7 @@ private:
     Result<void> begin_replication_change() {
         const std::size_t copies = ring_.traits().copies;
         const NodeId fresh{static_cast<std::uint32_t>(std::max<std::size_t>(placement().nodes(), front() + 1))};
-        MemberChange change{.kind = MemberChange::Kind::copies, .node = fresh, .copies = copies};
+        MemberChange change{.kind = Kind::copies, .node = fresh, .copies = copies};
         MemberTable table = placement().members();
         KVILT_TRY(apply(change, table)); // checks that there are enough nodes
         KVILT_TRY(check_running(no_node));
@@ -227,7 +253,7 @@ private:
     }
     Result<void> move_until_usable(MemberChange change) {
         MoveReport report;
-        for (bool settled = false; change.kind != MemberChange::Kind::none || !(settled || has_quorums());)
+        for (bool settled = false; change.kind != Kind::none || !(settled || has_quorums());)
             KVILT_TRY(move_batch(change, settled, report));
         return {};
     }
@@ -247,7 +273,7 @@ private:
     // request latency, it sleeps twice as long as each batch took, except when removing a dead node, whose keys are
     // under-replicated until the moves finish.
     Result<MoveReport> run(MemberChange change, const MoveProgress& progress, MoveReport report) {
-        const bool is_removal = change.kind == MemberChange::Kind::none && report.node != no_node;
+        const bool is_removal = change.kind == Kind::none && report.node != no_node;
         const bool throttled = ring_.traits().has_threads && !is_removal;
         const ActiveChange active(active_);
         for (bool settled = false; !settled;) {
@@ -267,12 +293,30 @@ private:
         return report;
     }
 
+    // A change that does not fit would keep its receivers full, and their shards short of a replica. After an
+    // unfinished
+    // change, there is no good state to return to.
+    Result<MoveReport> run_or_undo(const MemberChange& change, const MemberChange& undo, const MoveProgress& progress) {
+        const auto is_changing = [this] {
+            const RequestGate::Pass pass(ring_.gate());
+            return members_are_changing(ring_);
+        };
+        const bool was_changing = is_changing();
+        Result<MoveReport> done = run(change, progress, {.node = change.node});
+        if (!done && done.error() == Errc::full && !was_changing && is_changing() && run(undo, {}, {}))
+            done.error().subject += "; the change was undone: add a larger disk, or give the full node less capacity";
+        return done;
+    }
+
     // Moves one batch. It must not stop a node: requests may be waiting for this batch, and stopping a node waits for
     // the requests inside it.
     Result<void> move_batch(MemberChange& change, bool& settled, MoveReport& report) {
-        KVILT_TRY(check_running(change.kind == MemberChange::Kind::remove ? change.node : no_node));
+        KVILT_TRY(check_running(change.kind == Kind::remove ? change.node : no_node));
         const RequestGate::Receiving receiving(ring_.gate());
-        (void)tables_.receive_shards(report); // a dead source must not block its own removal
+        // A dead source must not block its own removal, nor a full receiver the change that would relieve it.
+        if (const Result<void> pending = tables_.receive_shards(report); !pending && pending.error() == Errc::full)
+            if (change.kind == Kind::join || change.kind == Kind::leave || change.kind == Kind::specify)
+                KVILT_TRY(tables_.abandon_moves());
         const Result<void> changed = change_table(change, settled);
         const Result<void> received = tables_.complete_moves(report); // a failed change may have reached some nodes
         // Deletes the shards that have moved away. They share SSTables with those that move later, which would be
@@ -305,7 +349,7 @@ private:
         // Syncing now shortens the sync for which requests have to wait.
         (void)ring_.each([](NodeId, Replica& replica) { return replica.storage().sync(); });
         KVILT_TRY_ASSIGN(changed, tables_.change_members(change, moves_max, lost));
-        if (changed.applied) change.kind = MemberChange::Kind::none;
+        if (changed.applied) change.kind = Kind::none;
         settled = changed.settled;
         return {};
     }

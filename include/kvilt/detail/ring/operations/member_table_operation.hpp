@@ -115,6 +115,7 @@ private:
         if (received) end_moves(next);
         keep_hints(next);
         if (Coordinator::has_leader && is_urgent()) undo_moves(next, change_.node);
+        if (change_.kind == MemberChange::Kind::reverse) reverse_moves(next, Coordinator::has_leader);
         // If the first table already changed the replication factor, nodes without a table could not tell which shards
         // to drop.
         const bool needs_first_table = next.version == 0 && change_.kind == MemberChange::Kind::copies;

@@ -26,6 +26,7 @@ struct MemberChange {
         split,   // new shards start at `keys`; see ShardPlacement::splits_at() for `splits`
         move,    // performs `moves`, one at a time
         copies,  // sets the replication factor to `copies`; node numbers from `node` upward are unused
+        reverse, // gives the moving shards back to their sources
     };
     Kind kind = Kind::none;
     NodeId node = no_node;
@@ -34,6 +35,7 @@ struct MemberChange {
     std::vector<shards::ShardSplit> splits{};
     std::vector<ShardMove> moves{};
     std::size_t copies = 0;
+    bool cancels_leave = false; // for specify
 };
 
 // Number of other replicas that share a node's failure domains: its site, and within the site its rack.
@@ -115,6 +117,10 @@ KVILT_DECL void undo_moves(MemberTable& table, NodeId node);
 // Reverses the moves to a dead node. The original source becomes the receiver, since it lacks the writes made since the
 // move began.
 KVILT_DECL void reverse_moves_to(MemberTable& table, NodeId dead);
+
+// With leaders, rolls back all moves. Otherwise, each receiver swaps roles with its source, unless that is dead. The
+// source still has its old data, and copies the writes that the receiver has accepted in its place.
+KVILT_DECL void reverse_moves(MemberTable& table, bool has_leader);
 
 KVILT_DECL Result<void> split(const MemberChange& change, MemberTable& table);
 

@@ -178,6 +178,15 @@ KVILT_DECL void reverse_moves_to(MemberTable& table, NodeId dead) {
     });
 }
 
+KVILT_DECL void reverse_moves(MemberTable& table, bool has_leader) {
+    for (ShardMove& move : table.moves) {
+        if (!has_leader && !table.is_member(move.from)) continue;
+        replace_replica(table, move.shard, move.to, move.from);
+        std::swap(move.from, move.to);
+    }
+    if (has_leader) table.moves.clear();
+}
+
 KVILT_DECL Result<void> split(const MemberChange& change, MemberTable& table) {
     if (table.shards() + change.splits.size() > shards::shards_max)
         return failure(Errc::invalid_argument, "split shard",
@@ -257,7 +266,7 @@ KVILT_DECL bool is_complete(const MemberChange& change, const MemberTable& table
 KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table, bool is_weighted) {
     using Kind = MemberChange::Kind;
     const auto refuse = [](const std::string& why) { return failure(Errc::invalid_argument, "change members", why); };
-    if (change.kind == Kind::none) return {};
+    if (change.kind == Kind::none || change.kind == Kind::reverse) return {};
     if (change.kind == Kind::split) return ring::split(change, table);
     if (change.kind == Kind::move) return ring::move_next(change, table);
     std::size_t nodes = 0;
@@ -293,6 +302,7 @@ KVILT_DECL Result<void> apply(const MemberChange& change, MemberTable& table, bo
         if (change.kind == Kind::specify || change.spec.capacity != member.spec.capacity)
             member.is_resizing = is_weighted;
         member.spec = change.spec;
+        if (change.cancels_leave) member.state = MemberState::present;
         return {};
     }
     if (member.state == MemberState::gone || member.state == MemberState::dead) return {};

@@ -66,10 +66,32 @@ public:
         const auto bad = nodes_where(ring_.members(), [this](NodeId node) { return !lifecycle_.is_working(node); });
         if (!done && bad.size() == 1 && ring_.placement().is_moving())
             (void)change_members(undo_moves_change(ring_.placement().members(), bad.front()), 0);
+        if (!done && done.error() == Errc::full && ring_.placement().is_moving()) (void)reverse();
         return done;
     }
 
+    // Ends the moves by giving their shards back, and frees the space that they have taken. If the sources have no room
+    // for the writes that they have missed either, the moves stay as they were.
+    Result<void> abandon_moves() {
+        KVILT_TRY(reverse());
+        MoveReport ignored;
+        if (Result<void> received = receive_shards(ignored); !received) {
+            if (received.error() == Errc::full) (void)reverse();
+            return received;
+        }
+        KVILT_TRY(change_members({}, 0));
+        (void)ring_.each([](NodeId, Replica& replica) { return replica.erase_given_up(); });
+        return {};
+    }
+
 private:
+    Result<ChangedMembers> reverse() {
+        const MemberTable table = ring_.placement().members();
+        if (!ring_.traits().has_leader) // as a source, an incomplete receiver must not vouch for its shards
+            for (const ShardMove& move : table.moves) ring_.slot(move.to).report()->on_missed_write();
+        return change_members({MemberChange::Kind::reverse}, 0);
+    }
+
     Result<ChangedMembers> replace_table(const MemberChange& change, std::size_t moves_max,
                                          const std::vector<NodeId>& lost) {
         const RequestGate::Closed closed(ring_.gate());
