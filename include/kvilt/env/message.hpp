@@ -50,6 +50,7 @@ enum class MessageKind : std::uint8_t {
     update,
     /// Reads one page of a scan, of about `page_bytes` bytes. `key` is the first key, or the exclusive upper bound of a
     /// reverse scan. The reply carries the cells in `payload`, and sets `has_more` if cells follow.
+    /// Without leaders, the page stops at the key in `context`, unless that is empty.
     read_page,
     /// Fetches digests for anti-entropy. `payload` lists nodes on the level `tree_level` of the Merkle
     /// tree, and `context` lists the shards to compare (empty means all shards that both nodes hold). The reply
@@ -62,7 +63,7 @@ enum class MessageKind : std::uint8_t {
     /// reply sets `has_more`, its `shard` and `key` start the next page.
     keys,
     /// Merges the cells in `payload`, and requests the receiver's cells for the keys listed in `context`. The reply
-    /// carries the requested cells in `payload`.
+    /// carries the requested cells in `payload`. If it would be too large, it omits the last `page_bytes` keys.
     exchange,
     /// Lists a shard's tombstones. The reply carries their keys and digests in `payload` and sets
     /// `latest_time`. With `page_bytes`, it lists about that many bytes from an index, instead of scanning the shard.

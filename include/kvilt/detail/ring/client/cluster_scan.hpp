@@ -208,7 +208,9 @@ private:
             typename Gate::Pass pass(nodes_->gate());
             if (ordered && !find_shard(cursor)) return Page();
             KVILT_TRY(nodes_->check_readable(cursor.shard, level_));
-            typename Ring::Pages operation(*coordinator_, {cursor.shard, *cursor.from, reverse_, page_bytes_, level_});
+            const Bytes limit = reverse_ ? Bytes(pass_.from) : pass_.to ? Bytes(*pass_.to) : Bytes();
+            typename Ring::Pages operation(*coordinator_,
+                                           {cursor.shard, *cursor.from, reverse_, page_bytes_, level_, limit});
             if (const Result<void>& done = nodes_->run(operation, ClientRequest::Kind::read); !done) {
                 pass.end();
                 if (Error error = done.error(); !attempts.again(error)) return std::unexpected(std::move(error));

@@ -181,7 +181,10 @@ private:
         std::string cells;
         Result<bool> found = true;
         const bool asked = payload::for_each_key_digest(request.context, [&](const payload::KeyDigest& key_digest) {
-            if (found.ok()) found = replica_store_.append_cell(cells, key_digest.shard, key_digest.key);
+            if (cells.size() >= batch_bytes)
+                ++reply.page_bytes; // the number of keys to ask for again
+            else if (found.ok())
+                found = replica_store_.append_cell(cells, key_digest.shard, key_digest.key);
         });
         KVILT_TRY(found);
         if (!asked) return malformed_message();

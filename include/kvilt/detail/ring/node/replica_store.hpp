@@ -332,10 +332,12 @@ public:
     }
 
     // Appends a page of a client's scan to `cells`, in the order of walk(), until `cells` has at least `bytes` bytes.
-    // Returns whether more cells follow.
-    Result<bool> read_page(ShardId shard, Bytes from, bool reverse, std::size_t bytes, std::string& cells) const {
+    // Returns whether more cells follow. For `limit`, see PageRequest.
+    Result<bool> read_page(ShardId shard, Bytes from, bool reverse, std::size_t bytes, std::string& cells,
+                           Bytes limit = {}) const {
         bool more = false;
         KVILT_TRY(walk_for<WalkFor::client>(shard, from, reverse, [&](Bytes key, const Cell& cell) {
+            if (!limit.empty() && (key < limit) == reverse) return false;
             if (cells.size() >= bytes) {
                 more = true;
                 return false;

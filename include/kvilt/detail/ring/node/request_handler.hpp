@@ -274,8 +274,8 @@ private:
         if (cannot_read(request)) [[unlikely]]
             return still_receiving_error();
         std::string cells;
-        KVILT_TRY_ASSIGN(
-            more, replica_store_.read_page(request.shard, request.key, request.reverse, request.page_bytes, cells));
+        KVILT_TRY_ASSIGN(more, replica_store_.read_page(request.shard, request.key, request.reverse, request.page_bytes,
+                                                        cells, request.context));
         reply.has_more = more;
         if (request.sync) KVILT_TRY(replica_store_.sync_before_read());
         return send_reply(reply, cells, sink);

@@ -83,6 +83,8 @@ private:
         case Phase::list:
             return on_key_digests(reply);
         case Phase::exchange:
+            if (reply.page_bytes > requested_) return malformed();
+            to_request_.resize(to_request_.size() - requested_ + reply.page_bytes);
             return on_cells(reply);
         case Phase::copy:
             next_ = RepairKey(reply.shard, reply.key);
@@ -205,10 +207,10 @@ private:
             cells_ += found;
         }
         std::string wanted;
-        for (std::size_t count = 0; !to_request_.empty() && count < cells_per_message; ++count) {
-            payload::append_key_digest(wanted, to_request_.back().first, to_request_.back().second, 0);
-            to_request_.pop_back();
-        }
+        requested_ = 0;
+        for (auto at = to_request_.rbegin(); at != to_request_.rend() && requested_ < cells_per_message;
+             ++at, ++requested_)
+            payload::append_key_digest(wanted, at->first, at->second, 0);
         this->ask(leg_.peer, {.kind = MessageKind::exchange, .context = wanted, .payload = cells});
         return {};
     }
@@ -265,6 +267,7 @@ private:
     std::size_t listed_ = 0, leaves_per_message_ = 64;
     RepairKey next_{}; // the start of the next page of a copy
     std::vector<RepairKey> to_request_{};
+    std::size_t requested_ = 0; // keys at the end of to_request_ that the latest message has asked for
     std::vector<RepairKey> to_send_{};
     std::uint64_t cells_ = 0; // sent or received
     std::uint64_t differing_ = 0;

@@ -22,6 +22,7 @@ struct PageRequest {
     bool reverse = false;
     std::uint32_t bytes = 64 * 1024;
     ConsistencyLevel level = ConsistencyLevel::standard;
+    Bytes limit{}; // the other end of the range (empty: none); a page of a leader may go beyond it
 };
 
 // The entries of a page, and the start of the next page if there is one.
@@ -134,7 +135,8 @@ private:
                          .page_bytes = request_.bytes,
                          .reverse = request_.reverse,
                          .sync = syncs_, // the replica syncs before replying
-                         .key = request_.from};
+                         .key = request_.from,
+                         .context = request_.limit};
             replicas_.ask(target, target.replica);
             if (!coordinator_.send(page, target.replica, *this) && target.state == State::asked)
                 target.state = State::failed;
