@@ -349,14 +349,17 @@ public:
     // saw.
     Result<WriteSummary> erase(Bytes key, const RingWriteOptions& options, NodeId via) {
         upkeep().has_tombstones.store(true, std::memory_order_relaxed);
+        if constexpr (!Ring::has_leader) upkeep().erases.fetch_add(1, std::memory_order_relaxed);
         if constexpr (!C::total_order) {
-            if (options.context.empty()) {
+            for (bool is_retry = false; options.context.empty(); is_retry = true) {
                 std::string context;
                 const auto use = [&](const std::optional<Cell>& cell, const ReadSummary&) {
                     if (cell) context = C::context(*cell);
                 };
                 KVILT_TRY(read<ReadFor::removal>(key, options.level, via, use));
-                return replicate({key, RecordKind::tombstone, {}, context, options.level, options.sync}, via);
+                auto erased = replicate({key, RecordKind::tombstone, {}, context, options.level, options.sync}, via);
+                // A conflict means that the key was created after the read.
+                if (erased || erased.error() != Errc::conflict || is_retry) return erased;
             }
         }
         return write({key, RecordKind::tombstone, {}, options.context, options.level, options.sync}, via);
@@ -375,7 +378,9 @@ public:
                 nodes_.template prefetch<declared_reads<typename Ring::Replication>>(shard, key,
                                                                                      engine::LookupPurpose::read);
             KVILT_TRY(nodes_.check_readable(shard, level));
-            typename Ring::Read operation(coordinator, key, level, shard);
+            ConsistencyLevel asked = level;
+            if constexpr (purpose == ReadFor::removal) KVILT_TRY(nodes_.prepare_removal(shard, asked));
+            typename Ring::Read operation(coordinator, key, asked, shard);
             if constexpr (purpose == ReadFor::removal && !Ring::has_leader) operation.require_witnesses();
             if (const auto& done = nodes_.run(operation, ClientRequest::Kind::read); !done)
                 return std::unexpected(done.error());

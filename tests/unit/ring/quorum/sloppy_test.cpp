@@ -195,6 +195,64 @@ TEST_CASE("level all does not overlook a write that only fallback nodes have") {
     CHECK(store.get("k").value() == std::nullopt);
 }
 
+TEST_CASE("an erase that succeeds removes a write of any two nodes") {
+    for (std::uint32_t first = 0; first < 5; ++first)
+        for (std::uint32_t second = 0; second < first; ++second)
+            for (const auto& away : std::vector<std::vector<std::uint32_t>>{{first}, {second}, {first, second}}) {
+                MemoryWorld world;
+                auto store = Sloppy::open("ring", small<Sloppy>(5), world.environment()).value();
+                for (std::uint32_t node = 0; node < 5; ++node)
+                    if (node != first && node != second) store.cluster().stop(NodeId{node}).value();
+                store.put("k", "v").value();
+                for (const std::uint32_t node : away) store.cluster().stop(NodeId{node}).value();
+                for (std::uint32_t node = 0; node < 5; ++node)
+                    if (node != first && node != second) store.cluster().start(NodeId{node}).value();
+                const bool is_erased = store.erase("k").ok();
+                CHECK(is_erased == (away.size() == 1));
+                for (const std::uint32_t node : away) store.cluster().start(NodeId{node}).value();
+                store.cluster().repair().value();
+                CHECK(store.get("k").value().has_value() != is_erased);
+            }
+}
+
+TEST_CASE("maintenance purges the tombstones of many erases without an anti-entropy round") {
+    MemoryWorld world;
+    auto store = Sloppy::open("ring", small<Sloppy>(3), world.environment()).value();
+    const MaintainOptions options{.anti_entropy_interval = never};
+    store.cluster().maintain(options);
+    for (int n = 0; n < 5'000; ++n) store.erase(key(n % 100)).value();
+    CHECK(store.cluster().maintain(options).purged_keys == 100);
+}
+
+TEST_CASE("anti-entropy keeps to its budget if the values are large") {
+    MemoryWorld world;
+    auto store = Sloppy::open("ring", small<Sloppy>(3), world.environment()).value();
+    const auto& placement = kvilt::detail::BackendAccess::backend(store).placement();
+    const NodeId stale = store.cluster().owners("k").front();
+    store.cluster().stop(stale).value();
+    for (int n = 0, count = 0; count < 12; ++n)
+        if (placement.shard_of(key(n)) == placement.shard_of("k"))
+            store.put(key(n), std::string(400'000, 'v')).value(), ++count;
+    store.cluster().start(stale).value();
+    for (MaintainReport report{.more = true}; report.more;) {
+        report = store.cluster().maintain({.bytes_max = 1});
+        REQUIRE(report.bytes < 2_MiB);
+    }
+    CHECK(store.cluster().differences().value() == 0);
+}
+
+TEST_CASE("the pages of a scan end with its range") {
+    MemoryWorld world;
+    auto store = Sloppy::open("ring", small<Sloppy>(3), world.environment()).value();
+    for (const char* const name : {"b", "bb"}) store.put(name, "v").value();
+    for (const char* const name : {"a", "c"}) store.erase(name).value();
+    int count = 0;
+    for ([[maybe_unused]] auto row : store.scan(range("b", "c"))) ++count;
+    for ([[maybe_unused]] auto row : store.scan(range("b", "c")).reverse()) ++count;
+    CHECK(count == 4);
+    CHECK(kvilt::detail::BackendAccess::backend(store).upkeep().skipped_tombstones.load() == 0);
+}
+
 TEST_CASE("level all does not overlook a write at level one that a single fallback node has") {
     for (const bool sync : {false, true}) {
         MemoryWorld world;

@@ -29,6 +29,7 @@ private:
 struct RingUpkeep {
     std::atomic<bool> has_tombstones{false};          // a key was erased since the last purge
     std::atomic<std::uint64_t> skipped_tombstones{0}; // by scans, since the last purge
+    std::atomic<std::uint64_t> erases{0};             // since they last caused a purge
     std::atomic<bool> has_weak_writes{false};         // below the standard level, and unsynced or sloppy
     std::atomic<bool> closing{false};                 // cancels long-running work
     ReplicaSlot::Restarts restarts{0};
@@ -148,6 +149,28 @@ public:
         if (upkeep_.has_weak_writes.load())
             KVILT_TRY(check_writes_present("read", shard, 1, hides_nothing, Writes::acknowledged));
         return check_writes_present("read", shard, promised_copies(), holds);
+    }
+
+    std::size_t stale_replicas(ShardId shard) const {
+        std::size_t count = 0;
+        for (const NodeId replica : placement_.replicas(shard)) count += !is_current(replica);
+        return count;
+    }
+
+    // A value survives its erase if the preceding read misses it, as a sloppy quorum of stale replicas can. This raises
+    // the level of that read if the other replicas can tell, and fails if only nodes that are down can.
+    Result<void> prepare_removal(ShardId shard, ConsistencyLevel& level) const {
+        if (!traits_.write.uses_fallback_nodes || level == ConsistencyLevel::one || promised_copies() < 2 ||
+            placement_.nodes() == placement_.copies() || stale_replicas(shard) < traits_.read.needed)
+            return {};
+        const auto is_up = [this](NodeId node) { return is_running(node); };
+        const auto answers = [&](NodeId node) {
+            return is_up(node) && liveness(node) == Liveness::alive && !is_cut_off(node) &&
+                   !placement_.may_lack(shard, node);
+        };
+        if (!down_nodes().empty() && std::ranges::all_of(placement_.replicas(shard), answers))
+            level = ConsistencyLevel::all;
+        return check_writes_present("erase", shard, promised_copies(), is_up);
     }
 
     [[KVILT_COLD]] std::unexpected<Error> note_failed_write(ShardId shard, const Error& why) const {

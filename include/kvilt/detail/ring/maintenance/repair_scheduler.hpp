@@ -68,6 +68,8 @@ public:
     }
 
 private:
+    static constexpr std::uint64_t erases_per_purge = 4'096; // amortizes the syncs of a fence
+
     std::uint32_t nodes() const { return static_cast<std::uint32_t>(ring_.placement().nodes()); }
     std::uint64_t now_us() const { return ring_.now_us(); }
 
@@ -279,6 +281,7 @@ private:
         const auto shards = static_cast<ShardId>(ring_.placement().shards());
         const bool scans = purge_from_ < shards;
         const bool is_paid = have_scans_paid_for_purge();
+        if (ring_.upkeep().erases.load() >= erases_per_purge) ring_.upkeep().erases.store(0), wants_purge_ = true;
         if (!scans && !is_paid && !(now_us() >= next_purge_us_ && (wants_purge_ || needs_space_of_tombstones())))
             return false;
         for (std::uint32_t node = 0; node < nodes(); ++node) // clients wait while every node syncs the fence
