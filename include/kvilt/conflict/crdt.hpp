@@ -52,9 +52,13 @@ struct Crdt : VectorClock<> {
     // ---- Operations, which are passed as the value of a write
 
     /// Encodes an operation that adds `amount` to a counter.
-    static std::string add(std::int64_t amount) {
+    ///
+    /// `seen` is a recent read of the counter. It keeps a replica that has missed an erase from adding to the old sum.
+    static std::string add(std::int64_t amount, const Cell& seen = {}) {
         std::string operation(1, '+');
         detail::coding::append(operation, amount);
+        if (!seen.stamp.empty()) detail::coding::append_length_prefixed(operation, seen.stamp);
+        operation.append(seen.value);
         return operation;
     }
 
@@ -136,8 +140,7 @@ struct Crdt : VectorClock<> {
         if (kind == RecordKind::tombstone) return Siblings::write(present, context, by, kind, value, scratch);
         const Cell there = present != nullptr ? *present : Cell{};
         const Bytes argument = value.substr(std::min<std::size_t>(value.size(), 1));
-        if (value.starts_with('+') && argument.size() == sizeof(std::int64_t))
-            return add(there, detail::coding::load<std::uint64_t>(argument.data()), by, scratch);
+        if (value.starts_with('+') && argument.size() >= sizeof(std::int64_t)) return add(there, argument, by, scratch);
         if (value.starts_with('i')) return insert(there, argument, by, scratch);
         if (value.starts_with('r')) return remove(there, argument, by, scratch);
         return failure(Errc::invalid_argument, "write",
@@ -194,7 +197,16 @@ private:
         return parts > counter_parts_max;
     }
 
-    static Result<Cell> add(const Cell& there, std::uint64_t amount, const WriteStamp& by, std::string& scratch) {
+    static Result<Cell> add(const Cell& there, Bytes operation, const WriteStamp& by, std::string& scratch) {
+        detail::coding::Reader reader(operation);
+        const auto amount = reader.fixed<std::uint64_t>();
+        Cell seen;
+        if (!reader.rest().empty()) {
+            seen.stamp = reader.length_prefixed();
+            seen.value = reader.rest();
+            if (!reader.ok() || !well_formed(seen))
+                return failure(Errc::invalid_argument, "write", "an operation on a counter is malformed");
+        }
         KVILT_TRY(check_type(there, detail::CounterPart::type));
         // Add to this node's own part of the counter. No other node replaces that part, so no update is lost. If the
         // counter has many parts, leave this node's parts from earlier fence epochs alone, because a running purge may
@@ -207,12 +219,12 @@ private:
             return old.actor == own && counted && (all_epochs || counted->fence_epoch == by.fence_epoch);
         };
         const auto add_own = [&](const detail::JoinedSibling& old) {
-            if (is_own(old)) part.total += detail::CounterPart::read(old.value)->total;
+            if (old.in_a && is_own(old)) part.total += detail::CounterPart::read(old.value)->total;
             return false;
         };
         detail::JoinSummary ignored;
         detail::JoinWithout<detail::JoinSummary, decltype(add_own)> visitor{ignored, add_own};
-        detail::visit_join(detail::JoinInput(there), detail::JoinInput(Bytes()), {}, visitor);
+        detail::visit_join(detail::JoinInput(there), detail::JoinInput(seen), {}, visitor);
         return replace(there, part.bytes(), by, is_own, scratch);
     }
 

@@ -45,7 +45,13 @@ public:
     /// @retval Errc::read_only The replicas have stopped accepting writes after an earlier failure.
     /// @retval Errc::closed The store has been closed.
     Result<WriteSummary> add(KeyView key, std::int64_t amount = 1, const detail::RingWriteOptions& options = {}) {
-        return client_.write(key, Ring::Conflict::add(amount), options);
+        std::string operation = Ring::Conflict::add(amount);
+        if (client_.has_stale_replica(key)) // an addition needs no read quorum, so errors are left to the write
+            (void)client_.read(key, options.level, [&](const Cell& seen) -> Result<void> {
+                operation = Ring::Conflict::add(amount, seen);
+                return {};
+            });
+        return client_.write(key, operation, options);
     }
 
     /// Returns the sum of all additions to the counter `key`, or 0 if there are none. The sum wraps modulo 2^64.

@@ -282,3 +282,18 @@ TEST_CASE("set items may have other types and errors explain mismatches") {
     CHECK(sets.remove("many", 0).value());
     CHECK(sets.insert("many", -1));
 }
+
+TEST_CASE("a replica that has missed the erase of a counter does not add to the old sum") {
+    MemoryWorld world;
+    auto store = Shop::open("ring", small<Shop>(3), world.environment()).value();
+    Counters counters(store);
+    const NodeId updater = store.cluster().owners("likes").front();
+    counters.add("likes", 100).value();
+    store.cluster().stop(updater).value();
+    counters.erase("likes").value();
+    counters.add("likes", 10).value();
+    store.cluster().start(updater).value();
+    counters.add("likes", 1).value();
+    counters.add("likes", 1).value();
+    CHECK(counters.get("likes").value() == 12);
+}

@@ -48,7 +48,7 @@ struct JoinedSibling {
     Actor actor = no_actor;
     std::uint64_t counter = 0; // (actor, counter) is the sibling's dot
     Bytes value{};
-    bool in_b = false;
+    bool in_a = false, in_b = false;
 };
 
 // Visits a join, omitting the siblings for which drops(JoinedSibling) is true. The version vector still covers their
@@ -65,7 +65,7 @@ struct JoinWithout {
     }
     void sibling(std::uint64_t counter, const Sibling& joined, bool of_a, bool of_b) {
         const bool added = !of_a && !of_b;
-        if (!added && drops(JoinedSibling{actor, counter, joined.value, of_b})) return to.dropped(of_a);
+        if (!added && drops(JoinedSibling{actor, counter, joined.value, of_a, of_b})) return to.dropped(of_a);
         to.sibling(counter, joined, of_a, of_b);
     }
     void dropped(bool of_a) { to.dropped(of_a); }

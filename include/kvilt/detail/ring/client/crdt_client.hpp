@@ -58,6 +58,14 @@ public:
         return used;
     }
 
+    bool has_stale_replica(KeyView key) const {
+        const Result<std::string> bytes = key_of(key);
+        if (!bytes || !requests_.cluster.check()) return false;
+        const auto& nodes = requests_.cluster->nodes();
+        const typename ring::Cluster<Ring>::Gate::Pass pass(nodes.gate());
+        return nodes.stale_replicas(nodes.placement().shard_of(*bytes)) != 0;
+    }
+
     // Returns the latest fence epoch that the coordinator knows.
     Result<std::uint64_t> fence_epoch() const {
         KVILT_TRY(requests_.cluster.check());
