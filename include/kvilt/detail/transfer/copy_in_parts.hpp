@@ -128,8 +128,7 @@ public:
         KVILT_TRY(collections::CopyTarget<To>(*to_).write_state(state));
         return failure(Errc::conflict, "copy store",
                        "the source was written to during the copy, or the new store has changed: start over with an "
-                       "empty store, and either stop the "
-                       "writes or use LiveCopy");
+                       "empty store, and either stop the writes or use LiveCopy");
     }
 
     Result<void> check_unfinished() const {

@@ -294,8 +294,7 @@ private:
     }
 
     // A change that does not fit would keep its receivers full, and their shards short of a replica. After an
-    // unfinished
-    // change, there is no good state to return to.
+    // unfinished change, there is no good state to return to.
     Result<MoveReport> run_or_undo(const MemberChange& change, const MemberChange& undo, const MoveProgress& progress) {
         const auto is_changing = [this] {
             const RequestGate::Pass pass(ring_.gate());
