@@ -83,6 +83,10 @@ struct Quorum {
 
         /// The schedule of background maintenance.
         MaintenanceSchedule maintenance{};
+
+        /// Confirms that `open()` may delete replicas if the ring has more than `N` of each key. Otherwise, it fails
+        /// with `Errc::incompatible`. Only a ring with partition::Slots can change its replication factor.
+        bool drop_replicas = false;
     };
 
     /// This policy fills the replication slot.

@@ -21,7 +21,8 @@ using Copies = SlottedOf<replication::Quorum<N, majority, majority>>;
 constexpr int keys = 100;
 // Opens the ring with this number of replicas, uses it, and closes it.
 template <std::size_t N>
-void use(MemoryWorld& world, Model& model, const typename Copies<N>::Options& options = {}) {
+void use(MemoryWorld& world, Model& model, typename Copies<N>::Options options = {}) {
+    options.replication.drop_replicas = true;
     CAPTURE(N);
     auto store = Copies<N>::open("ring", options, world.environment()).value();
     REQUIRE(wrong(store, model, keys) == "");
@@ -103,6 +104,7 @@ private:
         typename Copies<N>::Options options = small<Copies<N>>(nodes);
         options.log.sync = Sync::every_write;
         options.replication.hint_bytes_max = random_.below(2) * 1_MiB;
+        options.replication.drop_replicas = true;
         std::unique_ptr<MemoryWorld> after; // a power loss in the middle of a call
         Model model_after;
         std::uint64_t calls = nodes == 0 && random_.below(2) == 0 ? random_.below(2'000) : ~std::uint64_t{};
@@ -220,6 +222,42 @@ TEST_CASE("a ring adopts the replication factor of the program that opens it") {
     use<3>(world, model, small<Copies<3>>(5));
 }
 
+TEST_CASE("replicas are dropped only on request") {
+    MemoryWorld world;
+    Model model;
+    use<3>(world, model);
+    const auto mistaken = Copies<1>::open("ring", {}, world.environment());
+    REQUIRE(!mistaken);
+    CHECK(mistaken.error().message().contains("drop_replicas"));
+    lose_disk(world, "ring/node-1");
+    auto store = Copies<3>::open("ring", {}, world.environment()).value();
+    CHECK(wrong(store, model, keys) == "");
+    store.cluster().rebuild(NodeId{1}).value();
+}
+
+TEST_CASE("no replica is dropped while another one is damaged") {
+    using Single = assemble<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, partition::Slots<64>,
+                            replication::Quorum<1, 1, 1>, conflict::LastWriteWins<>>;
+    MemoryWorld world;
+    const auto row = [](int n) { return value(n) + std::string(5'000, 'v'); };
+    auto store = Careful::open("ring", {}, world.environment()).value();
+    for (int n = 0; n < keys; ++n) store.put(key(n), row(n)).value();
+    store.flush().value();
+    store.cluster().repair().value();
+    store.close().value();
+    const std::vector<std::string> names = world.files().list("ring/node-0").value();
+    for (const std::string& name : names)
+        if (const std::string path = "ring/node-0/" + name; name.starts_with("table-"))
+            world.flip(path, world.contents(path).value().size() / 2, 1).value();
+    const Single::Options options{.replication = {.drop_replicas = true}};
+    REQUIRE(!Single::open("ring", options, world.environment()));
+    store = Careful::open("ring", {}, world.environment()).value();
+    store.cluster().rebuild(NodeId{0}).value();
+    store.close().value();
+    auto single = Single::open("ring", options, world.environment()).value();
+    for (int n = 0; n < keys; ++n) CHECK((single.get(key(n)).value() == row(n)));
+}
+
 TEST_CASE("a write held only by a majority survives a change of replication factor") {
     MemoryWorld world;
     Model model;
@@ -274,7 +312,7 @@ TEST_CASE("a ring with too few nodes or a node down keeps its replication factor
     }
     lose_disk(world, "ring/node-1");
     refused("node 1 is down");
-    CHECK(!Copies<1>::open("ring", {}, world.environment()));
+    CHECK(!Copies<1>::open("ring", {.replication = {.drop_replicas = true}}, world.environment()));
     {
         auto store = Copies<3>::open("ring", {}, world.environment()).value();
         CHECK(wrong(store, model, keys) == "");
@@ -292,6 +330,7 @@ TEST_CASE("after a crash at any point of the change the ring opens with either r
     const auto check_with = [&]<std::size_t N>(std::integral_constant<std::size_t, N>, MemoryWorld& world,
                                                std::uint64_t draw) -> std::string {
         typename Copies<N>::Options options;
+        options.replication.drop_replicas = true;
         options.log.sync = Sync::every_write;
         auto store = Copies<N>::open("ring", options, world.environment());
         if (!store) return "the ring does not open: " + store.error().message();
@@ -324,6 +363,7 @@ TEST_CASE("after a crash at any point of the change the ring opens with either r
         const std::uint64_t only = from_environment("KVILT_CRASH_POINT", 0);
         sim::detail::CrashTester crashes({.every = std::min(every, every_max), .only = only}, check);
         typename Copies<to>::Options options;
+        options.replication.drop_replicas = true;
         options.log.sync = Sync::every_write;
         crashes.watch(world);
         auto changed = Copies<to>::open("ring", options, world.environment()).value();

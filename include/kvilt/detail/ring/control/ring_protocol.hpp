@@ -13,6 +13,7 @@ struct RingTraits {
     bool has_deadlines = false, marks_first_ttl = false;
     bool reads_see_writes = false;
     bool logs_changes = false; // see ChangeLog
+    bool may_drop_replicas = false;
     std::size_t copies = 1;
     WritePlan write{}; // both at the standard level
     ReadPlan read{};

@@ -136,6 +136,11 @@ public:
     // replicas.
     Result<void> change_replication_factor() {
         const std::size_t previous = placement().copies(), copies = ring_.traits().copies;
+        if (copies < previous && !ring_.traits().may_drop_replicas)
+            return failure(Errc::incompatible, "open store",
+                           "the ring has replication factor " + std::to_string(previous) + ", but this program uses " +
+                               std::to_string(copies) + ": use Quorum<" + std::to_string(previous) +
+                               ", ...>, or set .replication.drop_replicas to delete the other replicas");
         if (previous == copies) (void)move_until_usable({}); // resumes after a crash; health() reports any failure
         const auto changed = previous == copies ? Result<void>() : begin_replication_change();
         if (changed) return {};
@@ -242,6 +247,12 @@ private:
         MemberTable table = placement().members();
         KVILT_TRY(apply(change, table)); // checks that there are enough nodes
         KVILT_TRY(check_running(no_node));
+        if (copies < placement().copies()) // stored digests do not show that a remaining replica is damaged
+            for (const NodeId node : ring_.members())
+                if (const Result<void> intact = lifecycle_.examine(node); !intact)
+                    return failure(intact.error().code, "verify",
+                                   name_of(node) + " fails verification (" + intact.error().reason() +
+                                       "): rebuild() it first");
         KVILT_TRY(repairer_.reconcile_members());
         auto& identity = opener_.ring_identity();
         identity.set_written(std::max(copies, placement().copies())); // no client writes until the change completes

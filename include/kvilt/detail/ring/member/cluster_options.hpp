@@ -37,6 +37,7 @@ struct ClusterOptions {
             };
         if constexpr (requires { replication.slow_disks; }) traits.slow_disks = replication.slow_disks;
         if constexpr (requires { replication.maintenance; }) traits.maintenance = replication.maintenance;
+        if constexpr (requires { replication.drop_replicas; }) traits.may_drop_replicas = replication.drop_replicas;
         return traits;
     }
 };
