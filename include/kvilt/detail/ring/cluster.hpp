@@ -345,11 +345,15 @@ public:
         return written;
     }
 
+    void note_erase() {
+        upkeep().has_tombstones.store(true, std::memory_order_relaxed);
+        if constexpr (!Ring::has_leader) upkeep().erases.fetch_add(1, std::memory_order_relaxed);
+    }
+
     // If the policy keeps siblings, an erase without a context first reads the key, and erases the siblings that it
     // saw.
     Result<WriteSummary> erase(Bytes key, const RingWriteOptions& options, NodeId via) {
-        upkeep().has_tombstones.store(true, std::memory_order_relaxed);
-        if constexpr (!Ring::has_leader) upkeep().erases.fetch_add(1, std::memory_order_relaxed);
+        note_erase();
         if constexpr (!C::total_order) {
             for (bool is_retry = false; options.context.empty(); is_retry = true) {
                 std::string context;
@@ -379,9 +383,16 @@ public:
                                                                                      engine::LookupPurpose::read);
             KVILT_TRY(nodes_.check_readable(shard, level));
             ConsistencyLevel asked = level;
-            if constexpr (purpose == ReadFor::removal) KVILT_TRY(nodes_.prepare_removal(shard, asked));
+            constexpr bool reads_hints = purpose == ReadFor::removal && !Ring::has_leader &&
+                                         !Ring::Replication::provides.has(Capability::reads_see_writes);
+            [[maybe_unused]] std::conditional_t<reads_hints, JoinedCell<C>, Unused> hinted;
+            if constexpr (reads_hints) {
+                const auto add_hints = [&](NodeId node) { return nodes_.read_hints(via, node, shard, key, hinted); };
+                KVILT_TRY(nodes_.prepare_removal(shard, asked, add_hints));
+            }
             typename Ring::Read operation(coordinator, key, asked, shard);
             if constexpr (purpose == ReadFor::removal && !Ring::has_leader) operation.require_witnesses();
+            if constexpr (reads_hints) operation.include(hinted.cell());
             if (const auto& done = nodes_.run(operation, ClientRequest::Kind::read); !done)
                 return std::unexpected(done.error());
             load_meter_.count(operation.number(), shard, key, operation.cell() ? operation.cell()->value.size() : 0);

@@ -215,12 +215,29 @@ TEST_CASE("an erase that succeeds removes a write of any two nodes") {
             }
 }
 
+TEST_CASE("an erase removes a write whose hints are still to be delivered") {
+    for (std::uint32_t first = 0; first < 5; ++first)
+        for (std::uint32_t second = 0; second < first; ++second) {
+            MemoryWorld world;
+            auto store = Sloppy::open("ring", small<Sloppy>(5), world.environment()).value();
+            cut_off(store, {NodeId{first}, NodeId{second}});
+            for (const char* const name : {"j", "k"}) store.via(NodeId{first}).put(name, "v").value();
+            store.cluster().faults().heal_all();
+            store.erase("k").value();
+            Session(store).erase("j").value();
+            store.cluster().repair().value();
+            CHECK(!store.get("k").value());
+            CHECK(!store.get("j").value());
+        }
+}
+
 TEST_CASE("maintenance purges the tombstones of many erases without an anti-entropy round") {
     MemoryWorld world;
     auto store = Sloppy::open("ring", small<Sloppy>(3), world.environment()).value();
     const MaintainOptions options{.anti_entropy_interval = never};
     store.cluster().maintain(options);
-    for (int n = 0; n < 5'000; ++n) store.erase(key(n % 100)).value();
+    Session session(store);
+    for (int n = 0; n < 5'000; ++n) (n % 2 == 0 ? store.erase(key(n % 100)) : session.erase(key(n % 100))).value();
     CHECK(store.cluster().maintain(options).purged_keys == 100);
 }
 

@@ -34,15 +34,22 @@ public:
     // If the policy keeps siblings, the erase covers the versions that the session can read.
     Result<WriteSummary> erase(Bytes key, const RingWriteOptions& options) const {
         KVILT_TRY(requests_.cluster.check());
-        std::string context = options.context;
-        if constexpr (!Conflict::total_order)
-            if (context.empty())
-                KVILT_TRY(read<ring::ReadFor::removal>(key, options.level, [&](const auto& cell, const auto&) {
-                    if (cell) context = ring::context_of<Conflict>(key, *cell);
-                }));
-        requests_.cluster->upkeep().has_tombstones.store(true);
-        return requests_.cluster->write({key, RecordKind::tombstone, {}, context, options.level, options.sync},
-                                        requests_.via, write_observer(key, options.level));
+        requests_.cluster->note_erase();
+        for (bool is_retry = false;; is_retry = true) {
+            std::string context = options.context;
+            if constexpr (!Conflict::total_order)
+                if (context.empty())
+                    KVILT_TRY(read<ring::ReadFor::removal>(key, options.level, [&](const auto& cell, const auto&) {
+                        if (cell) context = ring::context_of<Conflict>(key, *cell);
+                    }));
+            auto erased =
+                requests_.cluster->write({key, RecordKind::tombstone, {}, context, options.level, options.sync},
+                                         requests_.via, write_observer(key, options.level));
+            // A conflict without a context means that the key was created after the read.
+            if (Conflict::total_order || erased || erased.error() != Errc::conflict || !options.context.empty() ||
+                is_retry)
+                return erased;
+        }
     }
 
     template <ring::ReadFor purpose = ring::ReadFor::value, class Use>

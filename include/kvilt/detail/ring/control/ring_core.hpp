@@ -57,6 +57,7 @@ public:
     NodeId front() const noexcept { return front_; }
     PlacementBase& placement() const noexcept { return placement_; }
     detail::InProcessNetwork& network() noexcept { return network_; }
+    const detail::InProcessNetwork& network() const noexcept { return network_; }
     RequestGate& gate() const noexcept { return gate_; }
     RingMonitor& monitor() const noexcept { return monitor_; }
     RingUpkeep& upkeep() const noexcept { return upkeep_; }
@@ -157,19 +158,27 @@ public:
         return count;
     }
 
-    // A value survives its erase if the preceding read misses it, as a sloppy quorum of stale replicas can. This raises
-    // the level of that read if the other replicas can tell, and fails if only nodes that are down can.
-    Result<void> prepare_removal(ShardId shard, ConsistencyLevel& level) const {
+    // A value survives its erase if the preceding read misses it, as a sloppy quorum of stale replicas can. This calls
+    // read_hints() for the nodes that have any, raises the level of the read if the other replicas can tell, and fails
+    // if only absent nodes can. Hints come first, because one that is gone by then has reached its replica.
+    Result<void> prepare_removal(ShardId shard, ConsistencyLevel& level,
+                                 detail::FunctionRef<bool(NodeId)> read_hints) const {
         if (!traits_.write.uses_fallback_nodes || level == ConsistencyLevel::one || promised_copies() < 2 ||
             placement_.nodes() == placement_.copies() || stale_replicas(shard) < traits_.read.needed)
             return {};
-        const auto is_up = [this](NodeId node) { return is_running(node); };
+        std::vector<NodeId> absent = members();
+        std::erase_if(absent, [&](NodeId node) {
+            if (!is_running(node)) return false;
+            if (placement_.is_replica(shard, node) || slot(node).read_state().counters().hints == 0) return true;
+            const auto short_timeout = scoped_timeout();
+            return !slot(node).is_congested() && read_hints(node);
+        });
+        const auto is_up = [&](NodeId node) { return !among(absent, node); };
         const auto answers = [&](NodeId node) {
-            return is_up(node) && liveness(node) == Liveness::alive && !is_cut_off(node) &&
+            return is_running(node) && liveness(node) == Liveness::alive && !is_cut_off(node) &&
                    !placement_.may_lack(shard, node);
         };
-        if (!down_nodes().empty() && std::ranges::all_of(placement_.replicas(shard), answers))
-            level = ConsistencyLevel::all;
+        if (!absent.empty() && std::ranges::all_of(placement_.replicas(shard), answers)) level = ConsistencyLevel::all;
         return check_writes_present("erase", shard, promised_copies(), is_up);
     }
 

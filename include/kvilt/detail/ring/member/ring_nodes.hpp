@@ -68,6 +68,18 @@ public:
         return may_be_sloppy && level == ConsistencyLevel::all ? check_none_only_in_hints(shard) : Result<void>();
     }
 
+    // Joins the holder's hints for the key into `cells`, unless its link to `via` is cut. Returns false if it fails.
+    bool read_hints(NodeId via, NodeId holder, ShardId shard, Bytes key,
+                    JoinedCell<typename Ring::Conflict>& cells) const {
+        if (!network().connected(via, holder)) return true;
+        bool is_read = true;
+        const bool is_up = slot(holder).with([&](Member<Ring>& member) {
+            for (const NodeId replica : placement().replicas(shard))
+                is_read &= member.hints().read(replica, shard, key, [&](const Cell& cell) { cells.add(cell); }).ok();
+        });
+        return is_up && is_read;
+    }
+
     // Runs the operation behind a client's call. The caller must hold a gate pass.
     template <class Op>
     [[KVILT_ALWAYS_INLINE]] const Result<void>& run(Op& operation, [[maybe_unused]] ClientRequest::Kind kind) const {

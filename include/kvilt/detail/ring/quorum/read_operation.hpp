@@ -50,6 +50,10 @@ public:
 
     // Call before start() if a write will remove the values that this read finds.
     void require_witnesses() noexcept { needs_witnesses_ = true; }
+    // Call before start() to join a cell into the result. It counts toward no quorum.
+    void include(const std::optional<Cell>& hinted) {
+        if (hinted) coordinator_.adopt(*hinted), joined_.add(*hinted);
+    }
 
     void start() override {
         if (!plan_) return finish(std::unexpected(plan_.error()));
