@@ -208,6 +208,45 @@ struct Release3 {
     int visits = 0;
 };
 
+TEST_CASE("a replica that was down does not replace the one that has its missing writes") {
+    for (const std::string story : {"stop", "close", "kill", "lost disk"}) {
+        CAPTURE(story);
+        auto world = std::make_unique<MemoryWorld>();
+        std::optional store(open_unmaintained<presets::RedisCluster>(*world, 3));
+        const auto owners = store->cluster().owners("k");
+        const NodeId stale = owners[story == "close"], fresh = owners[story != "close"];
+        const std::string directory = "ring/node-" + std::to_string(fresh.number);
+        store->put("k", "old").value();
+        store->cluster().stop(stale).value();
+        store->put("k", "new").value();
+        if (story == "close" || story == "kill") {
+            store->cluster().maintain({.anti_entropy_interval = never});
+            for (const bool is_first : {true, false}) {
+                if (story == "close") store->close().value();
+                auto after = world->kill();
+                store.reset();
+                world = std::move(after);
+                if (is_first) world->files().rename(directory, "ring/unmounted").value();
+                store.emplace(open_unmaintained<presets::RedisCluster>(*world, 3));
+                REQUIRE(!store->get("k").ok());
+            }
+            world->files().rename("ring/unmounted", directory).value();
+        } else {
+            stop_and_start(*store, {fresh.number}, {stale.number});
+        }
+        CHECK_THROWS_WITH(store->put("k", "fork").value(), doctest::Contains("may have the only copy"));
+        if (story == "lost disk") {
+            ring::lose_disk(*world, directory);
+            store->cluster().rebuild(fresh).value();
+        } else {
+            store->cluster().start(fresh).value();
+            store->cluster().maintain({.time_max = never, .anti_entropy_interval = never});
+        }
+        store->cluster().stop(fresh).value();
+        CHECK(store->get("k").value() == (story == "lost disk" ? "old" : "new"));
+    }
+}
+
 TEST_CASE("a failover between two replicas loses no schema") {
     MemoryWorld world;
     auto store = open_unmaintained<presets::RedisCluster>(world, 3);
@@ -224,7 +263,7 @@ TEST_CASE("a failover between two replicas loses no schema") {
             CHECK_THROWS_WITH(users.put(n, {"bob", 30}).value(), doctest::Contains("needs both replicas"));
     }
     stop_and_start(store, {leader}, {follower});
-    map_names(store).value();
+    CHECK(map_names(store).error() == Errc::unavailable);
     stop_and_start(store, {}, {leader});
     auto users = Map<int, Release3>::open(store, "users").value();
     for (int n = 0; n < 10; ++n) CHECK(users.get(n).ok());

@@ -6,6 +6,8 @@
 #include <kvilt/detail/ring/control/retry_timer.hpp>
 #include <kvilt/detail/ring/node/damage.hpp>
 
+#include <vector>
+
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
 enum class NodePhase : std::uint8_t {
@@ -133,6 +135,12 @@ public:
     void on_missed_before_open() noexcept {
         writes_.open_gaps({Writes::reachable, Writes::promised, Writes::acknowledged});
     }
+    // With leaders and two replicas: the nodes that have run without this one since it last caught up.
+    const std::vector<std::uint32_t>& missed_peers() const noexcept { return missed_peers_; }
+    void on_missed_peers(std::vector<std::uint32_t> peers) noexcept {
+        missed_peers_ = std::move(peers);
+        if (!missed_peers_.empty()) on_missed_before_open();
+    }
     // A write or a purge has ended halfway, so the replicas may differ although none has missed a promised write.
     void on_partial_write() noexcept { writes_.open_gaps({Writes::reachable}); }
     void on_placement_change() noexcept { writes_.open_gaps({Writes::acknowledged}); }
@@ -203,6 +211,7 @@ private:
     std::optional<Error> down_reason_{}, damage_{};
     bool was_disk_out_ = false;
     Completeness writes_{};
+    std::vector<std::uint32_t> missed_peers_{};
     std::optional<CopyProgress> progress_{};
     NodeCounters counters_{}, handled_{}; // the latter when anti-entropy or a scrub last dealt with them
     RetryTimer retry_{};

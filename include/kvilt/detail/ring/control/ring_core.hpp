@@ -253,6 +253,10 @@ public:
         const auto replica = slots_[node.number]->enter();
         return replica && replica->storage().device_full();
     }
+    bool has_missed(NodeId node, NodeId peer) const override {
+        return traits_.write.needed == 1 &&
+               std::ranges::count(slot(node).read_state().missed_peers(), peer.number) != 0;
+    }
     void note_storage_failure(NodeId node) const override {
         if (node.number < slots_.size()) (void)slots_[node.number]->is_failing();
     }

@@ -18,6 +18,8 @@ public:
     virtual bool may_be_full(NodeId) const { return false; }
     // Whether the node's disk is slow or hangs.
     virtual bool is_slow(NodeId) const { return false; }
+    // Whether the second node may have acknowledged writes alone while the first, which has not caught up, was down.
+    virtual bool has_missed(NodeId, NodeId) const { return false; }
 
 protected:
     ~FailureDetector() = default;

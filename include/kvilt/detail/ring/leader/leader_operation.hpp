@@ -301,7 +301,18 @@ private:
         });
     }
 
+    // Of two replicas, one that was down must not replace the other before it has caught up. That would discard all
+    // writes of its outage, rather than the few that were in flight.
     void propose(const Leader& candidate, Position position) {
+        if constexpr (R::replication_factor == 2)
+            for (const NodeId other : replicas_)
+                if (!this->coordinator().alive(other) && !among(non_voters_, other) &&
+                    this->coordinator().has_missed(candidate.node, other)) {
+                    this->end_turn();
+                    ++round_;
+                    return on_no_leader(name_of(other) + " is down and may have the only copy of some writes: start() "
+                                                         "it or, if its disk is lost, rebuild() it");
+                }
         candidate_ = candidate;
         ++round_;
         granted_.clear();

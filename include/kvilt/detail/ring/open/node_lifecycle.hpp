@@ -380,6 +380,10 @@ private:
     Result<std::unique_ptr<Replica>> prepare(NodeId node, std::unique_ptr<NodeEngine> engine) {
         KVILT_TRY_ASSIGN(replica, protocol_.make_replica(node, std::move(engine)));
         if (ring_.traits().marks_first_ttl) KVILT_TRY(share_ttl_marker(*replica));
+        if (ring_.traits().has_leader && ring_.traits().copies == 2) {
+            KVILT_TRY_ASSIGN(missed, replica->metadata().read_text("missed"));
+            ring_.slot(node).report()->on_missed_peers(payload::decode_numbers<std::uint32_t>(missed));
+        }
         clock_keeper_.share_with(replica->metadata());
         if (replica->metadata().fence_epoch() < protocol_.fence_epoch())
             KVILT_TRY(replica->enter_fence_epoch(protocol_.fence_epoch()));

@@ -580,6 +580,7 @@ private:
             ring_identity_->assign_ring_id(*environment_.random); // if no node is open, a damaged one may yet have it
             KVILT_TRY(directories_.claim(node));
             discard_unfinished_repair(node);
+            KVILT_TRY(ring_identity_->record_missed_peers(node, *engines_[node.number]));
             return ring_identity_->write_generation(node, *engines_[node.number], opened());
         });
     }

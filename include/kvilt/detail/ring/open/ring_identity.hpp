@@ -230,8 +230,22 @@ public:
         if (current_.ring == 0) current_.ring = random.next() | 1;
     }
 
+    // Lists the peers that have run without a starting node, before its identity record stops showing that.
+    Result<void> record_missed_peers(NodeId node, NodeEngine& engine) const {
+        if (!has_leader_ || current_.copies != 2) return {};
+        KVILT_TRY_ASSIGN(stored, RingRecord::read(engine));
+        KVILT_TRY_ASSIGN(missed, NodeMetadata(engine).read_text("missed"));
+        const auto without = [at = std::size_t{2} * node.number + 1](const RingRecord& in, std::size_t peer) {
+            return peer < in.peers.size() && at < in.peers[peer].size() ? in.peers[peer][at] : 0;
+        };
+        for (std::uint32_t peer = 0; stored.ring != 0 && peer < own_.size(); ++peer)
+            if (peer != node.number && without(stored, peer) < without(current_, peer)) coding::append(missed, peer);
+        return missed.empty() ? Result<void>() : NodeMetadata(engine).write_own("missed", missed);
+    }
+
     // Durably starts a new generation. The caller must then save() it on all running nodes.
     Result<void> advance_generation(NodeId node, NodeEngine& engine, std::uint64_t by = 1) {
+        KVILT_TRY(record_missed_peers(node, engine));
         KVILT_TRY(write_generation(node, engine, {}, by));
         KVILT_TRY(NodeMetadata(engine).make_durable());
         publish_generation(node);

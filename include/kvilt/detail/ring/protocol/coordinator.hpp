@@ -109,6 +109,9 @@ public:
     bool may_be_full(NodeId node) const {
         return links_.failure_detector && links_.failure_detector->may_be_full(node);
     }
+    bool has_missed(NodeId node, NodeId peer) const {
+        return links_.failure_detector && links_.failure_detector->has_missed(node, peer);
+    }
     // Whether the node is down, or suspect for another reason than a full disk.
     bool is_out(NodeId node) const {
         return !alive(node) || (suspects(node) && (!may_be_full(node) || links_.failure_detector->is_slow(node)));

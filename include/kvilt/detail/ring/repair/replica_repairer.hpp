@@ -207,6 +207,12 @@ public:
         work.bytes = part.bytes, work.cells = part.cells;
         work.comparisons += operation->totals().items;
         for (IsolatedNode* const follower : lagging) follower->end_catch_up();
+        for (const NodeId each : ring_.members())
+            if (ReplicaSlot& slot = ring_.slot(each);
+                (node == no_node || each == node) && slot.is_running() && !slot.read_state().missed_peers().empty()) {
+                slot.report()->on_missed_peers({});
+                (void)slot.replica()->metadata().write_own("missed", {}); // or else it catches up again after a restart
+            }
         return {};
     }
 
