@@ -167,9 +167,9 @@ copy_and_subscribe(remote::DriverStore<D>& store, Use&& use) {
     const auto ref = detail::BackendAccess::ref(store); // `use` may move the store
     const detail::RunningCallback running(&*ref);
     const auto start = remote::detail::DriverReadPoint<D>::unpinned();
-    KVILT_TRY_ASSIGN(feed, ref->driver().subscribe({}, start.shared->snapshot));
+    KVILT_TRY_ASSIGN(feed, ref->driver().subscribe({}, *start.shared->snapshot));
     start.pin_time(ref->driver());
-    KVILT_TRY_ASSIGN(link, detail::link_after(ref->driver(), start.shared->snapshot));
+    KVILT_TRY_ASSIGN(link, detail::link_after(ref->driver(), *start.shared->snapshot));
     Batch records;
     detail::InitialCopy chunks(feed.position());
     auto rows = ref->cursor(all(), {&start}, ext::KeySpace::all);

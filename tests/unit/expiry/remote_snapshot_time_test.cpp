@@ -18,17 +18,26 @@ struct DelayedDriver : MemoryDriver {
     }
 
     static Deadline now() { return time_us; }
-    Result<void> snapshot(Snapshot& at) { return travel().snapshot(at); }
-    auto get_many(std::span<const Bytes> keys, Snapshot* at) { return travel().get_many(keys, at); }
-    auto scan_page(const remote::ext::PageRequest& request, Snapshot& at) { return travel().scan_page(request, at); }
+    Result<void> snapshot(Snapshot& at) { return reply(travel().snapshot(at)); }
+    Result<std::vector<remote::ext::Entry>> get_many(std::span<const Bytes> keys, Snapshot* at) {
+        return reply(travel().get_many(keys, at));
+    }
+    Result<remote::ext::Page> scan_page(const remote::ext::PageRequest& request, Snapshot& at) {
+        return reply(travel().scan_page(request, at));
+    }
 
+    template <class T>
+    static T reply(T result) {
+        if (on_way_back) std::exchange(on_way_back, nullptr)();
+        return result;
+    }
     MemoryDriver& travel() {
         if (in_transit) std::exchange(in_transit, nullptr)();
         return *this;
     }
 
     static inline Deadline time_us = 1;
-    static inline std::function<void()> in_transit;
+    static inline std::function<void()> in_transit, on_way_back;
 };
 
 } // namespace
@@ -58,4 +67,27 @@ TEST_CASE("a remote snapshot never shows a value together with a write that foll
         CHECK(!transaction.contains("absent").value());
         CHECK(keys_later(transaction.scan()) == "new");
     }
+}
+
+TEST_CASE("a remote snapshot shows a value that was renewed while the reply was under way") {
+    const DelayedDriver::Options server;
+    auto reader = remote::DriverStore<DelayedDriver>::open(server).value();
+    auto writer = remote::DriverStore<DelayedDriver>::open(server).value();
+    const auto renew_during_delay = [&](std::chrono::microseconds delay) {
+        writer.put("lock", "", {.expires_in = delay}).value();
+        DelayedDriver::on_way_back = [&writer, delay] {
+            writer.put("lock", "", {.expires_in = 1h}).value();
+            DelayedDriver::time_us += static_cast<Deadline>(delay.count());
+        };
+    };
+    renew_during_delay(1ms);
+    CHECK(std::ranges::distance(reader.scan()) == 1);
+    renew_during_delay(1ms);
+    CHECK(begin_transaction(reader).value().contains("lock").value());
+    renew_during_delay(5s);
+    CHECK(reader.snapshot().contains("lock").value());
+    renew_during_delay(5s);
+    auto transaction = begin_transaction(reader).value();
+    CHECK(!transaction.contains("absent").value());
+    CHECK(transaction.contains("lock").value());
 }

@@ -180,7 +180,11 @@ public:
 
     ReadPoint take_snapshot() const {
         ReadPoint at = ReadPoint::unpinned();
-        at.shared->taken = driver_.snapshot(at.shared->snapshot);
+        const auto take = [&](typename D::Snapshot& snapshot) -> Result<std::vector<Entry>> {
+            KVILT_TRY(driver_.snapshot(snapshot));
+            return {};
+        };
+        if (const auto taken = at.pinning(driver_, take); !taken) at.shared->taken = std::unexpected(taken.error());
         at.pin_time(driver_);
         return at;
     }
@@ -213,8 +217,8 @@ private:
         if constexpr (ReadsStale<D>)
             if (at.level == ConsistencyLevel::one && at.snapshot == nullptr && keys.size() == 1)
                 return driver_.get_stale(keys.front());
-        auto entries = driver_.get_many(keys, at.snapshot != nullptr ? &at.snapshot->shared->snapshot : nullptr);
-        if (entries && at.snapshot != nullptr) at.snapshot->pin_time(driver_);
+        const auto get = [&](typename D::Snapshot& snapshot) { return driver_.get_many(keys, &snapshot); };
+        auto entries = at.snapshot != nullptr ? at.snapshot->pinning(driver_, get) : driver_.get_many(keys, nullptr);
         if (!entries && at.snapshot != nullptr) at.snapshot->note_failure(entries.error());
         if (entries) std::ranges::sort(*entries, {}, &Entry::key);
         return entries;
@@ -228,8 +232,7 @@ private:
         const Deadline sent = at.snapshot == nullptr ? now() : 0;
         Result<std::vector<Entry>> entries = fetch(keys, at);
         const Deadline received = at.snapshot == nullptr ? now() : 0;
-        const auto is_unsure = [&](const Entry& one) { return sent < one.deadline && one.deadline <= received; };
-        if (entries && std::ranges::any_of(*entries, is_unsure)) entries = fetch(keys, at);
+        if (entries && any_expires(*entries, sent, received)) entries = fetch(keys, at);
         const auto has_expired = [&](const Entry& one) {
             return at.snapshot != nullptr ? !at.snapshot->note(one) : one.deadline <= received;
         };
@@ -404,7 +407,7 @@ public:
         KVILT_TRY_ASSIGN(writes, backend_.mutations_.of(batch, now));
         if (read_until <= now) return false;
         Result<bool> committed =
-            backend_.send(guards_of(reads), batch, writes, at_.shared != nullptr ? &at_.shared->snapshot : nullptr);
+            backend_.send(guards_of(reads), batch, writes, at_.shared != nullptr ? &*at_.shared->snapshot : nullptr);
         if (!committed.value_or(true)) KVILT_TRY(backend_.read_rejected({}, batch));
         return committed;
     }

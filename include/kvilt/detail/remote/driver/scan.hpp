@@ -21,10 +21,15 @@ namespace kvilt::inline KVILT_ABI::remote::detail {
 // The version and deadline of each entry that a transaction has come across, including the expired ones.
 using SeenVersions = std::map<std::string, std::pair<Version, Deadline>, std::less<>>;
 
+inline bool any_expires(const std::vector<Entry>& entries, Deadline after, Deadline until) {
+    return std::ranges::any_of(entries,
+                               [&](const Entry& one) { return after < one.deadline && one.deadline <= until; });
+}
+
 template <class D>
 struct DriverReadPoint {
     struct Shared {
-        typename D::Snapshot snapshot{};
+        std::optional<typename D::Snapshot> snapshot{std::in_place}; // optional only to be replaceable
         Result<void> taken{};          // the error of take_snapshot() or note_failure(), which all reads report
         std::optional<Deadline> now{}; // values that have expired by this time are absent
     };
@@ -39,6 +44,23 @@ struct DriverReadPoint {
     // could show a value together with writes that relied on its expiry, such as two rows with one unique value.
     void pin_time(D& driver) const {
         if (!shared->now) shared->now = driver.now();
+    }
+
+    // Returns read(snapshot), and pins the time. An entry that expires while the first reply is under way may have been
+    // renewed in time, so this starts over once if the reply has such an entry, or was slow enough to make one likely.
+    template <class Read>
+    Result<std::vector<Entry>> pinning(D& driver, Read read) const {
+        constexpr Deadline slow_us = 1'000'000;
+        if (shared->now) return read(*shared->snapshot);
+        const Deadline sent = driver.now();
+        Result<std::vector<Entry>> entries = read(*shared->snapshot);
+        if (!entries) return entries;
+        const Deadline received = shared->now.emplace(driver.now());
+        if (received < sent + slow_us && !any_expires(*entries, sent, received)) return entries;
+        shared->now.reset();
+        entries = read(shared->snapshot.emplace());
+        if (entries) pin_time(driver);
+        return entries;
     }
 
     // Must follow every failed read. A transaction that has lost its snapshot can neither read nor commit.
@@ -93,7 +115,7 @@ public:
     // See detail::catalogue_entry_of().
     std::optional<std::string> catalogue_entry(Bytes entry_key) {
         if (!status_) return std::nullopt;
-        auto found = driver_->get_many({&entry_key, 1}, &at_.shared->snapshot);
+        auto found = at_.pinning(*driver_, [&](auto& at) { return driver_->get_many({&entry_key, 1}, &at); });
         if (!found || found->empty()) return std::nullopt;
         return std::move(found->front().value);
     }
@@ -138,15 +160,20 @@ private:
 
     Result<void> read_page() {
         Range& rest = parts_.back();
-        KVILT_TRY_ASSIGN(page, driver_->scan_page({rest, reverse_, page_entries_}, at_.shared->snapshot));
-        at_.pin_time(*driver_);
-        if (page.more && page.entries.empty())
+        bool more = false;
+        const auto read = [&](typename D::Snapshot& at) -> Result<std::vector<Entry>> {
+            KVILT_TRY_ASSIGN(page, driver_->scan_page({rest, reverse_, page_entries_}, at));
+            more = page.more;
+            return std::move(page.entries);
+        };
+        KVILT_TRY_ASSIGN(entries, at_.pinning(*driver_, read));
+        if (more && entries.empty())
             return failure(Errc::corruption, "scan", "the driver returned an empty page in the middle of a range");
-        entries_ = std::move(page.entries);
+        entries_ = std::move(entries);
         next_ = 0;
-        if (page.more && reverse_) rest.to = entries_.back().key;
-        if (page.more && !reverse_) rest.from = entries_.back().key + '\0';
-        if (!page.more || rest.empty()) parts_.pop_back();
+        if (more && reverse_) rest.to = entries_.back().key;
+        if (more && !reverse_) rest.from = entries_.back().key + '\0';
+        if (!more || rest.empty()) parts_.pop_back();
 
         std::size_t bytes = 0;
         for (const Entry& entry : entries_) bytes += entry.key.size() + entry.value.size() + 16;
