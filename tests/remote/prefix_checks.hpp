@@ -72,7 +72,7 @@ private:
         CHECK((!listed && listed.error().subject.contains("firm/us/")));
 
         open("club/eu/").put("a", "1").value();
-        if constexpr (Store::template has<Capability::ordered_keys>) CHECK(is_refused("club/"));
+        CHECK(is_refused("club/"));
     }
 
     void check_new_stores(const std::string& first_prefix, const std::string& second_prefix) const {

@@ -34,6 +34,8 @@ inline constexpr Bytes prefix_terminator("#kvilt:keys/");
 // The layout record is stored at `Options::prefix` plus this key. It cannot collide with a row key, in which the second
 // 0xFF would have to be followed by an eight-byte collection number.
 inline constexpr Bytes layout_key("\xffkvilt:m\xfflayout");
+// Where listing keys is costly, a plain store leaves this key under each shorter prefix that would contain it.
+inline constexpr Bytes nesting_key("#kvilt:nested");
 inline constexpr Bytes plain_layout("plain");
 inline constexpr Bytes terminated_layout("terminated");
 
@@ -170,7 +172,11 @@ private:
         std::set<std::string, std::less<>> others;
         for (std::size_t size = 1; size < prefix.size(); ++size)
             if (prefix[size - 1] == '/' || prefix[size - 1] == ':') others.emplace(prefix, 0, size);
-        if constexpr (Provides<Backend, Capability::ordered_keys>) { // Redis would have to list the whole server
+        const auto shorter = others;
+        constexpr bool is_ordered = Provides<Backend, Capability::ordered_keys>; // Redis must list the whole server
+        KVILT_TRY_ASSIGN(mark,
+                         is_ordered ? Result<std::optional<std::string>>() : unless_denied(read(nesting_key), {}));
+        if (is_ordered || mark) {
             const Result<void> listed = list_([&](Bytes key) {
                 if (KeyPrefix::is_nested_record(key))
                     others.insert(prefix + std::string(key.substr(0, key.size() - layout_key.size())));
@@ -189,6 +195,12 @@ private:
                            "the keys of \"" + prefix + "\" would mix with those of the store \"" + other +
                                "\": set .key_layout = KeyLayout::terminated, or choose another prefix");
         }
+        if (is_ordered) return {};
+        for (const std::string& other : shorter) {
+            move_(KeyPrefix{other});
+            static_cast<void>(backend_.write(nesting_key, Bytes(), Equals(), WriteOptions())); // may not be permitted
+        }
+        move_(KeyPrefix{prefix});
         return {};
     }
 
