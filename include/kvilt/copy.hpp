@@ -94,7 +94,8 @@ template <class A, class B>
     KVILT_TRY(detail::collections::read_barrier(a, "compare stores"));
     KVILT_TRY(detail::collections::read_barrier(b, "compare stores"));
     Differences found;
-    KVILT_TRY(detail::collections::find_differences(a, b, [&](const std::string& key, const auto&, const auto&) {
+    const auto agree = [](const auto& in_a, const auto& in_b) { return in_a.equals(in_b); };
+    KVILT_TRY(detail::collections::find_differences(a, b, agree, [&](const std::string& key) {
         if (++found.count <= 100) found.keys.push_back(key);
     }));
     return found;

@@ -119,10 +119,15 @@ struct VectorClock {
         return count;
     }
 
-    /// Calls `visit(Bytes)` for each sibling, in the same order on every node.
+    /// Calls `visit(Bytes)`, or `visit(Bytes, Deadline)` if possible, for each sibling, in the same order on every
+    /// node.
     template <class Visit>
     static void for_each_value(const Cell& cell, Visit&& visit) {
-        for (detail::SiblingCursor at = siblings_of(cell); !at.done(); at.next()) visit(at.value());
+        for (detail::SiblingCursor at = siblings_of(cell); !at.done(); at.next())
+            if constexpr (std::is_invocable_v<Visit&, Bytes, Deadline>)
+                visit(at.value(), at.sibling().deadline);
+            else
+                visit(at.value());
     }
 
     /// Returns the time at which the first sibling expires, or `no_deadline` if none of them has a TTL.
@@ -210,18 +215,18 @@ struct VectorClock {
     /// siblings.size()`, and supersedes every copied cell with lower counters. The result points into `scratch`.
     ///
     /// @retval Errc::invalid_argument The siblings exceed #siblings_value_bytes_max.
-    static Result<Cell> copied(std::uint64_t counter, std::span<const Bytes> siblings, Deadline deadline,
+    static Result<Cell> copied(std::uint64_t counter, std::span<const std::pair<Bytes, Deadline>> siblings,
                                std::string& scratch) {
         detail::JoinSummary summary;
-        for (const Bytes sibling : siblings) summary.value_bytes += sibling.size();
+        for (const auto& sibling : siblings) summary.value_bytes += sibling.first.size();
         KVILT_TRY(check_limits(summary, RecordKind::put));
         scratch.clear();
         detail::coding::append_varint(scratch, detail::entry_bytes(detail::copy_actor, counter + siblings.size()));
         detail::VectorWriter{scratch}.entry(detail::copy_actor, counter + siblings.size(), 0, 0);
         std::size_t behind = siblings.size();
-        for (const Bytes sibling : siblings) detail::append_dot(scratch, 0, --behind, {sibling, deadline});
+        for (const auto& [sibling, deadline] : siblings) detail::append_dot(scratch, 0, --behind, {sibling, deadline});
         const std::size_t stamp = scratch.size();
-        for (const Bytes sibling : siblings) scratch.append(sibling);
+        for (const auto& sibling : siblings) scratch.append(sibling.first);
         return Cell{RecordKind::put, Bytes(scratch).substr(0, stamp), Bytes(scratch).substr(stamp)};
     }
 

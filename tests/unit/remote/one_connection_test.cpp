@@ -1,4 +1,5 @@
 // Behind a pooler, clients deadlock if each holds one connection and waits for a second one.
+#include <kvilt/copy.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/transaction.hpp>
@@ -75,4 +76,15 @@ TEST_CASE_TEMPLATE("a transaction writes after a schema change with one connecti
     }).value();
     CHECK(client.second_connections == 0);
     CHECK(newer.verify().value() == 1);
+}
+
+TEST_CASE("a copy and a comparison need only one connection to each store") {
+    PooledClient<Database> from, to;
+    Batch batch;
+    for (int n = 0; n < 4'200; ++n) batch.in(from.store).put(std::to_string(n), "").value();
+    from.store.apply(batch).value();
+    CHECK(copy(from.store, to.store));
+    to.store.erase_range(all()).value();
+    CHECK(compare(from.store, to.store).value().count == 4'200);
+    CHECK(from.second_connections + to.second_connections == 0);
 }

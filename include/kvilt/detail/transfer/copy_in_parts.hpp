@@ -108,16 +108,17 @@ public:
         KVILT_TRY(collections::read_barrier(*from_, "copy store"));
         KVILT_TRY(collections::CopyTarget<To>(*to_).read_barrier());
         bool is_same = true;
-        const auto judge = [&](Bytes, const collections::CurrentValue& a, const collections::CurrentValue& b) {
+        const auto agree = [&](const collections::CurrentValue& a, const collections::CurrentValue& b) {
             constexpr Deadline minute_us = 60'000'000;
             const Deadline now = system_time();
             const Deadline first = std::min(a.deadline, b.deadline);
-            if (a.value && b.value)
-                is_same &= a.equals(b, first > now + minute_us * 60 * 24 * 365 * 30 ? no_deadline : minute_us);
-            else
-                is_same &= first < now + minute_us;
+            const bool is_distant = first > now + minute_us * 60 * 24 * 365 * 30;
+            if (!a.value || !b.value) return a.value == b.value || first < now + minute_us;
+            if constexpr (collections::merges_siblings<From>()) // the merged value changes when a sibling expires
+                if (!is_distant) return std::max(a.deadline, b.deadline) - first <= minute_us;
+            return a.equals(b, is_distant ? no_deadline : minute_us);
         };
-        KVILT_TRY(collections::find_differences(*from_, *to_, judge));
+        KVILT_TRY(collections::find_differences(*from_, *to_, agree, [&](Bytes) { is_same = false; }));
         KVILT_TRY(check());
         return is_same;
     }
@@ -127,8 +128,8 @@ public:
         state.kind = "outdated";
         KVILT_TRY(collections::CopyTarget<To>(*to_).write_state(state));
         return failure(Errc::conflict, "copy store",
-                       "the source was written to during the copy, or the new store has changed: start over with an "
-                       "empty store, and either stop the writes or use LiveCopy");
+                       "the source was written to during the copy, the new store has changed, or their clocks are over "
+                       "a minute apart: start over with an empty store, and either stop the writes or use LiveCopy");
     }
 
     Result<void> check_unfinished() const {

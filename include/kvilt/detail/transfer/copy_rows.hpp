@@ -16,6 +16,7 @@
 #include <kvilt/front/snapshot.hpp>
 
 #include <algorithm>
+#include <functional>
 #include <map>
 #include <optional>
 #include <span>
@@ -67,8 +68,22 @@ consteval bool holds_local_indexes() {
     return false;
 }
 
-// For keys with siblings, the values other than the one in the batch.
-using OtherSiblings = std::map<std::string, std::vector<std::string>, std::less<>>;
+template <class S>
+consteval bool merges_siblings() {
+    if constexpr (is_ring<S>)
+        return decltype(std::declval<BackendOf<S>&>().bulk())::keeps_siblings &&
+               !collections::Has<S, Capability::siblings>;
+    return false;
+}
+
+// The values of a key that has several, each with its deadline.
+struct SiblingList {
+    void operator()(Bytes value, Deadline deadline = no_deadline) { all.emplace_back(value, deadline); }
+
+    std::vector<std::pair<std::string, Deadline>> all{};
+};
+// A batch holds only one value of each of these keys.
+using OtherSiblings = std::map<std::string, SiblingList, std::less<>>;
 
 // Returns the start of a key, for an error message.
 inline std::string printable_key(Bytes key) {
@@ -128,6 +143,26 @@ struct StoreKeys {
                 KVILT_TRY(rows.status());
             }
             return {};
+        }
+    }
+
+    // Visits all keys, but keeps no scan open on a server during the calls. In a long pass, etcd would compact its
+    // revision, and on PostgreSQL it would hold back vacuum and occupy a connection that the visitor may need.
+    template <class Visitor>
+    static Result<void> visit_slowly(S& store, Visitor use) {
+        if (listed || !detail::actual_capabilities(detail::BackendAccess::backend(store)).has(Trait::remote))
+            return visit(store, {}, use);
+        constexpr std::size_t keys_max = 4'096;
+        for (Range rest;;) {
+            std::vector<std::string> keys;
+            KVILT_TRY(visit(store, rest, [&](Bytes key) {
+                keys.emplace_back(key);
+                return keys.size() < keys_max ? Visit::more : Visit::stop;
+            }));
+            for (const std::string& key : keys)
+                if (use(key) == Visit::stop) return {};
+            if (keys.size() < keys_max) return {};
+            rest.from = keys.back() + '\0';
         }
     }
 };
@@ -220,13 +255,12 @@ Result<void> read_part(S& from, CopyState& state, Batch& records, [[maybe_unused
             state.next.assign(rows.key()).push_back('\0');
             if (rows.key() == copy_state_key) continue; // the source is itself an unfinished copy
             Bytes value = rows.value();
-            if constexpr (collections::Has<S, Capability::siblings>)
-                rows.read_siblings([&, is_first = true](Bytes one) mutable {
-                    if (std::exchange(is_first, false))
-                        value = one;
-                    else
-                        others[std::string(rows.key())].emplace_back(one);
-                });
+            [[maybe_unused]] SiblingList siblings;
+            if constexpr (collections::Has<S, Capability::siblings>) {
+                rows.read_siblings(std::ref(siblings));
+                if (!siblings.all.empty()) value = siblings.all.front().first;
+                if (siblings.all.size() > 1) others[std::string(rows.key())] = siblings;
+            }
             KVILT_TRY(collections::add_scanned(from, rows, value, records));
             state.pairs += !is_catalogue_key(rows.key());
             state.bytes += rows.key().size() + value.size();
@@ -241,15 +275,19 @@ Result<void> read_part(S& from, CopyState& state, Batch& records, [[maybe_unused
 struct CurrentValue {
     std::optional<std::string> value{};
     Deadline deadline = no_deadline;
-    std::vector<std::string> siblings{}; // other than `value`, which is the greatest; sorted
+    SiblingList siblings{}; // sorted; empty unless there are several
 
     // Deadlines are compared with a tolerance, because some stores report only the remaining TTL, after a delay.
     bool equals(const CurrentValue& other, Deadline tolerance_us = 100'000) const {
-        const auto [first, last] = std::minmax(deadline, other.deadline);
-        return value == other.value && siblings == other.siblings && (!value || last - first <= tolerance_us);
+        const auto is_near = [&](Deadline a, Deadline b) { return std::max(a, b) - std::min(a, b) <= tolerance_us; };
+        const auto is_same = [&](const auto& a, const auto& b) {
+            return a.first == b.first && is_near(a.second, b.second);
+        };
+        return value == other.value && std::ranges::equal(siblings.all, other.siblings.all, is_same) &&
+               (!value || is_near(deadline, other.deadline));
     }
     void add_to(Batch& batch, OtherSiblings& others, Bytes key) const {
-        if (!siblings.empty()) others[std::string(key)] = siblings;
+        if (!siblings.all.empty()) others[std::string(key)] = siblings;
         const DeadlineStamp stamp(deadline);
         if (value)
             batch.add({.key = key, .cell = {.stamp = stamp.bytes(), .value = *value}});
@@ -282,12 +320,12 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
         } else {
             const auto at = collections::newest_of(from);
             if constexpr (collections::Has<S, Capability::siblings>) {
-                std::vector<std::string>& all = values[n].siblings;
-                KVILT_TRY(backend.read_siblings(keys[n], at, [&](Bytes one) { all.emplace_back(one); }));
+                auto& all = values[n].siblings.all;
+                KVILT_TRY(backend.read_siblings(keys[n], at, std::ref(values[n].siblings)));
                 if (all.empty()) continue;
                 std::sort(all.begin(), all.end());
-                values[n].value = std::move(all.back());
-                all.pop_back();
+                values[n].value = all.back().first;
+                if (all.size() == 1) all.clear();
             } else {
                 KVILT_TRY(detail::view_value(backend, keys[n], at, [&](Bytes value) { values[n].value = value; }));
             }
@@ -320,7 +358,7 @@ Result<void> for_each_chunk(S& store, std::size_t bytes_max, Act act) {
     KeysPerChunk chunk;
     std::vector<std::string> keys;
     Result<std::uint64_t> bytes = 0U;
-    KVILT_TRY(StoreKeys<S>::visit(store, {}, [&](Bytes key) {
+    KVILT_TRY(StoreKeys<S>::visit_slowly(store, [&](Bytes key) {
         if (key != copy_state_key) keys.emplace_back(key);
         if (keys.size() < chunk.count) return Visit::more;
         bytes = act(std::exchange(keys, {}));
@@ -332,9 +370,9 @@ Result<void> for_each_chunk(S& store, std::size_t bytes_max, Act act) {
     return {};
 }
 
-// Calls report(key, in_a, in_b) for each key that differs between two stores.
-template <class A, class B, class Report>
-Result<void> find_differences(A& a, B& b, Report report) {
+// Calls report(key) for each key whose values in two stores do not satisfy agree(in_a, in_b).
+template <class A, class B, class Agree, class Report>
+Result<void> find_differences(A& a, B& b, Agree agree, Report report) {
     bool lists_b = false;
     const auto compare_keys = [&](const std::vector<std::string>& keys) -> Result<std::uint64_t> {
         KVILT_TRY_ASSIGN(in_a, collections::read_current(a, keys));
@@ -342,10 +380,10 @@ Result<void> find_differences(A& a, B& b, Report report) {
         std::uint64_t bytes = 0;
         for (std::size_t n = 0; n < keys.size(); ++n) {
             bytes += in_a[n].value ? in_a[n].value->size() : 0;
-            if (lists_b ? in_a[n].value.has_value() : in_a[n].equals(in_b[n])) continue;
+            if (lists_b ? in_a[n].value.has_value() : agree(in_a[n], in_b[n])) continue;
             KVILT_TRY_ASSIGN(first, collections::read_current(a, {keys[n]})); // it may have expired between the reads
             KVILT_TRY_ASSIGN(second, collections::read_current(b, {keys[n]}));
-            if (!first[0].equals(second[0])) report(keys[n], first[0], second[0]);
+            if (!agree(first[0], second[0])) report(keys[n]);
         }
         return bytes;
     };
@@ -417,11 +455,11 @@ public:
 
     Result<void> write_state(const CopyState& state) {
         const ValueBytes<CopyState> encoded(state);
-        const Bytes value(encoded);
+        const std::pair<Bytes, Deadline> value{Bytes(encoded), no_deadline};
         if constexpr (is_ring<S>)
-            KVILT_TRY(backend_.bulk().overwrite(copy_state_key, {&value, 1}, no_deadline, true));
+            KVILT_TRY(backend_.bulk().overwrite(copy_state_key, {&value, 1}, true));
         else
-            KVILT_TRY(backend_.write(copy_state_key, value, Always(), typename S::PutOptions()));
+            KVILT_TRY(backend_.write(copy_state_key, value.first, Always(), typename S::PutOptions()));
         return {};
     }
     // Starts an attempt. Returns the state of an unfinished copy of this kind, or an empty optional if the store is
@@ -493,20 +531,22 @@ private:
 
     Result<void> write_to_ring(const Batch& records, const OtherSiblings& others) {
         const auto ring = backend_.bulk();
-        const auto erase = [&](Bytes key) {
-            return key == copy_state_key ? Result<void>() : ring.overwrite(key, {}, no_deadline);
-        };
-        std::vector<Bytes> values;
+        const auto erase = [&](Bytes key) { return key == copy_state_key ? Result<void>() : ring.overwrite(key, {}); };
+        std::vector<std::pair<Bytes, Deadline>> values;
         const auto write_record = [&](const LogRecord& record) -> Result<void> {
             if (record.kind() == RecordKind::tombstone) return erase(record.key());
             if (record.kind() == RecordKind::range_tombstone)
                 return ring.erase_each(range_of(record.key(), record.value()), ring.write_level(),
                                        [&](const auto& row) { return erase(row.key()); });
             KVILT_TRY(check_fits_ring(record.key(), record.value(), holds_local_indexes<S>()));
-            values.assign(1, record.value());
-            if (const auto more = others.find(record.key()); more != others.end())
-                values.insert(values.end(), more->second.begin(), more->second.end());
-            return ring.overwrite(record.key(), values, DeadlineStamp::read(record.cell()));
+            const Deadline last = DeadlineStamp::read(record.cell());
+            values.assign(1, {record.value(), last});
+            if (const auto more = others.find(record.key()); more != others.end()) {
+                values.clear();
+                for (const auto& [value, deadline] : more->second.all)
+                    values.emplace_back(value, std::min(deadline, last));
+            }
+            return ring.overwrite(record.key(), values);
         };
         Result<void> done;
         records.for_each([&](const LogRecord& record) {

@@ -141,4 +141,25 @@ TEST_CASE("siblings are copied to a ring with vector clocks, and must be merged 
     CHECK(plain.get("key").value() == "a");
 }
 
+TEST_CASE("each copied sibling keeps its TTL, and may expire during the copy") {
+    MemoryWorld world;
+    const auto filled = [](auto from, std::chrono::milliseconds ttl) {
+        from.put("key", "a", {.expires_in = ttl}).value();
+        from.put("key", "b", {.expires_in = 5h}).value();
+        return from;
+    };
+    const CopyOptions slowly{.on_progress = [&](const CopyProgress&) { world.clock().advance(11min); }};
+    auto from = filled(open<ReadmeRing>(world, "source"), 10min);
+    auto to = open<ReadmeRing>(world);
+    SUBCASE("in an offline copy") { CHECK(copy(from, to, slowly)); }
+    SUBCASE("in a backfill") { CHECK(write_to_both(from, to).value().copy(slowly)); }
+    SUBCASE("or be merged") {
+        auto merging = filled(ring::InMemory::open().value(), 200ms);
+        auto other = ring::InMemory::open().value();
+        CHECK(copy(merging, other, {.on_progress = [](const CopyProgress&) { std::this_thread::sleep_for(200ms); }}));
+        return;
+    }
+    CHECK(to.fetch("key").value().values.size() == 1);
+}
+
 } // namespace become_a_ring

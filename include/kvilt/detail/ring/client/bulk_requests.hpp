@@ -115,21 +115,21 @@ public:
     }
 
     // Replaces whatever the copy has written to `key` with `values`, or erases the key if there are none.
-    Result<void> overwrite(Bytes key, std::span<const Bytes> values, Deadline deadline, bool sync = false) const {
+    Result<void> overwrite(Bytes key, std::span<const std::pair<Bytes, Deadline>> values, bool sync = false) const {
         KVILT_ASSERT(keeps_siblings || values.size() <= 1);
-        WriteRequest request{
-            .key = key, .kind = values.empty() ? RecordKind::tombstone : RecordKind::put, .deadline = deadline};
+        WriteRequest request{.key = key, .kind = values.empty() ? RecordKind::tombstone : RecordKind::put};
+        for (const auto& value : values) request.deadline = std::min(request.deadline, value.second);
         request.sync = sync && Ring::P::durable;
         if (values.empty())
             cluster_.upkeep().has_tombstones.store(true, std::memory_order_relaxed);
         else
-            request.value = values.front();
+            request.value = values.front().first;
         std::string scratch;
         [[maybe_unused]] Cell cell;
         if constexpr (keeps_siblings) {
             const std::uint64_t counter = cluster_.copy_counter().fetch_add(values.size() + 1);
             KVILT_ASSERT(counter >= attempt_counters);
-            KVILT_TRY_ASSIGN(copied, C::copied(counter, values, deadline, scratch));
+            KVILT_TRY_ASSIGN(copied, C::copied(counter, values, scratch));
             request.cell = &(cell = copied);
         }
         const auto write = [&](ConsistencyLevel level) -> Result<WriteSummary> {
