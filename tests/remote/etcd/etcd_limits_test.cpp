@@ -5,6 +5,7 @@
 #include <kvilt/dual_store.hpp>
 #include <kvilt/etcd.hpp>
 #include <kvilt/map.hpp>
+#include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
 
@@ -71,6 +72,29 @@ TEST_CASE("a commit on etcd grants each new lease once") {
     auto holds = expiries::Holds::open(db, "holds").value();
     CHECK(backend.stats().requests - before < 100);
     CHECK(holds.verify().value() == 200);
+}
+
+TEST_CASE("upgrade() on etcd takes large rows, and many rows with TTLs in few requests") {
+    if (!EtcdServers::installed()) return;
+    const EtcdServers servers({.members = 1});
+    remote::Etcd client = open_client(servers);
+    const auto& backend = kvilt::detail::BackendAccess::backend(client);
+    Database db = std::move(client);
+    using Names = Map<int, std::vector<char>>;
+    {
+        auto names = Names::open(db, "names").value();
+        SUBCASE("large rows") {
+            for (const int n : {1, 2}) names.put(n, std::vector<char>(n == 1 ? 400_KiB : 1'400_KiB)).value();
+        }
+        SUBCASE("TTLs") {
+            for (int n = 0; n < 200; ++n) names.put(n, {}, {.expires_in = 1h}).value();
+        }
+    }
+    const std::uint64_t before = backend.stats().requests;
+    const auto mark = migration<1>([](std::vector<char> old, Transaction<>&) { return old.push_back('!'), old; });
+    const auto [names] = upgrade(db, Names::declare("names", mark.uses(plain_keys))).value();
+    CHECK(backend.stats().requests - before < 200);
+    CHECK(names.get(2).required().back() == '!');
 }
 
 TEST_CASE("a batch on etcd commits although granting its leases takes longer than they last") {
@@ -173,6 +197,19 @@ TEST_CASE("moving data to and from etcd") {
         db.put("key", "copied").value();
         const auto overwrite = [&](const CopyProgress&) { open_client(servers).put("key", "missed").value(); };
         CHECK(error_of(copy(db, local, {.on_progress = overwrite})) == Errc::conflict);
+    }
+    SUBCASE("a backfill outlasts etcd's history") {
+        Batch batch;
+        for (int n = 0; n < 100; ++n) batch.in(db).put(std::to_string(n), "").value();
+        db.apply(batch).value();
+        remote::Etcd source = open_client(servers);
+        auto both = write_to_both(source, local).value();
+        const auto compact = [&](const CopyProgress&) {
+            both.put("key", "").value();
+            const auto end = remote::etcd::detail::ChangeFeed::decode(subscribe(source).value().position());
+            servers.etcdctl({"compact", std::to_string(end->revision)});
+        };
+        CHECK(both.copy({.on_progress = compact}));
     }
     SUBCASE("a comparison reads many keys per request") {
         for (int n = 0; n < 1'000; ++n) local.put(std::to_string(n), "").value();

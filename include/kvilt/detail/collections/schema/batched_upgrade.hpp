@@ -217,11 +217,9 @@ public:
                 for (const IndexEntry& entry : entries_[one.position]) add_to_digest(one, entry);
             set_tag(row, table_.tag);
             if (!history.is_before(*newest, target)) return {};
-            if (table_.entry.staging == 0)
-                put(rows_, key, stored, row);
-            else // a transaction still sees the row after it has expired, and then needs its staged form
-                put(staging_, key, reads_transaction_ ? Cell() : stored, row);
-            return {};
+            if (table_.entry.staging == 0) return put(rows_, key, stored, row);
+            // A transaction still sees the row after it has expired, and then needs its staged form.
+            return put(staging_, key, reads_transaction_ ? Cell() : stored, row);
         };
         return for_each_row(table_.entry.staging != 0 && staged != Stage(), stage_row, nothing);
     }
@@ -230,7 +228,7 @@ public:
     Result<void> move_staged(const Catalogue& catalogue) {
         constexpr std::uint64_t release_bytes = 8_MiB;
         const auto move = [&](Bytes key, const Cell& row, std::optional<Bytes> staged) {
-            if (staged && table_.predates_migration(row.value)) put(rows_, key, row, *staged);
+            if (staged && table_.predates_migration(row.value)) return put(rows_, key, row, *staged);
             return Result<void>();
         };
         Range moved = prefix(staging_);
@@ -312,9 +310,12 @@ private:
         return rows.status();
     }
 
-    // Adds a put that expires together with `row`.
-    void put(Bytes first, Bytes rest, const Cell& row, Bytes value) {
+    // Adds a put that expires together with `row`. On a server, a large value may fit only into a commit of its own.
+    Result<void> put(Bytes first, Bytes rest, const Cell& row, Bytes value) {
+        if (leases_ != nullptr && !batch_.empty() && batch_.bytes().size() + value.size() > remote_batch_bytes_max)
+            KVILT_TRY(commit_batch());
         batch_.add({.key = key_.assign(first).append(rest), .cell = {.stamp = row.stamp, .value = value}});
+        return {};
     }
 
     void add_to_digest(PendingIndex& one, const IndexEntry& entry) const noexcept {
@@ -379,8 +380,7 @@ private:
         if (pending_.empty()) return {};
         const auto fill = [&](PendingIndex& one, const IndexEntry& entry, const Cell& row) {
             if (one.index->unique) add_to_digest(one, entry);
-            put({}, entry.key, row, entry.value);
-            return Result<void>();
+            return put({}, entry.key, row, entry.value);
         };
         KVILT_TRY(for_each_entry(fill));
         return check_unique_indexes();
@@ -417,7 +417,7 @@ private:
                 return duplicate_in_new_index(table_.entry, *claim.index, claim.entry.value);
             if (owners[n]) continue;
             // A duplicate may have overwritten the entry and then expired. Commit now, for the next row to reread it.
-            put({}, keys[n], {.stamp = DeadlineStamp(claim.deadline).bytes()}, claim.entry.value);
+            KVILT_TRY(put({}, keys[n], {.stamp = DeadlineStamp(claim.deadline).bytes()}, claim.entry.value));
             KVILT_TRY(commit_batch());
         }
         claims.clear();

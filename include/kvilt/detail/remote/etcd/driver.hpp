@@ -202,7 +202,7 @@ private:
         for (const Mutation& write : writes.keys)
             if (write.value && lease_of(write.deadline) != 0 && !write.keeps_deadline) deadlines.insert(write.deadline);
         if (is_retry) return deadlines;
-        if (deadlines.size() > 16 && guards.keys.size() >= deadlines.size()) return {}; // as in an index build
+        if (deadlines.size() > 16 && !guards.keys.empty()) return {}; // as in an index build or a migration
         for (const KeyGuard& guard : guards.keys) deadlines.erase(guard.deadline);
         return deadlines;
     }
