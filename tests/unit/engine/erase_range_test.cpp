@@ -178,6 +178,8 @@ TEST_CASE("a set of range tombstones hides the union of its ranges from every re
             if (below(3) == 0) readers.push_back(readers.back() + below(now - readers.back()));
             if (readers.size() > 3) readers.erase(readers.begin() + static_cast<int>(below(3)));
             set.reset(set ? new RangeTombstones(*set, added, readers) : new RangeTombstones(std::vector{added}));
+            if (set->elements().size() > 1 && set->elements().front().sequence <= readers.front() && below(2) == 0)
+                set = set->without_oldest();
             const RangeTombstonesPtr recovered = kvilt::detail::set_of_recovered(set->elements());
             for (int look = 0; look < 50; ++look) {
                 const std::string key = key_of(below(100));
@@ -323,4 +325,19 @@ TEST_CASE("keys erased before a bulk load stay erased and loaded keys are visibl
     }
     const auto store = Lsm::open(directory, small(), world.environment()).value();
     CHECK(content_of(store) == Model{{"b", "loaded"}});
+}
+
+TEST_CASE("a store without SSTables sweeps the nested trims that a snapshot has delayed") {
+    MemoryWorld world;
+    auto store = Log::open(directory, small<Log>(), world.environment()).value();
+    {
+        const auto snapshot = store.snapshot();
+        for (std::size_t n = 1; n <= 800; ++n) {
+            store.put(key_of(n), "value").value();
+            erase_by_tombstone(store, range(key_of(0), key_of(n)));
+        }
+    }
+    store.compact().value();
+    CHECK(store.stats().memtable_keys == 1);
+    compare(store, {{key_of(800), "value"}});
 }

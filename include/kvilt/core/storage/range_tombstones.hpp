@@ -88,6 +88,9 @@ public:
     }
 
     /// @cond
+    // Copies the set except for its oldest tombstone. A new set would grow with the square of its nested ranges.
+    KVILT_DECL std::shared_ptr<const RangeTombstones> without_oldest() const;
+
     // Returns, in key order, the fragments that overlap [first, last] and have a tombstone newer than `sequence`.
     KVILT_DECL detail::LeanVector<detail::ErasedFragment> fragments(Bytes first, Bytes last, Sequence sequence) const;
 

@@ -56,6 +56,15 @@ KVILT_DECL detail::LeanVector<detail::ErasedFragment> RangeTombstones::fragments
     return found;
 }
 
+KVILT_DECL RangeTombstonesPtr RangeTombstones::without_oldest() const {
+    auto* const rest = new RangeTombstones(*this);
+    RangeTombstonesPtr owner(rest);
+    for (Piece& piece : rest->pieces_) std::erase(piece.sequences, elements_.front().sequence);
+    rest->elements_.erase(rest->elements_.begin());
+    rest->simplify({});
+    return owner;
+}
+
 KVILT_DECL void RangeTombstones::add(std::size_t element) {
     const RangeTombstone& one = elements_[element];
     divide_at(one.from);

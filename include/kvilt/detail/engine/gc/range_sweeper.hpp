@@ -130,9 +130,9 @@ private:
     void finish(Sequence sequence) KVILT_REQUIRES(writer_lock) {
         blocked_until_ = std::exchange(blocked_, false) ? state_.published.load() : 0;
         if (blocked_until_ != 0) return;
-        const auto& all = (*state_.range_tombstones())->elements();
+        const RangeTombstones& all = **state_.range_tombstones();
         std::unique_ptr<RangeTombstonesPtr> left;
-        if (all.size() > 1) left = std::make_unique<RangeTombstonesPtr>(set_of({all.begin() + 1, all.end()}));
+        if (all.elements().size() > 1) left = std::make_unique<RangeTombstonesPtr>(all.without_oldest());
         state_.reserve_to_retire(0, 1);
         const SegmentNumber newest = state_.log->active() != 0 ? state_.log->active() : state_.log->next_number();
         if (P::durable) swept_.push_back({sequence, newest});
