@@ -114,6 +114,12 @@ public:
     // even during append() or rewrite(). keep() has opened the files, so this needs no free descriptor.
     KVILT_DECL Result<void> sync_kept() const noexcept;
 
+    // Notes the newest synced segment after the last edit, so that recovery notices if its file has been deleted or
+    // truncated. This costs one write for each segment. The mark holds no data, so it is not synced and errors are
+    // ignored. Any thread may call this without a lock, and does not wait for the sync of an edit.
+    KVILT_DECL void mark_synced(SegmentNumber number, std::size_t capacity) const noexcept;
+    static constexpr std::size_t mark_bytes = 16;
+
     // Returns true if keep() has succeeded on this object.
     bool kept() const noexcept { return unsynced_ != nullptr; }
 
@@ -180,7 +186,20 @@ private:
 
     // Writes two copies of an edit, using one write and one sync. With a single copy, recovery would mistake a damaged
     // last edit for a torn tail and discard it. It would then look for files that were deleted because of that edit.
-    KVILT_DECL Result<void> write_edit(EditEncoder& edit, std::uint64_t identity);
+    KVILT_DECL Result<void> write_edit(EditEncoder& edit, const ManifestState& next);
+
+    // The state of mark_synced(). Each edit overwrites the mark, and writes it again at the new end.
+    struct Mark {
+        std::mutex mutex{};
+        File* file = nullptr; // null while the end of the manifest is unknown
+        std::uint64_t offset = 0;
+        std::uint64_t identity = 0;
+        SegmentNumber first_unlisted = 0; // the edits account for all earlier segments
+        LogPosition segment{};            // see LogState::marked
+
+        KVILT_DECL void write() const noexcept;
+    };
+    KVILT_DECL void move_mark(File* file, std::uint64_t offset, const ManifestState& state) noexcept;
 
     // The syncs that keep() has deferred.
     struct Unsynced {
@@ -203,6 +222,7 @@ private:
     bool deferred_ = false;
     bool has_duplicate_frames_ = false;
     std::unique_ptr<Unsynced> unsynced_{}; // allocated by keep()
+    std::unique_ptr<Mark> mark_{new Mark};
     ManifestState state_{};
 };
 

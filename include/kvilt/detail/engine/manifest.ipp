@@ -98,7 +98,7 @@ KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
         broken_ = !os::is_out_of_descriptors(synced.error().os_code);
         return synced;
     }
-    KVILT_TRY(write_edit(encoded, state_.identity));
+    KVILT_TRY(write_edit(encoded, next));
     state_ = std::move(next);
     broken_ = false;
     return {};
@@ -139,6 +139,7 @@ KVILT_DECL bool Manifest::keep(const ManifestState& state) {
     unsynced_->number.store(number_);
     unsynced_->files[0] = std::move(*second);
     unsynced_->files[1] = std::move(*current);
+    move_mark(file_.get(), offset_, state);
     return true;
 }
 
@@ -190,6 +191,32 @@ KVILT_DECL void Manifest::close_kept() const noexcept {
     std::shared_ptr<File> closed[2];
     const std::lock_guard lock(unsynced_->mutex);
     std::swap(closed, unsynced_->files);
+}
+
+KVILT_DECL void Manifest::mark_synced(SegmentNumber number, std::size_t capacity) const noexcept {
+    const std::lock_guard lock(mark_->mutex);
+    if (number <= mark_->segment.number || capacity == 0) return; // 0 if the segment has been freed
+    mark_->segment = {number, static_cast<std::uint32_t>(capacity)};
+    mark_->write();
+}
+
+KVILT_DECL void Manifest::move_mark(File* file, std::uint64_t offset, const ManifestState& state) noexcept {
+    const std::lock_guard lock(mark_->mutex);
+    mark_->file = file;
+    mark_->offset = offset;
+    mark_->identity = state.identity;
+    mark_->first_unlisted = std::max(state.log.unlisted_from, state.log.reopened.number + 1);
+    mark_->write();
+}
+
+KVILT_DECL void Manifest::Mark::write() const noexcept {
+    if (file == nullptr || segment.number < first_unlisted) return;
+    const std::uint64_t word = segment.packed();
+    char encoded[mark_bytes];
+    coding::store(encoded, word);
+    coding::store(encoded + 8, mix(identity, word));
+    KVILT_TRY_BLOCK { static_cast<void>(file->write_at(offset, {encoded, mark_bytes})); }
+    KVILT_CATCH(...) {}
 }
 
 KVILT_DECL std::uint32_t Manifest::version_of(const Formats& formats) noexcept {
@@ -285,6 +312,9 @@ KVILT_DECL Result<void> Manifest::replay(Bytes bytes) {
     }
     if (applied == LogPosition{}) return damaged(at.offset, "its first frame is damaged, and so is its copy");
     offset_ = at.offset;
+    coding::Reader mark(bytes.substr(at.offset));
+    if (const auto word = mark.fixed<std::uint64_t>(); mark.fixed<std::uint64_t>() == mix(state_.identity, word))
+        state_.log.marked = LogPosition::unpack(word);
     return {};
 }
 
@@ -321,6 +351,7 @@ KVILT_DECL Result<void> Manifest::switch_to(std::uint32_t number, const Manifest
         broken_ = was_broken;
         return written;
     }
+    move_mark(written ? next.file_.get() : nullptr, next.offset_, state);
     file_ = std::move(next.file_);
     offset_ = next.offset_;
     reserved_ = next.reserved_;
@@ -337,7 +368,7 @@ KVILT_DECL Result<void> Manifest::write_new_file(const ManifestState& state) {
     offset_ = FileHeader::bytes;
     EditEncoder encoded;
     state.encode(encoded);
-    KVILT_TRY(write_edit(encoded, state.identity));
+    KVILT_TRY(write_edit(encoded, state));
     return files_->sync_directory(directory_);
 }
 
@@ -381,11 +412,13 @@ KVILT_DECL Bytes Manifest::encode_frames(EditEncoder& edit, std::uint64_t identi
     return {frame, 2 * frame_bytes};
 }
 
-KVILT_DECL Result<void> Manifest::write_edit(EditEncoder& edit, std::uint64_t identity) {
-    const Bytes frames = encode_frames(edit, identity, offset_);
+KVILT_DECL Result<void> Manifest::write_edit(EditEncoder& edit, const ManifestState& next) {
+    const Bytes frames = encode_frames(edit, next.identity, offset_);
     KVILT_TRY(reserve(offset_ + frames.size()));
+    move_mark(nullptr, 0, next);
     broken_ = true; // stays set if anything below fails or throws
     KVILT_TRY(file_->write_at(offset_, frames));
+    move_mark(file_.get(), offset_ + frames.size(), next);
     KVILT_TRY(file_->sync());
     offset_ += frames.size();
     return {};

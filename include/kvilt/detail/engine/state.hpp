@@ -345,8 +345,13 @@ struct State {
         auto synced = disk.manifest->sync_kept(); // first, because waiters return once the log's position advances
         if (synced) synced = log->sync(from);
         if (!synced) return health.enter_read_only(std::move(synced).error());
-        const detail::MutexLock lock(writer);
+        detail::UniqueLock lock(writer);
         log->mark_synced();
+        const LogPosition durable = log->synced();
+        const SegmentNumber newest = durable.number - (durable.offset == 0 ? 1 : 0);
+        const std::size_t capacity = log->capacity_bytes(newest); // the lock keeps the segment from being freed
+        lock.unlock();
+        disk.manifest->mark_synced(newest, capacity);
         return {};
     }
 

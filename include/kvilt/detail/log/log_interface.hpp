@@ -162,6 +162,8 @@ struct LogState {
     // The end of the last recovered segment, if recovery reopened that segment for writing instead of adding it to
     // `sealed`. As long as the segment is live, it is durable up to this position.
     LogPosition reopened{};
+    // The number and capacity of the newest synced segment when the manifest was read; see Manifest::mark_synced().
+    LogPosition marked{};
 
     // Returns whether segment `number` is live.
     bool counts(SegmentNumber number) const noexcept {

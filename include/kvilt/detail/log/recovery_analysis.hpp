@@ -38,7 +38,7 @@ KVILT_DECL FrameRun frames_anywhere(Bytes bytes, const File* file, std::uint64_t
 
 // Analyzes the live segments in `found`, together with the files in `headerless`, which lack a valid header.
 //
-// 1. A segment that the manifest lists must be complete up to its recorded end.
+// 1. A segment that the manifest lists must be complete up to its recorded end. One that it marks must exist.
 // 2. Unlisted segments are numbered consecutively, apart from numbers that the manifest lists or records as freed. The
 //    log ends at the first missing segment or frame.
 // 3. Every frame and segment header records how far the log had been synced when it was written. If any of them, even
@@ -61,6 +61,7 @@ public:
             if (!bad_ && segment.number == synced_.number && segment.end < synced_.offset)
                 bad_ = {segment.number, segment.end};
         if (bad_ && synced_ > *bad_) return damage();
+        KVILT_TRY(check_marked(state_.marked.number, state_.marked.offset));
         scan_.clean = !bad_ && last_sealed_;
         if (bad_) {
             scan_.cut = *bad_;
@@ -91,6 +92,18 @@ private:
                                ": no valid frame, but the manifest lists the segment as complete up to offset " +
                                std::to_string(sealed.end) + damage_cure);
         return {};
+    }
+
+    // A sync has made the length of this file durable. Only rewrite_to_new_file() shortens it, to its frames and
+    // perhaps a sync mark.
+    Result<void> check_marked(SegmentNumber number, std::size_t capacity) {
+        if (number == 0 || !state_.counts(number)) return {};
+        KVILT_TRY(check_sealed({number, FileHeader::bytes}));
+        const Segment& segment = *found_.find(number);
+        if (segment.capacity >= capacity ||
+            segment.capacity <= frames_from_start(segment.span(), context_.identity, number).end + Frame::header_bytes)
+            return {};
+        return failure(Errc::corruption, "scan log", segment.path + " was truncated after a sync" + damage_cure);
     }
 
     // Checks the unlisted segments in commit order. Frames after the first gap are discarded, but are still read for

@@ -82,6 +82,7 @@ KVILT_DECL std::set<SegmentNumber> LogScanner::expected() const {
     if (!inventory_->lists_all_files) return numbers;
     for (const SealedSegment& sealed : state().sealed) numbers.insert(sealed.number);
     if (counts(state().reopened.number)) numbers.insert(state().reopened.number);
+    if (counts(state().marked.number)) numbers.insert(state().marked.number);
     for (const auto& [number, segment] : segments_)
         for (SegmentNumber before = number - std::min(number, gap_max); before < number; ++before)
             if (before >= state().unlisted_from && counts(before)) numbers.insert(before);

@@ -100,9 +100,11 @@ KVILT_DECL Result<void> DirectoryCopy::read_manifest() {
 }
 
 KVILT_DECL Result<bool> DirectoryCopy::manifest_unchanged() const {
-    KVILT_TRY_ASSIGN(rest, read_manifest_file(applied_));
+    // An edit is longer than a mark, which changes nothing.
+    const std::size_t from = std::min(applied_ + engine::Manifest::mark_bytes, manifest_.size());
+    KVILT_TRY_ASSIGN(rest, read_manifest_file(from));
     KVILT_TRY_ASSIGN(same, is_same_manifest());
-    return same && Bytes(manifest_).substr(applied_) == rest;
+    return same && Bytes(manifest_).substr(from) == rest;
 }
 
 KVILT_DECL Result<void> DirectoryCopy::open_tables() {
@@ -237,7 +239,9 @@ KVILT_DECL Result<void> DirectoryCopy::copy_if_damaged(Segment& segment) const {
     auto file = files_->open(detail::join_path(path_, segment.name), OpenMode::read);
     if (!file && file.error() == Errc::not_found) return {};
     if (!file) return std::unexpected(std::move(file).error());
-    KVILT_TRY_ASSIGN(damaged, segment.header ? has_gap(**file, segment) : true);
+    const auto [marked, capacity] = state_.log.marked;
+    const bool is_whole = segment.header && (segment.header->number != marked || segment.capacity >= capacity);
+    KVILT_TRY_ASSIGN(damaged, is_whole ? has_gap(**file, segment) : true);
     if (!damaged) return {};
     auto whole = std::make_shared<FileCopy>(segment.capacity);
     KVILT_TRY_ASSIGN(count, (*file)->read_at(0, whole->memory.data(), segment.capacity));

@@ -1,0 +1,88 @@
+// An operator "cleans up logs" after the program has ended without close().
+#include <kvilt/salvage.hpp>
+#include <kvilt/secondary.hpp>
+
+#include "../../databases/every_store.hpp"
+#include <string>
+#include <vector>
+
+namespace {
+
+using namespace kvilt;
+using namespace kvilt::testing;
+
+// Deletes or truncates the newest files of the WAL, from none to all. Every reader must report any loss.
+void check_deleted_wal(const MemoryWorld& world, const std::string& last_key) {
+    std::vector<std::string> names = world.kill()->files().list("store").value();
+    std::erase_if(names, [](const std::string& name) { return !name.starts_with("log-"); });
+    for (const unsigned length : {~0U, 0U, 104U})
+        for (std::size_t kept = 0; kept <= names.size(); ++kept) {
+            const auto after = world.kill();
+            for (std::size_t at = kept; at < names.size(); ++at)
+                (length != ~0U ? after->truncate("store/" + names[at], length)
+                               : after->files().remove("store/" + names[at]))
+                    .value();
+            const Environment environment = after->environment();
+            if (const auto secondary = open_secondary("store", {.environment = &environment}))
+                CHECK(secondary->get(last_key).value().has_value());
+            if (const auto db = Database::open("store", {.environment = &environment})) {
+                REQUIRE(db->get(last_key).value().has_value());
+            } else {
+                CHECK(kept < names.size());
+                CHECK(db.error() == Errc::corruption);
+                CHECK(!salvage("store", "saved", {.environment = environment}).value().losses.empty());
+            }
+        }
+}
+
+TEST_CASE_ON(disk, "deleting WAL files never loses a synced write silently") {
+    MemoryWorld& world = site.simulate();
+    for (const bool map_files : {true, false}) {
+        Database db = site.open("store", {.map_files = map_files});
+        std::string key = map_files ? "a" : "b";
+        for (int n = 0; n < 8; ++n) {
+            if (n == 4) db.flush().value();
+            db.put(key += 'k', std::string(40'000, 'v'), {.sync = true}).value();
+            if (n == 6) db.put("ttl", "", {.expires_in = std::chrono::hours(1)}).value(); // rewrites the manifest
+            check_deleted_wal(world, key);
+        }
+        db.close().value();
+        site.open().close().value(); // the next open keeps the manifest
+    }
+}
+
+TEST_CASE_ON(disk, "open() reports a deleted WAL file that was first synced during a flush") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open();
+    std::string key;
+    for (const char* file : {"table-", "manifest-"})
+        for (const CallKind kind : {CallKind::write, CallKind::sync}) {
+            db.put("flushed", "").value();
+            bool is_written = false;
+            world.on_call([&](const Call& call) {
+                if (call.kind == kind && call.path.contains(file) && !std::exchange(is_written, true))
+                    db.put(key += 'k', std::string(100, 'v'), {.sync = true}).value();
+            });
+            db.flush().value();
+            world.on_call({});
+            REQUIRE(is_written);
+            check_deleted_wal(world, key);
+        }
+}
+
+TEST_CASE_ON(disk, "the shorter WAL file that resume() writes does not count as truncated") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open();
+    db.put("synced", "value", {.sync = true}).value();
+    world.inject({.kind = CallKind::sync, .path = "log-"});
+    REQUIRE(!db.put("failed", "value", {.sync = true}));
+    const auto recover = [&](const Call&) {
+        const auto after = world.kill();
+        CHECK(site.open_in(*after).get("synced").value() == "value");
+    };
+    world.on_call(recover);
+    db.resume().value();
+    world.on_call({});
+}
+
+} // namespace
