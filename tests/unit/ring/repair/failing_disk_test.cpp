@@ -311,12 +311,15 @@ TEST_CASE("a node that cannot be rebuilt because the others are full keeps runni
     full.check_nothing_lost();
 }
 
-TEST_CASE("health() names the node that a failed join or replace has left without its data") {
+TEST_CASE("a join that does not fit is undone, and health() names the node that such a replace has left without data") {
     FullRing full;
     full.worlds[3].set_capacity(100_KiB);
     SUBCASE("join") {
-        CHECK(full.store->cluster().join({.directory = "3"}).error() == Errc::full);
-        CHECK(problems(*full.store).contains("node 4 has not received the data for"));
+        const Error error = full.store->cluster().join({.directory = "3"}).error();
+        CHECK(error == Errc::full);
+        CHECK(error.message().contains("the change was undone"));
+        CHECK_FALSE(problems(*full.store).contains("node 4"));
+        full.check_nothing_lost();
     }
     SUBCASE("replace") {
         CHECK(full.store->cluster().replace(NodeId{0}, {.directory = "3"}).error() == Errc::full);
