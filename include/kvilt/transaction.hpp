@@ -242,18 +242,19 @@ private:
         return result;
     }
 
-    // Writes calls this after each write, which changed plain keys unless it applied a `batch` of rows.
+    // Writes calls this after each write, and passes the `batch` if it has applied one.
     template <class T>
     Result<T> after_write(Result<T> result, const Batch* batch = nullptr) {
         if (!result.ok() || !backend_.is_open()) return keep_error(std::move(result));
-        bool& has_plain_writes = state_->has_plain_writes;
-        if (batch == nullptr)
-            has_plain_writes = true;
-        else if (state_->upgrade != nullptr)
-            batch->for_each([&](const auto& record) {
-                (detail::is_row_key(record.key()) ? state_->has_batched_rows : has_plain_writes) = true;
-            });
-        return result;
+        if (state_->upgrade == nullptr) return result;
+        bool has_rows = false;
+        if (batch != nullptr)
+            batch->for_each([&](const auto& record) { has_rows |= detail::is_row_key(record.key()); });
+        state_->has_plain_writes |= batch == nullptr || (!has_rows && !batch->empty());
+        if (!has_rows) return result;
+        return keep_error(Result<T>(failure(Errc::invalid_argument, "apply",
+                                            "a batch of rows bypasses the order of the migrations: pass the "
+                                            "collection's declaration to t.in() and to the migration's uses()")));
     }
 
     detail::BackendRef<Backend> backend_{};

@@ -35,7 +35,6 @@ struct TransactionState {
     std::optional<Error> error{};         // the first failed write
     void* upgrade = nullptr;              // the collections::Drafts, if this is the transaction of an upgrade
     bool has_plain_writes = false;        // maintained only for an upgrade
-    bool has_batched_rows = false;        // likewise; they may belong to a collection outside the upgrade
 };
 
 // Destroys the state of an explicit transaction.

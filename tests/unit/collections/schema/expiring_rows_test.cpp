@@ -74,4 +74,18 @@ TEST_CASE_ON(local, "an upgrade does not erase the unique key that another row h
     }
 }
 
+TEST_CASE_ON(every_store, "a migration cannot reach an open collection through a batch") {
+    Database db = filled(site, "store", 0);
+    auto other = Numbers::open_existing(db, "first").value();
+    const auto step = migration<1>([&](Login old, Transaction<>& t) {
+        Batch batch;
+        batch.in(other).put(old.id, 7);
+        CHECK_FALSE(t.apply(batch).ok());
+        return old;
+    });
+    const auto used = Texts::declare("texts");
+    CHECK(upgrade(db, Logins::declare("logins", step.uses(used)), used).error().subject.contains("batch of rows"));
+    CHECK(other.get(1) == 1);
+}
+
 } // namespace expiring_rows

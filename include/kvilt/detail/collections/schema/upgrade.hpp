@@ -48,11 +48,11 @@ public:
         KVILT_TRY_ASSIGN(unchanged, state_.backend.commit(entries, condition, {}));
         if (!unchanged) return false;
         const detail::HookDeferral deferral;
-        if (!state_.has_batched_rows) state_.backend.ignore_expiry();
+        state_.backend.ignore_expiry();
         KVILT_TRY_ASSIGN(committed, state_.commit({}));
         if (committed) return true;
         return failure(Errc::conflict, "upgrade",
-                       "data that a migration read through its transaction has changed or expired: try again");
+                       "data that a migration read through its transaction has changed: try again");
     }
 
 private:
