@@ -4,6 +4,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
+#include <kvilt/detail/backend/clock_shift.hpp>
 #include <kvilt/detail/collections/schema/edit_checks.hpp>
 #include <kvilt/detail/collections/schema/upgrade.hpp>
 
@@ -72,7 +73,10 @@ struct Migration {
 /// them with Migration::uses(). It sees them after all migrations with lower numbers, and before all others.
 /// Its writes commit together with the upgrade. Until then they are kept in memory, and they may total 2 GiB, or as
 /// much as a server accepts in one commit. This form needs a store that supports upgrade(). Using the store or an open
-/// handle instead fails with Errc::invalid_argument.
+/// handle instead, even through a Batch, fails with Errc::invalid_argument.
+///
+/// A third parameter, `std::optional<WallTime>`, receives the time at which the row expires, if it has a TTL. Pass it
+/// as `.expires_at` to each put that should expire with the row.
 ///
 /// Rings other than presets::Mirrored, Redis, DualStore and stores with unordered keys cannot migrate during `open()`.
 /// In these stores, `function` runs each time an old row is read, so it must be deterministic and thread-safe.
@@ -118,9 +122,12 @@ struct ArgumentOf<Returned (*)(Argument)> {
     using Second = void;
     using Output = std::remove_cvref_t<Returned>;
 };
-template <class Returned, class Argument, class Other>
-struct ArgumentOf<Returned (*)(Argument, Other)> : ArgumentOf<Returned (*)(Argument)> {
+template <class Returned, class Argument, class Other, class... Expiry>
+struct ArgumentOf<Returned (*)(Argument, Other, Expiry...)> : ArgumentOf<Returned (*)(Argument)> {
+    static_assert((std::is_same_v<std::remove_cvref_t<Expiry>, std::optional<WallTime>> && ...),
+                  "kvilt: the third parameter of a migration must be a std::optional<kvilt::WallTime>.");
     using Second = Other;
+    static constexpr bool takes_expiry = sizeof...(Expiry) != 0;
 };
 template <class Returned, class... Arguments>
 struct ArgumentOf<Returned (*)(Arguments...) noexcept> : ArgumentOf<Returned (*)(Arguments...)> {};
@@ -153,12 +160,20 @@ template <std::uint32_t number, class Function, class Used>
 inline constexpr bool takes_transaction<Migration<number, Function, Used>> =
     !std::is_void_v<typename ArgumentOf<Function>::Second>;
 
-template <class Second, class Function, class Old>
-auto call_with(const Function& function, Old& old, [[maybe_unused]] void* transaction) {
-    if constexpr (std::is_void_v<Second>)
+template <class S, class Function, class Old>
+auto call_with(const Function& function, Old& old, [[maybe_unused]] const MigrationCall* call) {
+    using Second = std::remove_reference_t<typename ArgumentOf<Function>::Second>;
+    if constexpr (std::is_void_v<Second>) {
         return function(std::move(old));
-    else
-        return function(std::move(old), *static_cast<std::remove_reference_t<Second>*>(transaction));
+    } else if constexpr (ArgumentOf<Function>::takes_expiry) {
+        const Deadline deadline =
+            shift_deadline(call->deadline, -detail::clock_shift(*static_cast<BackendOf<S>*>(call->store)));
+        std::optional<WallTime> expires_at;
+        if (deadline != no_deadline) expires_at.emplace(detail::from_us(deadline));
+        return function(std::move(old), *static_cast<Second*>(call->transaction), expires_at);
+    } else {
+        return function(std::move(old), *static_cast<Second*>(call->transaction));
+    }
 }
 
 template <class Value, class S, class Function>
@@ -182,13 +197,13 @@ Conversion conversion_by(Function function) {
                       "kvilt: migration functions work only with built-in types and structs. Strings and types with a "
                       "custom ValueCodec are stored without a schema, so old rows could not be told from new ones.");
         auto convert = [function = std::move(function)](Bytes stored, std::string& result,
-                                                        void* transaction) -> Result<void> {
+                                                        const MigrationCall* call) -> Result<void> {
             auto decoded = ValueCodec<Old>::decode(stored); // left in place, because moving a row is not cheap
             if (!decoded.ok()) return std::unexpected(std::move(decoded).error());
             if constexpr (std::is_same_v<Returned, New>) {
-                ValueCodec<New>::append(result, collections::call_with<Second>(function, *decoded, transaction));
+                ValueCodec<New>::append(result, collections::call_with<S>(function, *decoded, call));
             } else {
-                KVILT_TRY_ASSIGN(value, Result<New>(collections::call_with<Second>(function, *decoded, transaction)));
+                KVILT_TRY_ASSIGN(value, Result<New>(collections::call_with<S>(function, *decoded, call)));
                 ValueCodec<New>::append(result, value);
             }
             return {};

@@ -88,4 +88,27 @@ TEST_CASE_ON(every_store, "a migration cannot reach an open collection through a
     CHECK(other.get(1) == 1);
 }
 
+inline auto copy_to(const std::string& name) {
+    return [name](Login old, Transaction<>& t, std::optional<WallTime> expires_at) {
+        CHECK(expires_at.has_value() == (old.token != 0));
+        t.in(Logins::declare(name)).put({old.id + 1'000, old.token}, {.expires_at = expires_at});
+        return old;
+    };
+}
+
+TEST_CASE_ON(every_store, "rows that get a new primary key keep their TTLs") {
+    auto& clock = site.simulate().clock();
+    Database db = filled(site, "store", 0);
+    Logins::open(db, "logins").value().put({0, 0}).value();
+    if (site.kind() != databases::postgres) clock.set_wall_time(clock.wall_time() - 24h);
+    const auto second = Logins::declare("second"), third = Logins::declare("third");
+    const auto [old, between, moved] =
+        upgrade(db, Logins::declare("logins", migration<1>(copy_to("second")).uses(second)),
+                Logins::declare("second", migration<2>(copy_to("third")).uses(third)), third)
+            .value();
+    for (const int id : {0, 100}) CHECK(moved.ttl(2'000 + id).required() == old.ttl(id).required());
+    clock.advance(50min);
+    CHECK(moved.verify() == 2);
+}
+
 } // namespace expiring_rows

@@ -203,14 +203,15 @@ public:
     }
 
     // Only converts the rows. Those from before the stage `staged` continue from their staged form.
-    Result<void> stage(Stage staged, void* transaction) {
+    Result<void> stage(Stage staged, MigrationCall* call) {
         const SchemaHistory& history = *table_.history;
         const Stage target = table_.entry.stage();
         std::string row, scratch;
         const auto stage_row = [&](Bytes key, const Cell& stored, std::optional<Bytes> newest) -> Result<void> {
             if (!history.is_before(stored.value, staged)) newest = stored.value;
             if (!newest) return {}; // it expired before the second cursor was opened
-            auto migrated = history.upgrade_into(row, scratch, *newest, transaction);
+            if (call != nullptr) call->deadline = DeadlineStamp::read(stored);
+            auto migrated = history.upgrade_into(row, scratch, *newest, call);
             if (!migrated) return failed_conversion(table_.entry, key, std::move(migrated).error());
             if (!pending_.empty()) KVILT_TRY(entries_of_(row, key, prefixes_.data(), entries_.data()));
             for (PendingIndex& one : pending_)

@@ -37,13 +37,20 @@ struct PlainKeys {
     static UsedCollection as_used() { return {}; }
 };
 
+// The source of the further arguments of a migration function that takes a transaction.
+struct MigrationCall {
+    void* transaction; // a Transaction<S>
+    void* store;       // a BackendOf<S>
+    Deadline deadline; // of the row
+};
+
 // A migration, which converts an older type to a newer one.
 struct Conversion {
     codec::SchemaWithDefaults from{};
     codec::SchemaWithDefaults to{};
-    // Appends the converted `value` to `result`. Both are encoded by ValueCodec. `transaction` points to a Transaction
-    // if the function takes one.
-    std::function<Result<void>(Bytes value, std::string& result, void* transaction)> convert{};
+    // Appends the converted `value` to `result`. Both are encoded by ValueCodec. `call` is set if the function takes a
+    // transaction.
+    std::function<Result<void>(Bytes value, std::string& result, const MigrationCall* call)> convert{};
     bool takes_transaction = false;
     std::uint32_t tag = 0;           // the schema hash that `convert` expects
     bool keeps_type = false;         // the function takes and returns the same C++ type

@@ -41,7 +41,7 @@ inline bool has_first_bearer(const std::string& shape, const std::string& path, 
 // same encoding, so translating a row to the parameter type does all the work.
 KVILT_DECL void derive_edited_type(Conversion& migration, const codec::SchemaWithDefaults& next) {
     migration.from = migration.to = next;
-    migration.convert = [](Bytes row, std::string& result, void*) {
+    migration.convert = [](Bytes row, std::string& result, const MigrationCall*) {
         result.append(row);
         return Result<void>();
     };

@@ -87,14 +87,15 @@ public:
     // Converts a row to the ValueCodec encoding of the program's type. Fails with Errc::history_unavailable if the row
     // has a retired schema that the program can no longer convert, which can happen with rows from the change feed.
     // Fails with Errc::invalid_argument if a function changed the primary key.
-    Result<std::string> upgrade(Bytes stored, void* transaction = nullptr) const {
+    Result<std::string> upgrade(Bytes stored) const {
         std::string value, converted;
-        KVILT_TRY(upgrade_into(value, converted, stored, transaction));
+        KVILT_TRY(upgrade_into(value, converted, stored, nullptr));
         return value;
     }
 
     // Like upgrade(), but reuses the memory of the result `value` and of the scratch buffer `converted`.
-    Result<void> upgrade_into(std::string& value, std::string& converted, Bytes stored, void* transaction) const {
+    Result<void> upgrade_into(std::string& value, std::string& converted, Bytes stored,
+                              const MigrationCall* call) const {
         KVILT_TRY_ASSIGN(found, locate(stored));
         value.reserve(2 * stored.size()); // enough for most rows
         Bytes body = found.row.body;
@@ -108,7 +109,7 @@ public:
             if (route->conversion == nullptr)
                 return route != found.route && key_ ? check_key_stays(found, Bytes(value).substr(tag_bytes))
                                                     : Result<void>();
-            if (route->conversion->takes_transaction && transaction == nullptr)
+            if (route->conversion->takes_transaction && call == nullptr)
                 return failure(Errc::history_unavailable, "decode row",
                                entry_.name +
                                    ": the row predates a migration that takes a transaction and cannot run "
@@ -116,7 +117,7 @@ public:
                                    "that migration as a function without the transaction parameter");
             converted.clear();
             converted.reserve(value.capacity());
-            KVILT_TRY(convert(*route->conversion, value, converted, transaction));
+            KVILT_TRY(convert(*route->conversion, value, converted, call));
             body = Bytes(converted).substr(tag_bytes);
             route = &onward_[static_cast<std::size_t>(route->conversion - program_->conversions.data())];
         }
@@ -174,11 +175,12 @@ private:
 
     // A function runs under the rules of a transact() callback. A direct write would outlast a failed upgrade, and a
     // direct read would depend on which releases the store has skipped.
-    Result<void> convert(const Conversion& migration, Bytes value, std::string& result, void* transaction) const {
+    Result<void> convert(const Conversion& migration, Bytes value, std::string& result,
+                         const MigrationCall* call) const {
         if (!migration.edits.empty()) return migration.convert(value, result, nullptr);
         const detail::HookDeferral deferral;
         const detail::RunningTransaction running(program_->store);
-        KVILT_TRY(migration.convert(value, result, transaction));
+        KVILT_TRY(migration.convert(value, result, call));
         if (running.has_refused()) return detail::RunningTransaction::bypasses(detail::Access::write);
         return {};
     }

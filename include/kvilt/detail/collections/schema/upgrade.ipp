@@ -444,9 +444,10 @@ private:
         if (!(*history)->has_earlier_stages() || one.staged_ == entry.stage()) return table;
         KVILT_ASSERT(one.exists() == (entry.staging != 0));
         detail::AnyBackend* const inside = &transaction_->backend();
+        MigrationCall call{transaction_->handle(), one.work_.store, no_deadline};
         KVILT_TRY(
             BatchedUpgrade<Backend>(one.work_, *table, one.is_used_ ? inside : nullptr, one.exists() ? nullptr : inside)
-                .stage(std::exchange(one.staged_, entry.stage()), transaction_->handle()));
+                .stage(std::exchange(one.staged_, entry.stage()), &call));
         for (CatalogueSchema& schema : entry.schemas)
             if (!one.exists() && schema.stage() < entry.stage()) schema.state = SchemaState::retired;
         return table;
