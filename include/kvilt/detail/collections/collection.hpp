@@ -235,6 +235,9 @@ public:
     KVILT_DECL Result<void> check_index_in_transaction(const std::optional<std::string>& entry,
                                                        std::size_t position) const;
 
+    // See CollectionsInUse::may_have_new_indexes().
+    KVILT_DECL bool may_have_new_indexes() const noexcept;
+
     // ---- writing
 
     // Calls attempt(const Definition&), and retries with a fresh definition if the schema check was broken (invariant
@@ -368,6 +371,8 @@ Result<void> check_index([[maybe_unused]] const Backend& backend, const Collecti
             Catalogue::Value entry;
             KVILT_TRY(detail::view_value(backend, table.entry_key(), at, [&](Bytes bytes) { entry = bytes; }));
             if (table.is_confirmed_by(entry, position)) return {};
+            KVILT_TRY(table.check_index(position));
+            return table.check_index_in_transaction(entry, position);
         }
     return table.check_index(position);
 }

@@ -396,6 +396,10 @@ KVILT_DECL Result<void> Collection::check_index_in_transaction(const std::option
                        current.entry.name + ": begin the transaction after opening the table");
 }
 
+KVILT_DECL bool Collection::may_have_new_indexes() const noexcept {
+    return catalogue().in_use()->may_have_new_indexes();
+}
+
 KVILT_DECL Range Collection::all_rows() const { return prefix(rows_); }
 
 KVILT_DECL std::unexpected<Error> key_out_of_range(const std::string& shape) {

@@ -15,8 +15,8 @@
 
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
-// Fails with Errc::incompatible if the snapshot or explicit transaction predates the index and may therefore lack some
-// of its entries. The function of transact() cannot open a table, so it does not pay for the extra read.
+// Fails with Errc::incompatible if the snapshot or transaction predates the index and may therefore lack some of its
+// entries. transact() normally saves the extra read. In a shared store, the query itself reads and checks the entry.
 template <class S, class At>
 Result<void> check_index_at([[maybe_unused]] const BackendOf<S>& backend, [[maybe_unused]] const At& at,
                             [[maybe_unused]] const Collection& table, [[maybe_unused]] std::size_t position) {
@@ -26,7 +26,8 @@ Result<void> check_index_at([[maybe_unused]] const BackendOf<S>& backend, [[mayb
                                      [&](Bytes bytes) { entry = bytes; }));
         return table.check_index_in(entry, position);
     } else if constexpr (MayBeInTransaction<BackendOf<S>>) {
-        if (!collections::in_transaction(backend) || detail::TransactFunction::exists_for(&backend)) return {};
+        if (!collections::in_transaction(backend)) return {};
+        if (detail::TransactFunction::exists_for(&backend) && !table.may_have_new_indexes()) return {};
         std::optional<std::string> entry;
         KVILT_TRY(detail::copy_value(backend, table.definition().schema_check.key, entry));
         return table.check_index_in_transaction(entry, position);

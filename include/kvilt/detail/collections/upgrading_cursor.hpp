@@ -69,12 +69,13 @@ private:
     // because an etcd transaction takes its snapshot only when it first reads.
     [[KVILT_NOINLINE]] bool check() {
         if (failed_) return false;
-        const bool is_confirmed =
-            collection_->program().is_shared &&
-            collection_->is_confirmed_by(detail::catalogue_entry_of(cursor_, collection_->entry_key()), index_);
-        if (!is_confirmed)
-            if (auto usable = index_ ? collection_->check_index(*index_) : collection_->check_exists(); !usable)
-                return fail(std::move(usable).error());
+        Catalogue::Value entry;
+        if (collection_->program().is_shared) entry = detail::catalogue_entry_of(cursor_, collection_->entry_key());
+        if (!collection_->program().is_shared || !collection_->is_confirmed_by(entry, index_)) {
+            auto usable = index_ ? collection_->check_index(*index_) : collection_->check_exists();
+            if (usable && index_ && entry) usable = collection_->check_index_in_transaction(entry, *index_);
+            if (!usable) return fail(std::move(usable).error());
+        }
         needs_check_ = false;
         return true;
     }

@@ -86,6 +86,9 @@ public:
     KVILT_DECL std::shared_ptr<const CatalogueSurvey> survey();
     KVILT_DECL void set_survey(std::shared_ptr<const CatalogueSurvey> survey);
 
+    // Whether a snapshot of a local store may predate one of its indexes. Set before that index can be opened.
+    std::atomic<bool>& may_have_new_indexes() noexcept { return may_have_new_indexes_; }
+
     // Whether this program has shown that it keeps all migrations that write plain keys.
     std::atomic<bool>& plain_keys_were_audited() noexcept { return plain_keys_were_audited_; }
 
@@ -147,6 +150,7 @@ private:
     CatalogueCopy copy_{};
     UpgradePace pace_{};
     std::atomic<bool> is_being_filled_{false};
+    std::atomic<bool> may_have_new_indexes_{false};
     std::shared_ptr<const CatalogueSurvey> survey_{};
 };
 

@@ -17,6 +17,7 @@ KVILT_DECL const std::atomic<std::uint64_t>& CollectionsInUse::observe(std::uint
 
 KVILT_DECL void CollectionsInUse::invalidate() {
     set_survey(nullptr);
+    may_have_new_indexes_ = true;
     const std::lock_guard lock(mutex_);
     for (auto& [number, collection] : collections_) {
         collection.generation.fetch_add(1);

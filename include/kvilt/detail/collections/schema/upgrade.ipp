@@ -861,6 +861,7 @@ private:
     }
 
     Result<void> build(Opener& one) {
+        if (!is_shared()) catalogue_.in_use()->may_have_new_indexes() = true;
         const auto working = Definition::of(catalogue_, one.stored_, one.history_, nullptr);
         working->entry = one.target_;
         if (!is_resumable(one))
