@@ -103,4 +103,26 @@ TEST_CASE_ON(local, "an index that kvilt 0.23 shared between two tables is rebui
     }
 }
 
+TEST_CASE_ON(local, "dropping one of two tables that kvilt 0.23 mixed rebuilds the indexes of the other") {
+    using Indexed = Table<Row, PrimaryKey<&Row::id>, kvilt::Index<&Row::rank>>;
+    for (Database db = site.open(); const char* name : {"a", "b"}) {
+        Indexed::open(db, name).value();
+        edit_entry(db, name, [](CatalogueEntry& entry) { entry.number = old_number("rows", "a", 1); });
+        Indexed::open(db, name).value().put({name[0], 1}).value();
+    }
+    Database db = site.open();
+    CHECK(drop_table(db, "a").value());
+    CHECK(Indexed::open(db, "b").value().verify() == 2);
+}
+
+TEST_CASE_ON(disk, "a read-only store refuses an index that kvilt 0.23 shared") {
+    using Indexed = Table<Row, PrimaryKey<&Row::id>, kvilt::Index<&Row::rank>>;
+    for (Database db = site.open(); const char* name : {"a", "b"}) {
+        Indexed::open(db, name).value();
+        edit_entry(db, name, [](CatalogueEntry& entry) { entry.indexes[0].number = old_number("index", "a", 1); });
+    }
+    Database db = site.open("store", {.read_only = true});
+    CHECK(Indexed::open(db, "a").error().subject.contains("with that of b"));
+}
+
 } // namespace collection_numbers
