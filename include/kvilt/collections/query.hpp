@@ -185,6 +185,7 @@ struct QueryRange<Cursor, std::pair<Key, Value>, true> {
 ///   To select such rows, pass `std::nullopt` to `query()` or `by()`.
 /// - A Descending field is compared by its value.
 /// - An integer outside the range of its field is less or greater than all values. NaN is greater than all numbers.
+/// - A bound for a `float` field is rounded to `float`, so 0.1 equals 0.1f.
 /// - A bound can be a tuple of the next field and the ones after it, as in `(a, b) >= (1, 2)`. This compiles only if
 ///   the matches are adjacent: the fields must sort in one direction, and only the first can be optional.
 ///
