@@ -145,6 +145,7 @@ public:
     /// @retval Errc::invalid_argument The ring has no such node.
     /// @retval Errc::unavailable Another node must be started or rebuilt first, or the rebuild could lose writes; in
     ///   both cases the node's files are left intact. Also returned if a node stops responding during the rebuild.
+    /// @retval Errc::not_found The node's disk is not mounted, or the parent of its directory does not exist.
     /// @retval Errc::incompatible The directory belongs to another node, ring or composition.
     /// @retval Errc::locked Another store has the node's directory open. Nothing in that directory is deleted.
     /// @retval Errc::io A system call failed on one of the nodes.
@@ -162,6 +163,7 @@ public:
     /// @retval Errc::invalid_argument One of the nodes is not in the ring.
     /// @retval Errc::unavailable Another node is down and must be started first, the rebuild could lose writes, or
     ///   a node stopped responding.
+    /// @retval Errc::not_found A node's disk is not mounted, or the parent of its directory does not exist.
     /// @retval Errc::incompatible A directory belongs to another node, ring or composition.
     /// @retval Errc::locked Another store has the node's directory open. Nothing in that directory is deleted.
     /// @retval Errc::io A system call failed on one of the nodes.

@@ -43,6 +43,7 @@ struct ClockRecord {
 //   unsettled     the u32 numbers of the nodes that may have lacked writes when this node last shut down
 //   witness       the node's generation when it wrote `unsettled`. Earlier releases may omit nodes from that list
 //   listed        see NodeDirectories::listed_record()
+//   mounts        see NodeMounts
 //   swept         with leaders, the stored key up to which no tombstone is stored as a cell
 //   marks         see ChangeLog, which also writes `unlogged`
 //   probe         written to find out whether the node accepts writes again, and never read

@@ -3,6 +3,7 @@
 
 #include <kvilt/detail/ring/control/clock_keeper.hpp>
 #include <kvilt/detail/ring/control/ring_core.hpp>
+#include <kvilt/detail/ring/open/node_mounts.hpp>
 #include <kvilt/detail/ring/open/node_opener.hpp>
 
 #include <list>
@@ -205,6 +206,9 @@ public:
         return {};
     }
 
+    Result<void> check_mounted(NodeId node) const {
+        return opener_.root() ? mounts_.check_mounted(*opener_.root(), opener_.directory_of(node)) : Result<void>();
+    }
     // Opens a node with a new, empty engine. Its directory must not contain an engine.
     Result<std::unique_ptr<Replica>> create_empty(NodeId node) {
         KVILT_TRY_ASSIGN(engine, opener_.open_engine(node, OpenMode::create));
@@ -311,8 +315,10 @@ private:
     }
     Result<void> save_generations() {
         if (!ring_.traits().is_on_disk) return {};
-        return ring_.each(
-            [&](NodeId node, Replica& replica) { return opener_.ring_identity().save(node, replica.storage()); });
+        return ring_.each([&](NodeId node, Replica& replica) {
+            if (is_working(node)) mounts_.share_with(replica.metadata());
+            return opener_.ring_identity().save(node, replica.storage());
+        });
     }
     std::uint64_t count_writes() const {
         std::uint64_t writes = 0;
@@ -385,6 +391,7 @@ private:
             ring_.slot(node).report()->on_missed_peers(payload::decode_numbers<std::uint32_t>(missed));
         }
         clock_keeper_.share_with(replica->metadata());
+        if (opener_.root()) mounts_.learn(*opener_.root(), opener_.directory_of(node), replica->metadata());
         if (replica->metadata().fence_epoch() < protocol_.fence_epoch())
             KVILT_TRY(replica->enter_fence_epoch(protocol_.fence_epoch()));
         return replica;
@@ -439,6 +446,7 @@ private:
     RingProtocol& protocol_;
     NodeOpener& opener_;
     ClockKeeper clock_keeper_{ring_};
+    NodeMounts mounts_{};
     std::set<NodeId> witnesses_{};
     std::vector<NodeId> generation_nodes_{};
     std::uint64_t generation_us_ = ring_.now_us(), marked_writes_ = 0;

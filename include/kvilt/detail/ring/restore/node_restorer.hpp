@@ -63,6 +63,7 @@ public:
             if (!ring_.is_running(node) && !ring_.check_none_congested())
                 (void)lifecycle_.examine(node); // its disk may have been swapped
             KVILT_TRY(check_disks_respond(node, moved));
+            if (node != moved) KVILT_TRY(lifecycle_.check_mounted(node));
         }
         const bool verifies = loss_ == DataLoss::accept || !std::ranges::all_of(nodes, [&](NodeId node) {
                                   return gives_up_no_copy(node, node == moved);
