@@ -195,8 +195,9 @@ public:
         // The log would outgrow a catch-up that kept to the budget. close() waits for a short one only.
         RepairWork part = work;
         Result<void> done;
-        while (done && !operation->done()) {
-            if (part.bytes - work.bytes >= 16_MiB && ring_.upkeep().closing.load())
+        for (const std::uint64_t began_us = ring_.now_us(); done && !operation->done();) {
+            if (ring_.upkeep().closing.load() &&
+                (part.bytes - work.bytes >= 16_MiB || ring_.now_us() - began_us >= Supervisor::short_timeout_us))
                 return failure(Errc::closed, "catch up", "the store is being closed");
             part.bytes_max = part.bytes + 256_KiB;
             done = advance(*operation, part, nodes_where(ring_.members(), is_behind));
