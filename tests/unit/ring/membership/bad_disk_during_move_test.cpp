@@ -12,7 +12,7 @@ using documented::ReadmeRing;
 template <class S>
 struct MovingRing {
     static constexpr int keys = 40;
-    static constexpr bool has_leaders = std::is_same_v<S, presets::DynamoDb>;
+    static constexpr bool has_leaders = std::is_same_v<S, presets::DynamoDb> || std::is_same_v<S, presets::Mirrored>;
 
     MemoryWorld world{};
     std::optional<S> store{};
@@ -103,6 +103,44 @@ TEST_CASE_TEMPLATE("a disk may fail at any point of a join or a leave", S, Readm
             ring.world.clear_faults();
             ring.check_heals();
         }
+}
+
+TEST_CASE_TEMPLATE("a disk that dies during a leave can be replaced", S, presets::Mirrored, ReadmeRing) {
+    for (const int dead : {0, 1, 4})
+        for (std::uint64_t sync = 1; dead == 0 || MovingRing<S>::has_leaders; ++sync) {
+            CAPTURE(dead);
+            CAPTURE(sync);
+            MovingRing<S> ring;
+            ring.store->cluster().join().value();
+            if (!ring.change_with_failing_disk(/*joins=*/false, dead, sync)) break;
+            ring.overwrite();
+            if ((sync + test_seed()) % 2 == 0) ring.reopen();
+            if (dead != 0 || ring.store->cluster().nodes().size() == 4)
+                ring.store->cluster().replace(NodeId{static_cast<std::uint32_t>(dead)}, {.directory = "new"}).value();
+            ring.check_heals();
+            const std::size_t nodes = ring.store->cluster().nodes().size();
+            ring.store->cluster().continue_moves().value();
+            CHECK(ring.store->cluster().nodes().size() == nodes); // maintenance has left nothing to do
+        }
+}
+
+TEST_CASE("a mirror opens without waiting for an interrupted move") {
+    MovingRing<presets::Mirrored> ring(50'000);
+    const NodeId joined = ring.store->cluster().join().value().node;
+    ring.world.on_call([&, syncs = 0](const Call& call) mutable {
+        if (call.done && call.kind == CallKind::sync && call.path.contains("/node-4/") && ++syncs == 3)
+            ring.world.inject({.for_ever = true, .path = "/node-"});
+    });
+    REQUIRE_FALSE(ring.store->cluster().leave(NodeId{0}).ok());
+    REQUIRE(std::ranges::count(ring.store->cluster().owners("key"), joined) == 1);
+    ring.world.on_call([](const Call&) {});
+    ring.store.reset();
+    ring.world.clear_faults();
+    ring.reopen();
+    CHECK(std::ranges::count(ring.store->cluster().owners("key"), joined) == 0);
+    ring.overwrite();
+    ring.check_heals();
+    CHECK(ring.store->cluster().nodes().size() == 3);
 }
 
 TEST_CASE_TEMPLATE("a node that takes over the shards of a stale node is repaired too", S, ReadmeRing,

@@ -26,6 +26,8 @@ struct ControlPlane::Parts {
         lifecycle.begin_service();
         deliver_hints_after_opening();
         opener.end_watch();
+        // The move of a mirror copies all of its data, so it is left to maintenance.
+        if (traits.has_leader && ring.placement().shards() == 1) changes.tables().roll_back_moves(/*all=*/true);
         MoveReport moved; // if a source is down, the moves complete when the change is resumed
         (void)changes.tables().complete_moves(moved);
         if (traits.nodes_of != nullptr) KVILT_TRY(changes.change_replication_factor());
@@ -91,7 +93,7 @@ struct ControlPlane::Parts {
     }
 
     // Background maintenance never gets a turn in a short-lived process, which would leave a follower behind for good.
-    // While the ring closes, a catch-up ends after a few megabytes, and the next one resumes there.
+    // While the ring closes, a catch-up ends after a few megabytes or seconds, and the next one resumes there.
     void catch_up_mirror() {
         if (!ring.traits().has_leader || ring.placement().shards() != 1 || !scheduler.is_scheduled()) return;
         const std::lock_guard lock(ring.operator_mutex());

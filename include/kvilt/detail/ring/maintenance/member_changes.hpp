@@ -125,9 +125,7 @@ public:
     Result<void> move_next(MoveReport& report) {
         MemberChange none;
         bool settled = false;
-        KVILT_TRY(move_batch(none, settled, report));
-        remove_departed();
-        return {};
+        return remove_departed_after(move_batch(none, settled, report));
     }
 
     // Changes the stored replication factor to the one in the ring's policy. Runs while the ring is being opened. All
@@ -230,12 +228,18 @@ private:
         // Leftover files are never read.
         (void)opener_.remove_files(node, has_left ? Removal::after_leaving : Removal::plain);
     }
-    // Stops the nodes that have finished leaving, and deletes their files.
-    void remove_departed() {
+    // Stops the nodes that have finished leaving, and deletes their files. After a failed batch, it only stops
+    // those with bad disks, which would fail every later batch although health() no longer lists them.
+    Result<void> remove_departed_after(Result<void> batch) {
         const MemberTable table = placement().members();
         for (NodeId node{0}; node.number < table.members.size(); ++node.number)
-            if (table.members[node.number].state == MemberState::gone && ring_.slot(node).is_running())
-                retire(node, /*has_left=*/true);
+            if (table.members[node.number].state == MemberState::gone && ring_.slot(node).is_running()) {
+                if (batch)
+                    retire(node, /*has_left=*/true);
+                else if (!lifecycle_.is_working(node))
+                    (void)lifecycle_.kill(node);
+            }
+        return batch;
     }
 
     // ---- Changing the replication factor
@@ -292,8 +296,7 @@ private:
             {
                 const Lock lock{*this};
                 began_us = ring_.now_us();
-                KVILT_TRY(move_batch(change, settled, report));
-                remove_departed();
+                KVILT_TRY(remove_departed_after(move_batch(change, settled, report)));
                 if (settled) (void)ReplicaAgreement(*this).renew_if_due();
                 report.remaining = placement().remaining_moves();
             }

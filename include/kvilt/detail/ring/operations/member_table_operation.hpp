@@ -177,12 +177,14 @@ private:
         }
     }
 
-    // A leaving node remains a member until it has delivered its hints and no node sends it new ones.
+    // A leaving node remains a member until it has delivered its hints and no node sends it new ones. One that
+    // is being replaced remains too, or else the change would be refused and its moves could never end.
     void keep_hints(MemberTable& next) const {
         for (std::uint32_t node = 0; node < table_.members.size(); ++node) {
             const bool goes =
                 table_.members[node].state == MemberState::leaving && next.members[node].state == MemberState::gone;
-            if (goes && (!table_known_by_all_ || among(with_hints_, NodeId{node})))
+            const bool is_replaced = change_.kind == MemberChange::Kind::replace && change_.node == NodeId{node};
+            if (goes && (is_replaced || !table_known_by_all_ || among(with_hints_, NodeId{node})))
                 next.members[node].state = MemberState::leaving;
         }
     }

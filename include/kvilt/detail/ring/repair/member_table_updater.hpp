@@ -12,8 +12,12 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // the remaining moves must be counted.
 inline bool members_are_changing(const RingCore& ring) {
     const PlacementBase& placement = ring.placement();
-    return placement.is_moving() ||
-           (ring.traits().has_leader && placement.members_version() != 0 && placement.remaining_moves() != 0);
+    if (placement.members_version() == 0) return false;
+    if (placement.is_moving() || (ring.traits().has_leader && placement.remaining_moves() != 0)) return true;
+    const MemberTable table = placement.members();
+    return std::ranges::any_of(ring.members(), [&](NodeId node) {
+        return table.members[node.number].state == MemberState::leaving && !among(table.replicas, node);
+    });
 }
 
 // Whether all members but `except` are running and have missed no write, so that any replica can stand for the others.
@@ -63,11 +67,15 @@ public:
         if (!ring_.traits().has_leader || !ring_.placement().is_moving()) return done;
         if (done)
             if (auto committed = change_members({}, 0); !committed) done = std::unexpected(committed.error());
-        const auto bad = nodes_where(ring_.members(), [this](NodeId node) { return !lifecycle_.is_working(node); });
-        if (!done && bad.size() == 1 && ring_.placement().is_moving())
-            (void)change_members(undo_moves_change(ring_.placement().members(), bad.front()), 0);
-        if (!done && done.error() == Errc::full && ring_.placement().is_moving()) (void)reverse();
+        if (!done) roll_back_moves(/*all=*/done.error() == Errc::full);
         return done;
+    }
+    // Only with leaders. Covers the moves that one bad disk holds up, or `all` of them.
+    void roll_back_moves(bool all) {
+        const auto bad = nodes_where(ring_.members(), [this](NodeId node) { return !lifecycle_.is_working(node); });
+        if (bad.size() == 1 && ring_.placement().is_moving())
+            (void)change_members(undo_moves_change(ring_.placement().members(), bad.front()), 0);
+        if (all && ring_.placement().is_moving()) (void)reverse();
     }
 
     // Ends the moves by giving their shards back, and frees the space that they have taken. If the sources have no room
