@@ -148,6 +148,7 @@ nav:
       - Testing: design/testing.md
       - Stress test: design/stress.md
       - Soak test: design/soak.md
+      - Trials from outside: design/trials.md
       - Tests of the README: design/readme_claims.md
       - Scaling: design/scaling.md
       - Compile time: design/compile_time.md
