@@ -100,8 +100,9 @@ KVILT_DECL Result<void> DirectoryCopy::read_manifest() {
 }
 
 KVILT_DECL Result<bool> DirectoryCopy::manifest_unchanged() const {
-    // An edit is longer than a mark, which changes nothing.
-    const std::size_t from = std::min(applied_ + engine::Manifest::mark_bytes, manifest_.size());
+    // A mark changes nothing. If anything follows it, however, its bytes may be the start of an edit that we saw torn.
+    std::size_t from = std::min(applied_ + engine::Manifest::mark_bytes, manifest_.size());
+    if (manifest_.find_first_not_of('\0', from) != manifest_.npos) from = applied_;
     KVILT_TRY_ASSIGN(rest, read_manifest_file(from));
     KVILT_TRY_ASSIGN(same, is_same_manifest());
     return same && Bytes(manifest_).substr(from) == rest;
