@@ -33,6 +33,11 @@ public:
     Result<void> check_mounted(const RingDirectory& root, const std::string& directory) const {
         const auto known = counts_.find(id_of(directory));
         if (known == counts_.end() || count(root, directory).value_or(known->second) >= known->second) return {};
+        // The whole ring may have moved to a host with fewer mount points, while this node could not start.
+        if (is_within(directory, root.path())) return {};
+        if (const auto files = root.files_at(directory);
+            files && (*files)->exists(engine::Manifest::current_path(directory)).value_or(false))
+            return {};
         return failure(Errc::not_found, "rebuild node",
                        "the disk of " + directory + " is not mounted: mount one, or give the node another directory");
     }
