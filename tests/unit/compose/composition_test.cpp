@@ -168,6 +168,7 @@ log.sync_interval = 10ms
 log.segment_bytes_min = 64 KiB
 log.segment_bytes_max = 64 MiB
 log.spare_bytes_max = 64 MiB
+log.map_files = true
 log.discard_history = false
 partition.shards = 1024
 partition.nodes = [{directory = "/a", capacity = 1.5, rack = "", site = ""}]

@@ -310,7 +310,7 @@ TEST_CASE("the system clock catches up with an expiry clock that is ahead") {
     CHECK(left() == 60s);
 }
 
-TEST_CASE("a value expires in a checkpoint even if the store's first TTL was set during the checkpoint") {
+TEST_CASE("a checkpoint makes no value permanent if the store's first TTL is set meanwhile") {
     using Log = assemble<memtable::Art<>, log::Mapped, conflict::Expiring>;
     MemoryWorld world;
     auto store = Log::open("store", {}, world.environment()).value();
@@ -321,10 +321,14 @@ TEST_CASE("a value expires in a checkpoint even if the store's first TTL was set
     });
     store.checkpoint("copy").value();
     world.on_call({});
+    REQUIRE(written);
+    store.checkpoint("later").value();
     const auto copy = Log::open("copy", {}, world.environment()).value();
-    CHECK(copy.get("session").value() == "1");
+    const auto later = Log::open("later", {}, world.environment()).value();
+    CHECK(later.get("session").value() == "1");
     world.clock().advance(1h);
     CHECK(!copy.get("session").value());
+    CHECK(!later.get("session").value());
 }
 
 TEST_CASE("an idle LSM tree reclaims the space of expired values") {
