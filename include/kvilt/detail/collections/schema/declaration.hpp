@@ -3,6 +3,7 @@
 #pragma once
 
 #include <kvilt/collections/schema_edit.hpp>
+#include <kvilt/core/storage/deadline.hpp>
 #include <kvilt/detail/codec/value_type.hpp>
 #include <kvilt/detail/collections/schema/catalogue_entry.hpp>
 #include <kvilt/detail/core/containers/lean_vector.hpp>
