@@ -316,7 +316,7 @@ TEST_CASE("a checkpoint makes no value permanent if the store's first TTL is set
     auto store = Log::open("store", {}, world.environment()).value();
     bool written = false;
     world.on_call([&](const Call& call) {
-        if (call.kind != CallKind::list || call.path.find("copy") == std::string::npos) return;
+        if (call.kind != CallKind::create || call.path.find("copy") == std::string::npos) return;
         if (!std::exchange(written, true)) store.put("session", "1", {.expires_in = 1h}).value();
     });
     store.checkpoint("copy").value();
