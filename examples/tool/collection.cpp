@@ -200,7 +200,7 @@ bool Collection::show_value(kvilt::Bytes bytes, std::string& to) const {
     const std::optional<RowValue> value = value_of(bytes);
     if (!value) return false;
     SchemaPart type = value->schema->type.root();
-    if (is_table()) type.text = {}; // a row is an object, even if its schema is that of a calendar type
+    if (is_table()) type.text = {}; // a row is an object, even if its schema matches a calendar type
     return JsonWriter<ValueParts>(value->body).write(type, to);
 }
 

@@ -33,7 +33,7 @@ std::string int8(std::uint64_t number) { return {pg::Parameter(number).data(), s
 struct Server {
     std::multimap<std::size_t, Bytes> edits{}; // by the number of the reply
     std::size_t replies = 0;
-    // What the replies so far say about the current commit.
+    // The outcome of the current commit, according to the replies so far.
     enum class Outcome : std::uint8_t { not_applied, unknown, applied } outcome = Outcome::not_applied;
 
     static std::vector<std::vector<std::string>> valid_rows(Bytes query, const std::vector<std::string>& parameters) {

@@ -130,7 +130,7 @@ private:
     std::size_t index_of(NodeId node) const {
         return static_cast<std::size_t>(std::find(nodes_.begin(), nodes_.end(), node) - nodes_.begin());
     }
-    // Pinning waits for the background work of each node, and holds up that of the others meanwhile.
+    // Pinning waits for each node's background work, and meanwhile blocks maintenance on the other nodes.
     bool is_avoidably_slow(NodeId node) const {
         if (!is_mirror || !cluster_.nodes().is_slow(node)) return false;
         for (const NodeId other : cluster_.nodes().members(node))
