@@ -36,6 +36,8 @@ struct InterruptedNode {
         return node.commit(batch, condition, options);
     }
 
+    auto write(const auto&... arguments) { return node.write(arguments...); }
+
     auto& any() const { return node.any(); }
 
     Node& node;

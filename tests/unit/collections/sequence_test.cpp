@@ -239,6 +239,22 @@ TEST_CASE_ON(every_store, "insert() does not take an id that another writer has 
     CHECK(rows.count().value() == 1);
 }
 
+TEST_CASE_ON(every_store, "insert() does not take a reserved id that another writer has put and erased") {
+    Database store = site.open();
+    auto rows = Table<Contested, PrimaryKey<&Contested::id>, AutoIncrement>::open(store, "rows").value();
+    const auto put_and_erase = [](auto own, int id) { own.put({id, {}}).value(), own.erase(id).value(); };
+    for (const bool in_transaction : {false, true}) {
+        int next = 0;
+        for (int n = 0; n < 17; ++n) // the last of these leaves ids in reserve
+            next = transact(store, [&](auto& t) { return t.in(rows).insert({}); }).value() + 1;
+        Intruder::intrusion = [&] {
+            if (!in_transaction) return put_and_erase(rows, next);
+            transact(store, [&](auto& t) { put_and_erase(t.in(rows), next); }).value();
+        };
+        CHECK(rows.insert({}).value() > next);
+    }
+}
+
 TEST_CASE_ON(every_store, "dropping a table erases its sequence") {
     Database store = site.open();
     Tickets::open(store, "tickets").value().insert({}).value();

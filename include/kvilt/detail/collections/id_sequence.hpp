@@ -32,7 +32,8 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 //      lose the rows.
 //   4. A transaction would conflict with every other insert if it did the same. Its insert() instead reserves the id by
 //      raising the mark outside the transaction, which satisfies invariant 2 in advance. It reserves
-//      more ids than it needs, and every insert() of the process uses those up first.
+//      more ids than it needs, and every insert() of the process uses those up first. Outside a transaction, it holds
+//      such an id and commits only if the mark is unchanged. A writer that chooses a held id first raises the mark.
 //   5. A transaction raises the marks either inside or outside, but never both, because it would conflict with itself.
 //      Its first need decides. A put() of a row with a larger id chooses the inside, so that it can be rolled back.
 //      So does an upgrade.
@@ -65,6 +66,9 @@ public:
         : backend_(backend), table_(table), current_(current), key_(sequence_key(current.entry.number)) {}
     IdSequence(const IdSequence&) = delete;
     IdSequence& operator=(const IdSequence&) = delete;
+    ~IdSequence() {
+        if (held_ != 0) current_.reserved_ids().release(held_);
+    }
 
     // Returns the id that insert() should try after it has lost `losses` ids to other writers.
     template <class Id>
@@ -92,6 +96,11 @@ public:
         if constexpr (MayBeRemote<Backend>)
             if (chosen != nullptr && chosen->is_reserved_ && is_remote())
                 return guard_floor(commit, id_in(row_key), guesses ? chosen : nullptr);
+        if (chosen != nullptr && chosen->held_ != 0) {
+            KVILT_TRY(read_mark());
+            commit.expect(key_, mark_);
+            return mark_ == chosen->mark_;
+        }
         if (chosen != nullptr && guesses) {
             chosen->add_raise(commit, id_in(row_key));
             return true;
@@ -135,7 +144,7 @@ public:
                     if (is_remote()) return backend_.run_outside([&] { return outside().catch_up(row_key); });
                 return outside().catch_up(row_key);
             }
-        if (!row_key.empty()) current_.reserved_ids().skip(CatalogueCopy::id_number(id_in(row_key)));
+        if (!row_key.empty()) KVILT_TRY(give_up(id_in(row_key)));
         for (;;) {
             auto read = read_largest(); // g++ 12 warns if the value is moved out
             if (!read.ok()) return std::unexpected(read.error());
@@ -159,14 +168,16 @@ public:
         const std::uint64_t zero = CatalogueCopy::id_number(encoded(Id{0}));
         for (;;) {
             KVILT_TRY_ASSIGN(last, last_id<Id>());
-            const std::uint64_t taken = in_transaction() ? 0 : in_advance.take(zero + last);
+            const std::uint64_t taken = in_transaction() ? 0 : in_advance.take(zero + last, !reserves);
+            if (!reserves) held_ = taken;
             if (taken != 0) return Next<Id>{static_cast<Id>(taken - zero), true};
 
             const std::uint64_t left = static_cast<std::uint64_t>(std::numeric_limits<Id>::max()) - last;
             if (left == 0) return exhausted(last);
             if (!reserves) return Next<Id>{static_cast<Id>(last + 1), false};
 
-            const std::uint64_t end = last + std::min(in_advance.next_block(), left);
+            // The largest id is never held, because give_up() could not raise the mark beyond it.
+            const std::uint64_t end = last + std::min(in_advance.next_block(), left - (left > 1));
             KVILT_TRY_ASSIGN(swapped, swap_mark(encoded(static_cast<Id>(end))));
             if (!swapped) continue;
             in_advance.add(zero + last + 1, zero + end);
@@ -195,12 +206,22 @@ public:
     Result<bool> covers(Bytes id) {
         KVILT_TRY(read_mark());
         if (!mark_ || id > *mark_) return false;
-        if (!in_transaction()) // a transaction's own mark may yet be rolled back
-            current_.reserved_ids().skip(CatalogueCopy::id_number(id));
+        if (!in_transaction()) KVILT_TRY(give_up(id)); // a transaction's own mark may yet be rolled back
         return true;
     }
 
 private:
+    // Keeps insert() from using a reserved id that a caller has chosen: see invariant 4.
+    Result<void> give_up(Bytes id) {
+        if (!current_.reserved_ids().skip(CatalogueCopy::id_number(id))) return {};
+        KVILT_TRY(read_mark());
+        std::string next = mark_.value_or("");
+        for (std::size_t n = next.size(); n-- > 0 && ++next[n] == 0;) {
+        }
+        if (mark_ && next > *mark_) KVILT_TRY(swap_mark(next)); // if that loses a race, the mark has changed too
+        return {};
+    }
+
     void add_raise(RowCommit<Backend>& commit, Bytes id) const {
         current_.reserve_id(key_, id);
         commit.expect(key_, mark_);
@@ -403,6 +424,7 @@ private:
     std::string floor_key_{}; // only in a remote store
     std::optional<std::string> floor_{};
     bool is_reserved_ = false; // the result of choose()
+    std::uint64_t held_ = 0;   // see ReservedIds::take()
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::collections

@@ -151,10 +151,16 @@ private:
 class ReservedIds {
 public:
     // Returns the next id, or 0 if there is none. The range is usable only while it ends at the sequence's `mark`,
-    // because ids would otherwise not increase.
-    std::uint64_t take(std::uint64_t mark) {
+    // because ids would otherwise not increase. With `holds`, the id is held until release().
+    std::uint64_t take(std::uint64_t mark, bool holds) {
         const std::lock_guard lock(mutex_);
-        return mark == last_ && used_ < last_ ? ++used_ : 0;
+        if (mark != last_ || used_ >= last_) return 0;
+        if (holds) held_.push_back(used_ + 1);
+        return ++used_;
+    }
+    void release(std::uint64_t id) {
+        const std::lock_guard lock(mutex_);
+        std::erase(held_, id);
     }
 
     // Returns how many ids to reserve next. A process thus wastes at most a fifth of the ids that it reserves, and none
@@ -173,10 +179,11 @@ public:
         last_ = std::max(last_, last);
     }
 
-    // Gives up the ids up to `id`, which a caller has chosen for a row.
-    void skip(std::uint64_t id) {
+    // Gives up the ids up to `id`, which a caller has chosen for a row. Returns whether `id` is held.
+    bool skip(std::uint64_t id) {
         const std::lock_guard lock(mutex_);
         used_ = std::max(used_, id);
+        return !held_.empty() && std::find(held_.begin(), held_.end(), id) != held_.end();
     }
 
     // Gives up all ids, because rows may have been copied over them.
@@ -194,6 +201,7 @@ private:
     std::uint64_t used_ = 0;
     std::uint64_t last_ = 0;
     std::uint64_t reserved_ = 0; // the total so far
+    std::vector<std::uint64_t> held_{};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::collections
