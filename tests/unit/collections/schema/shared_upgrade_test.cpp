@@ -262,3 +262,22 @@ TEST_CASE("a shared upgrade finishes although the rows of a used collection keep
     CHECK(sessions.get(0).value() == -1);
     CHECK(sessions.get(1'000).value() == -1'000);
 }
+
+// https://github.com/xataio/pgroll/issues/583: a backfill kept following the rows that were being inserted.
+TEST_CASE("an index build on a server ends although another client keeps appending rows") {
+    const MemoryDriver::Options server;
+    Database older = remote::DriverStore<HookedDriver>::open({server}).value();
+    auto items = Items::open(older, "items").value();
+    int rows = 0;
+    for (; rows < 10; ++rows) items.put({rows, rows}).value();
+    constexpr int rows_max = 200;
+    const auto append = [&](Moment moment) -> Result<void> {
+        if (moment != Moment::after_commit || rows == rows_max) return {};
+        ++rows;
+        return items.put({rows, rows});
+    };
+    Database newer = remote::DriverStore<HookedDriver>::open({server, append}).value();
+    auto indexed = IndexedItems::open(newer, "items").value();
+    CHECK(rows < rows_max);
+    CHECK(indexed.verify().value() == static_cast<std::uint64_t>(rows));
+}

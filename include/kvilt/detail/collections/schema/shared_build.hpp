@@ -28,6 +28,7 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 //   3. With a staging area, a batch requires only its staged rows and unique keys to be absent. kvilt 0.17 and earlier
 //      join an upgrade without regard to the lease, and commit each staged row together with its entries.
 //   4. A duplicate is reported only once a commit has confirmed that the row and the other row's entry coexist.
+//   5. A row beyond the one that was last at the start has been written since, so it has its entries.
 template <class Backend>
 class SharedBuild {
 public:
@@ -46,8 +47,9 @@ public:
     // Succeeds once the position has passed the last row.
     Result<void> run() {
         KVILT_TRY(take_over());
+        KVILT_TRY_ASSIGN(last, last_key());
         detail::engine::WorkMemory::Loan memory(detail::work_memory_of(backend_));
-        for (;;) {
+        while (lease_.position <= last) {
             // After a conflict, read only one batch ahead, because writers would make the other rows stale.
             KVILT_TRY_ASSIGN(chunk, is_contended_ ? scan_chunk(backend_, memory, rows_, lease_.position, size_.rows())
                                                   : scan_chunk(backend_, memory, rows_, lease_.position));
@@ -59,6 +61,7 @@ public:
                 if (done == 0) KVILT_TRY(yield_to_successor(monotonic_us() - start));
             }
         }
+        return {};
     }
 
 private:
@@ -73,6 +76,20 @@ private:
         std::vector<Put> puts{}; // the staged row comes first
     };
     using Values = std::map<Bytes, std::string>;
+
+    // Excludes the prefix of the rows, like the lease's position.
+    Result<std::string> last_key() const {
+        const detail::BriefScan brief;
+        std::string last;
+        for (std::size_t shard = 0; shard < backend_.shard_count(); ++shard) {
+            const Range all = prefix(rows_);
+            auto rows = backend_.shard_cursor(shard, all, {});
+            rows.seek(*all.to);
+            if (rows.prev() && rows.key().substr(rows_.size()) > last) last = rows.key().substr(rows_.size());
+            KVILT_TRY(rows.status());
+        }
+        return last;
+    }
 
     // ---- the lease
 
