@@ -35,7 +35,7 @@ endif()
 find_package(Python3 COMPONENTS Interpreter QUIET)
 if(Python3_Interpreter_FOUND)
     set(scripts ${CMAKE_SOURCE_DIR}/tests/tool)
-    foreach(name edits features indexes)
+    foreach(name edits features indexes upgrades)
         add_executable(tool_${name}_store ${scripts}/${name}.cpp)
         target_link_libraries(tool_${name}_store PRIVATE ${kvilt_for_examples} kvilt_warnings
             $<TARGET_NAME_IF_EXISTS:kvilt::lz4> $<TARGET_NAME_IF_EXISTS:kvilt::zstd>)

@@ -161,6 +161,45 @@ kvilt::Result<Collection> Collection::find(const StoreReader& store, const std::
                                              : "; the store has: " + names));
 }
 
+class Collection::StagedCursor final : public Cursor {
+public:
+    StagedCursor(const StoreReader& store, const Collection& rows, kvilt::Range range)
+        : store_(store), rows_(rows), stored_(store.scan(std::move(range))) {}
+
+    void seek(kvilt::Bytes key) override { stored_->seek(key); }
+    bool next() override { return stored_->next() && read_staged(); }
+    bool prev() override { return stored_->prev() && read_staged(); }
+    kvilt::Bytes key() const override { return stored_->key(); }
+    kvilt::Bytes value() const override { return staged_ ? kvilt::Bytes(staged_->value) : stored_->value(); }
+    kvilt::Bytes stamp() const override { return stored_->stamp(); }
+    kvilt::Result<void> status() const override { return status_ ? stored_->status() : status_; }
+
+private:
+    bool read_staged() {
+        staged_.reset();
+        const RowSchema* const schema = rows_.schema_of(stored_->value());
+        if (schema == nullptr || !schema->needs_migration) return true;
+        auto found =
+            read_pair(store_, catalogue::row_prefix(rows_.entry.staging).append(key().substr(rows_.prefix.size())));
+        if (found.ok())
+            staged_ = std::move(*found);
+        else
+            status_ = std::unexpected(found.error());
+        return status_.ok();
+    }
+
+    const StoreReader& store_;
+    const Collection& rows_;
+    std::unique_ptr<Cursor> stored_;
+    std::optional<Pair> staged_{};
+    kvilt::Result<void> status_{};
+};
+
+std::unique_ptr<Cursor> Collection::scan(const StoreReader& store, kvilt::Range range) const {
+    if (entry.staging == 0) return store.scan(std::move(range));
+    return std::make_unique<StagedCursor>(store, *this, std::move(range));
+}
+
 kvilt::Result<std::string> Collection::show(kvilt::Bytes stored_key, kvilt::Bytes stored_value) const {
     std::string shown_key;
     std::string shown_value;

@@ -72,6 +72,9 @@ public:
     const SchemaPart& key_type() const noexcept { return key_type_.root(); }
     const RowSchema& current() const noexcept { return *current_; }
 
+    // Scans rows as a program sees them: until a published migration has replaced a row, it stands for its staged form.
+    std::unique_ptr<Cursor> scan(const StoreReader& store, kvilt::Range range) const;
+
     // Returns a value in the current schema if the tool can convert it without loss, and otherwise as it is stored.
     // Returns nothing if its schema is unknown.
     std::optional<RowValue> value_of(kvilt::Bytes stored) const;
@@ -92,6 +95,8 @@ public:
     bool have_same_fields(const SchemaPart& members, kvilt::Bytes a, kvilt::Bytes b) const;
 
 private:
+    class StagedCursor;
+
     static kvilt::Result<Collection> of(catalogue::CatalogueEntry entry);
 
     // Returns nullptr if the value's schema is unknown.

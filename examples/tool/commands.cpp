@@ -25,8 +25,7 @@ using kvilt::Result;
 
 // Calls visit(key, entry) for each entry, stopping if it returns false or an error.
 template <class Visit>
-Result<void> for_each(const StoreReader& store, Range range, Visit visit) {
-    const auto cursor = store.scan(std::move(range));
+Result<void> for_each(std::unique_ptr<Cursor> cursor, Visit visit) {
     while (cursor->next()) {
         KVILT_TRY_ASSIGN(more, Result<bool>(visit(cursor->key(), *cursor)));
         if (!more) return {};
@@ -39,8 +38,8 @@ template <class Visit>
 Result<void> for_each_own(const StoreReader& store, const Visit& visit) {
     bool more = true;
     const auto visit_more = [&](Bytes key, const Cursor& entry) { return more = visit(key, entry); };
-    KVILT_TRY(for_each(store, {.to = std::string(kvilt::detail::row_marker)}, visit_more));
-    if (more) KVILT_TRY(for_each(store, {.from = std::string(kvilt::detail::rows_end)}, visit_more));
+    KVILT_TRY(for_each(store.scan({.to = std::string(kvilt::detail::row_marker)}), visit_more));
+    if (more) KVILT_TRY(for_each(store.scan({.from = std::string(kvilt::detail::rows_end)}), visit_more));
     return {};
 }
 
@@ -87,7 +86,7 @@ struct Size {
 
 Result<Size> size_of(const StoreReader& store, const std::string& prefix) {
     Size size;
-    KVILT_TRY(for_each(store, kvilt::prefix(prefix),
+    KVILT_TRY(for_each(store.scan(kvilt::prefix(prefix)),
                        [&](Bytes key, const Cursor& entry) { return size.add(key, entry.value()); }));
     return size;
 }
@@ -96,11 +95,20 @@ std::unexpected<kvilt::Error> damaged_index(const Collection& table, const Index
     return kvilt::failure(
         Errc::corruption, "verify",
         "index " + index.members + " of table " + table.entry.name + " " + std::move(why) +
-            ": to rebuild the index, open the table in your program once without it, then again with it");
+            ": to rebuild it, call drop_index() in a program that does not declare it, then declare it again");
 }
 
-// Checks that every index has its entries for this row, and adds their number to `expected`. That count becomes unknown
-// if the tool cannot compute the entries.
+bool has_ttl(const Cursor& entry) { return kvilt::ext::DeadlineStamp::read(entry.cell()) != kvilt::no_deadline; }
+
+// Whether a cursor's entry has expired since the cursor was opened.
+Result<bool> has_expired(const StoreReader& store, const Cursor& entry) {
+    if (!has_ttl(entry)) return false;
+    KVILT_TRY_ASSIGN(again, read_pair(store, std::string(entry.key())));
+    return !again;
+}
+
+// Checks that every index has its entries for this row, and adds their number to `expected` unless it has a TTL. That
+// count becomes unknown if the tool cannot compute the entries.
 Result<void> verify_entries(const StoreReader& store, const Collection& table, const Cursor& row,
                             const std::string& shown, std::vector<std::optional<std::uint64_t>>& expected) {
     for (std::size_t n = 0; n < expected.size(); ++n) {
@@ -110,14 +118,41 @@ Result<void> verify_entries(const StoreReader& store, const Collection& table, c
             expected[n].reset();
             continue;
         }
-        if (expected[n]) *expected[n] += entries->size();
+        if (expected[n] && !has_ttl(row)) *expected[n] += entries->size();
         for (const Pair& entry : *entries) {
             KVILT_TRY_ASSIGN(found, read_pair(store, entry.key));
-            if (!found || found->value != entry.value)
-                return damaged_index(table, index, "has no entry for the row " + shown);
+            if (found && found->value == entry.value) continue;
+            KVILT_TRY_ASSIGN(is_gone, has_expired(store, row));
+            if (!is_gone) return damaged_index(table, index, "has no entry for the row " + shown);
         }
     }
     return {};
+}
+
+// Whether an entry with a TTL belongs to a row, or has just expired with it.
+Result<bool> has_row(const StoreReader& store, const Collection& table, const IndexOfTable& index,
+                     const Cursor& entry) {
+    const std::string key = table.prefix + index.row_key_of(entry.key(), entry.value());
+    const auto row = table.scan(store, kvilt::between(key, key));
+    if (row->next() && has_ttl(*row))
+        for (const Pair& own : table.entries_of(index, key, row->value()).value_or(std::vector<Pair>()))
+            if (own.key == entry.key()) return true;
+    KVILT_TRY(row->status());
+    return has_expired(store, entry);
+}
+
+// Checks that an index has no other entries. Those with a TTL cannot be counted, because they expire meanwhile.
+Result<void> verify_index(const StoreReader& store, const Collection& table, const IndexOfTable& index,
+                          std::uint64_t expected) {
+    std::uint64_t permanent = 0;
+    bool have_rows = true;
+    KVILT_TRY(for_each(store.scan(kvilt::prefix(index.prefix)), [&](Bytes, const Cursor& entry) -> Result<bool> {
+        if (!has_ttl(entry)) return ++permanent, true;
+        KVILT_TRY_ASSIGN(belongs, has_row(store, table, index, entry));
+        return have_rows = belongs;
+    }));
+    if (have_rows && permanent == expected) return {};
+    return damaged_index(table, index, "has entries for rows that do not exist");
 }
 
 // Returns the number of rows.
@@ -131,13 +166,10 @@ Result<std::uint64_t> verify_rows(const StoreReader& store, const Collection& co
         KVILT_TRY(verify_entries(store, collection, entry, row, expected));
         return true;
     };
-    KVILT_TRY(for_each(store, kvilt::prefix(collection.prefix), check));
-    for (std::size_t n = 0; n < expected.size(); ++n) {
-        const IndexOfTable& index = collection.indexes[n];
-        KVILT_TRY_ASSIGN(entries, size_of(store, index.prefix));
-        if (expected[n] && index.is_complete() && entries.rows != expected[n])
-            return damaged_index(collection, index, "has entries for rows that do not exist");
-    }
+    KVILT_TRY(for_each(collection.scan(store, kvilt::prefix(collection.prefix)), check));
+    for (std::size_t n = 0; n < expected.size(); ++n)
+        if (expected[n] && collection.indexes[n].is_complete())
+            KVILT_TRY(verify_index(store, collection, collection.indexes[n], *expected[n]));
     return rows;
 }
 
@@ -226,7 +258,7 @@ Result<void> scan(const Source& source, const std::string& collection, std::uint
             return --left > 0;
         });
     KVILT_TRY_ASSIGN(rows, Collection::find(*store, collection));
-    return for_each(*store, kvilt::prefix(rows.prefix), [&](Bytes key, const Cursor& entry) -> Result<bool> {
+    return for_each(rows.scan(*store, kvilt::prefix(rows.prefix)), [&](Bytes key, const Cursor& entry) -> Result<bool> {
         if (left == 0) return false;
         KVILT_TRY_ASSIGN(text, rows.show(key, entry.value()));
         print_row(std::move(text), entry);

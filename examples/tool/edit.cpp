@@ -1,4 +1,6 @@
 // The commands that change rows: set, erase and import.
+#include <kvilt/detail/collections/schema/notes.hpp>
+
 #include "lookup.hpp"
 #include "progress.hpp"
 #include "row_writer.hpp"
@@ -102,6 +104,11 @@ Result<void> check_same_key(const Collection& rows, const Json& row, const Pair&
     return refuse_edit("set cannot change the primary key: erase the row, and add it with its new key");
 }
 
+// `row` must have a valid key.
+bool has_id_zero(const Collection& rows, const Json& row) {
+    return row.find(rows.key_type().type->parts[0].name)->text.find_first_not_of("-0") == std::string::npos;
+}
+
 Result<void> import_row(RowWriter& writer, const std::string& line) {
     const Collection& rows = writer.rows;
     auto json = Json::parse(line);
@@ -119,6 +126,8 @@ Result<void> import_row(RowWriter& writer, const std::string& line) {
     }
     KVILT_TRY_ASSIGN(key, rows.encode_key(*json));
     KVILT_TRY_ASSIGN(before, read_pair(*writer.store, key));
+    if (!before && catalogue::has_sequence_note(rows.entry) && has_id_zero(rows, *json))
+        return refuse_edit("the row's id is 0, but only your program assigns ids: give the row an unused one");
     // A row keeps the schema in which it is shown, unless the input has the current one and that loses no field.
     const RowSchema* schema = &rows.current();
     if (const auto old = before ? rows.value_of(before->value) : std::nullopt; old && old->schema != schema)
@@ -127,14 +136,11 @@ Result<void> import_row(RowWriter& writer, const std::string& line) {
     return writer.write(before, Pair{std::move(key), std::move(value), deadline});
 }
 
-// Makes the change durable, and prints the row.
-Result<void> finish_edit(RowWriter& writer, const Pair& row) {
-    KVILT_TRY(writer.store->handle().close());
-    if (const auto text = writer.rows.show(row.key, row.value))
+void print(const Collection& rows, const Pair& row) {
+    if (const auto text = rows.show(row.key, row.value))
         std::cout << with_expiry(*text, row.deadline) << '\n';
     else
         std::cerr << "kvilt: the row was unreadable\n";
-    return {};
 }
 
 } // namespace
@@ -168,14 +174,18 @@ Result<void> set_fields(const std::string& directory, const Selection& selection
     after.value = std::move(value);
     KVILT_TRY(check_same_key(rows, row, before, after));
     KVILT_TRY(writer.write(before, after));
-    return finish_edit(writer, after);
+    KVILT_TRY(writer.store->handle().close());
+    print(rows, after);
+    return {};
 }
 
 Result<void> erase_row(const std::string& directory, const Selection& selection) {
     KVILT_TRY_ASSIGN(writer, RowWriter::open(directory, selection.collection, {}));
     KVILT_TRY_ASSIGN(row, only_row(writer, selection));
+    print(writer.rows, row); // the output may be the only remaining copy
+    if (!std::cout.flush()) return refuse_edit("cannot write to standard output, so the row was kept", Errc::io);
     KVILT_TRY(writer.write(row, std::nullopt));
-    return finish_edit(writer, row);
+    return writer.store->handle().close();
 }
 
 Result<void> import_rows(const std::string& directory, const std::string& name, const WriteChoices& choices) {

@@ -49,8 +49,7 @@ public:
     }
 
 private:
-    Result<void> scan(kvilt::Range range, const RowVisitor& each) const {
-        const auto cursor = store_.scan(std::move(range));
+    Result<void> scan(std::unique_ptr<Cursor> cursor, const RowVisitor& each) const {
         while (cursor->next()) KVILT_TRY(each(*cursor));
         return cursor->status();
     }
@@ -60,7 +59,7 @@ private:
         return visit_(row);
     }
     Result<void> report_all(kvilt::Range range) {
-        return scan(std::move(range), [&](const Cursor& row) { return report(row); });
+        return scan(rows_.scan(store_, std::move(range)), [&](const Cursor& row) { return report(row); });
     }
 
     std::unexpected<kvilt::Error> invalid(const SchemaPart& type, const std::string& why) const {
@@ -128,7 +127,7 @@ private:
         std::string start = index != nullptr ? index->prefix : rows_.prefix;
         KVILT_TRY(read_key<KeyFormat>(key, members, start));
         if (index == nullptr) return report_all(kvilt::prefix(start));
-        return scan(kvilt::prefix(start), [&](const Cursor& entry) -> Result<void> {
+        return scan(store_.scan(kvilt::prefix(start)), [&](const Cursor& entry) -> Result<void> {
             const std::string row = rows_.prefix + index->row_key_of(entry.key(), entry.value());
             const std::uint64_t before = found_;
             KVILT_TRY(report_all(kvilt::between(row, row)));
@@ -161,7 +160,7 @@ private:
                 JsonReader<ValueFormat>(bytes).read(value, types[n]);
             return bytes;
         };
-        return scan(kvilt::prefix(rows_.prefix), [&](const Cursor& row) -> Result<void> {
+        return scan(rows_.scan(store_, kvilt::prefix(rows_.prefix)), [&](const Cursor& row) -> Result<void> {
             KVILT_TRY_ASSIGN(json, rows_.to_json({std::string(row.key()), std::string(row.value())}));
             for (std::size_t n = 0; n < types.size(); ++n) {
                 const catalogue::IndexedName name(key.type->parts[n].name);

@@ -85,21 +85,35 @@ std::unexpected<kvilt::Error> needs_application(const IndexOfTable& index) {
                             (index.unique ? ", which fails if you have introduced a duplicate" : ""));
 }
 
+// Returns the record that stores a changed entry.
+Pair next_generation(catalogue::CatalogueEntry& entry) {
+    ++entry.generation;
+    return {catalogue::catalogue_key(catalogue::entry_key_prefix, entry.name), catalogue::encode_entry(entry)};
+}
+
 } // namespace
 
 Result<RowWriter> RowWriter::open(const std::string& directory, const std::string& name, const WriteChoices& chosen) {
     KVILT_TRY_ASSIGN(opened, Store::open(directory, Access::write));
     KVILT_TRY_ASSIGN(found, Collection::find(*opened, name));
     KVILT_TRY(found.required.check_write(name));
-    if (found.entry.staging != 0 || !found.entry.upgrader.empty())
-        return refuse_write(Errc::incompatible, "a migration or an index build of " + name +
-                                                    " was interrupted: open it in your program first");
+    if (found.entry.staging != 0 && found.entry.upgrader.empty())
+        return refuse_write(Errc::incompatible,
+                            "a migration of " + name + " is still replacing its rows: open it in your program first");
     RowWriter writer{std::move(opened), std::move(found), chosen};
     KVILT_TRY_ASSIGN(marker, read_pair(*writer.store, catalogue::catalogue_key(catalogue::replica_key_prefix, "")));
     if (marker) {
         KVILT_TRY_ASSIGN(position, read_pair(*writer.store, marker->value));
         if (position) writer.position_key = position->key;
     }
+    if (writer.rows.entry.upgrader.empty() || writer.position_key) return writer;
+
+    // The next open() would start the interrupted upgrade over anyway, and this row may be what makes it crash.
+    catalogue::CatalogueEntry entry = writer.rows.entry;
+    entry.cancel_upgrade();
+    KVILT_TRY(writer.store->apply({}, {next_generation(entry)}));
+    KVILT_TRY_ASSIGN(cancelled, Collection::find(*writer.store, name));
+    writer.rows = std::move(cancelled);
     return writer;
 }
 
@@ -126,10 +140,8 @@ Result<void> RowWriter::write(const std::optional<Pair>& before, const std::opti
     if (disabled.empty()) return store->apply(change.erased, change.put);
 
     catalogue::CatalogueEntry entry = rows.entry;
-    ++entry.generation;
     for (const std::size_t n : disabled) entry.indexes[n].state = catalogue::IndexState::disabled;
-    change.put.push_back(
-        {catalogue::catalogue_key(catalogue::entry_key_prefix, entry.name), catalogue::encode_entry(entry)});
+    change.put.push_back(next_generation(entry));
     KVILT_TRY(store->apply(change.erased, change.put));
     rows.entry = std::move(entry);
     for (const std::size_t n : disabled) {

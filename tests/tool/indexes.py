@@ -8,6 +8,7 @@ import os
 import subprocess
 import sys
 import tempfile
+import time
 from pathlib import Path
 
 
@@ -16,6 +17,24 @@ def expect(words, part, code=0, rows=()):
     done = subprocess.run(words, input=text, capture_output=True, text=True, check=False)
     if done.returncode != code or part not in done.stdout + done.stderr:
         sys.exit(f"indexes.py: expected {part!r}, got {done}")
+
+
+def check_expiring_rows(tool):
+    """Rows expire throughout these runs of verify, on any machine that imports them in less than two seconds."""
+    start = time.time_ns() // 1000
+    rows = [{"id": 100 + n, "title": "", "tags": ["a"], "aliases": [100 + n], "@expires_at": start + 2000 * n}
+            for n in range(1000)]
+    expect([tool, "import", "forum", "posts"], "imported 1000 rows", rows=rows)
+    for _ in range(3):
+        expect([tool, "verify", "forum"], "no corruption")
+
+
+def check_erase_without_output(tool):
+    if not os.path.exists("/dev/full"):
+        return
+    with open("/dev/full", "wb") as full:
+        subprocess.run([tool, "erase", "forum", "posts", "1"], stdout=full, stderr=full, check=False)
+    expect([tool, "get", "forum", "posts", "1"], '"title":"one"')
 
 
 def main():
@@ -30,6 +49,7 @@ def main():
         added = {"id": 70, "title": "new", "tags": [], "aliases": [10, 10]}
         expect([tool, "import", "forum", "posts"], "imported 2 rows", rows=[changed, added])
         expect([tool, "import", "forum", "posts"], "unique index {aliases[]:i32,}", 1, [added | {"aliases": [9, 12]}])
+        expect([tool, "import", "forum", "posts"], "id is 0", 1, [added | {"id": 0, "aliases": []}])
         expect([tool, "import", "forum", "drafts"], "computed index", 1, [added])
         expect([tool, "verify", "forum"], "no corruption")
         expect([program], "71\n")
@@ -43,6 +63,8 @@ def main():
         expect([tool, "import", "forum", "posts"], "imported 1 row", rows=[expired])
         expect([tool, "verify", "forum"], "no corruption")
         expect([program], "91\n")
+        check_erase_without_output(tool)
+        check_expiring_rows(tool)
         os.chdir("/")
     print("the tool and the library agree on all index entries")
 
