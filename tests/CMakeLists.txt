@@ -409,7 +409,12 @@ elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCH
     target_compile_options(instructions PRIVATE -O2 -g0 -DNDEBUG -UKVILT_ENABLE_ASSERTS --param=inline-unit-growth=1000)
     add_test(NAME instructions COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/instructions/compare.py
         $<TARGET_FILE:instructions> ${CMAKE_CURRENT_SOURCE_DIR}/instructions/expected.txt)
-    set_tests_properties(instructions PROPERTIES LABELS house TIMEOUT 300)
+    add_executable(tenant_scaling instructions/tenants.cpp)
+    target_link_libraries(tenant_scaling PRIVATE kvilt::compiled kvilt_warnings)
+    target_include_directories(tenant_scaling SYSTEM PRIVATE ${KVILT_VALGRIND_INCLUDE_DIR})
+    add_test(NAME tenant_scaling COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/instructions/scaling.py
+        $<TARGET_FILE:tenant_scaling>)
+    set_tests_properties(instructions tenant_scaling PROPERTIES LABELS house TIMEOUT 300)
 endif()
 
 if(Python3_Interpreter_FOUND AND KVILT_TESTS_TOGETHER AND CMAKE_CXX_FLAGS STREQUAL "-O0") # nothing is inlined
