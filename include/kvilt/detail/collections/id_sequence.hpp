@@ -113,13 +113,13 @@ public:
 
     // Raises the mark to the id in `row_key`, or adds a write to `commit` that does. Returns whether it added one.
     // `creates` says that the write creates a row with an id of the caller's choice.
-    Result<bool> raise(RowCommit<Backend>& commit, Bytes row_key, [[maybe_unused]] bool creates) {
+    Result<bool> raise(RowCommit<Backend>& commit, Bytes row_key, bool creates) {
         if constexpr (MayBeRemote<Backend>)
             if (is_remote()) return raise_remote(commit, row_key, creates);
         const Bytes id = id_in(row_key);
         if constexpr (MayBeInTransaction<Backend>) {
             if (in_transaction() && backend_.sequence_mode() != Mode::inside) {
-                KVILT_TRY_ASSIGN(is_covered, outside().covers(id));
+                KVILT_TRY_ASSIGN(is_covered, outside().covers(id, creates));
                 if (is_covered) return false;
                 if (backend_.sequence_mode() == Mode::outside) {
                     KVILT_TRY(outside().catch_up(row_key));
@@ -127,10 +127,10 @@ public:
                 }
                 backend_.sequence_mode() = Mode::inside;
             } else if (in_transaction()) {
-                KVILT_TRY(outside().covers(id)); // only to give up the id if it is reserved
+                KVILT_TRY(outside().covers(id, creates)); // only to give up the id if it is reserved
             }
         }
-        KVILT_TRY_ASSIGN(is_covered, covers(id));
+        KVILT_TRY_ASSIGN(is_covered, covers(id, creates));
         if (is_covered) return false;
         add_raise(commit, id);
         return true;
@@ -144,7 +144,7 @@ public:
                     if (is_remote()) return backend_.run_outside([&] { return outside().catch_up(row_key); });
                 return outside().catch_up(row_key);
             }
-        if (!row_key.empty()) KVILT_TRY(give_up(id_in(row_key)));
+        if (!row_key.empty()) KVILT_TRY(give_up(id_in(row_key), true));
         for (;;) {
             auto read = read_largest(); // g++ 12 warns if the value is moved out
             if (!read.ok()) return std::unexpected(read.error());
@@ -203,17 +203,18 @@ public:
     }
 
     // Whether the mark has reached `id`. If so, that id is no longer available.
-    Result<bool> covers(Bytes id) {
+    Result<bool> covers(Bytes id, bool creates) {
         KVILT_TRY(read_mark());
         if (!mark_ || id > *mark_) return false;
-        if (!in_transaction()) KVILT_TRY(give_up(id)); // a transaction's own mark may yet be rolled back
+        if (!in_transaction()) KVILT_TRY(give_up(id, creates)); // a transaction's own mark may yet be rolled back
         return true;
     }
 
 private:
-    // Keeps insert() from using a reserved id that a caller has chosen: see invariant 4.
-    Result<void> give_up(Bytes id) {
-        if (!current_.reserved_ids().skip(CatalogueCopy::id_number(id))) return {};
+    // Keeps insert() from using a reserved id that a caller has chosen: see invariant 4. Raising the mark wastes the
+    // other reserved ids, and is needless for an existing row, which an insert may just have committed.
+    Result<void> give_up(Bytes id, bool creates) {
+        if (!current_.reserved_ids().skip(CatalogueCopy::id_number(id)) || !creates) return {};
         KVILT_TRY(read_mark());
         std::string next = mark_.value_or("");
         for (std::size_t n = next.size(); n-- > 0 && ++next[n] == 0;) {
