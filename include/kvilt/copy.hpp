@@ -193,7 +193,8 @@ private:
             else
                 all = feed_->has_reached(end);
         }
-        if (records.empty()) return {};
+        // The history of a server moves on even while this store is idle, and would leave the saved position behind.
+        if (records.empty() && (knows_more || feed_->position() == parts_.state.position)) return {};
         parts_.state.position = feed_->position();
         Result<void> written = parts_.write(records);
         if (written || written.error() != Errc::invalid_argument) return written;

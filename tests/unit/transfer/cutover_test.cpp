@@ -32,6 +32,17 @@ TEST_CASE("a resumed copy fails if the part that it has copied is out of date") 
     CHECK(error_of(copy(old, moved)) == Errc::exists);
 }
 
+TEST_CASE("a write that the old store has refused does not block the cutover") {
+    const TemporaryDirectory directory;
+    auto old = Database::open(directory / "old").value();
+    auto moved = Database::open(directory / "new").value();
+    auto both = write_to_both(old, moved).value();
+    both.copy().value();
+    CHECK(error_of(both.put(std::string(70'000, 'k'), "")) == Errc::invalid_argument);
+    CHECK(both.missed() == 0);
+    CHECK(both.finish());
+}
+
 TEST_CASE("nothing that has filled a store changes it after the cutover") {
     const TemporaryDirectory directory;
     auto old = Database::open(directory / "old", {.change_feed = true}).value();

@@ -111,7 +111,9 @@ public:
         auto written = first_.write(key, value, condition, options, schema_checks...);
         bool changed = written.ok();
         if constexpr (!std::same_as<Condition, Always>) changed = changed && *written;
-        const bool unsure = !written.ok() && written.error() != Errc::unavailable;
+        // A key that the first store refuses could never be propagated, and would block finish().
+        const bool unsure =
+            !written.ok() && written.error() != Errc::unavailable && written.error() != Errc::invalid_argument;
         if (changed || unsure) propagate_or_record(key, unsure);
         unfinished.lost = nullptr;
         return written;
