@@ -107,18 +107,35 @@ public:
         if (detail::actual_capabilities(BackendAccess::backend(*to_)).has(Capability::evicting)) return true;
         KVILT_TRY(collections::read_barrier(*from_, "copy store"));
         KVILT_TRY(collections::CopyTarget<To>(*to_).read_barrier());
-        bool is_same = true;
+        constexpr Deadline minute_us = 60'000'000;
         const auto agree = [&](const collections::CurrentValue& a, const collections::CurrentValue& b) {
-            constexpr Deadline minute_us = 60'000'000;
             const Deadline now = system_time();
             const Deadline first = std::min(a.deadline, b.deadline);
             const bool is_distant = first > now + minute_us * 60 * 24 * 365 * 30;
             if (!a.value || !b.value) return a.value == b.value || first < now + minute_us;
-            if constexpr (collections::merges_siblings<From>()) // the merged value changes when a sibling expires
-                if (!is_distant) return std::max(a.deadline, b.deadline) - first <= minute_us;
             return a.equals(b, is_distant ? no_deadline : minute_us);
         };
-        KVILT_TRY(collections::find_differences(*from_, *to_, agree, [&](Bytes) { is_same = false; }));
+        // A merged value changes when one of its siblings expires, which is no reason to start over.
+        const auto copy_merge_again = [&]([[maybe_unused]] const std::string& key) -> Result<bool> {
+            if constexpr (collections::merges_siblings<From>()) {
+                KVILT_TRY_ASSIGN(merged, collections::read_current(*from_, {key}));
+                KVILT_TRY_ASSIGN(copied, collections::read_current(*to_, {key}));
+                if (merged[0].value && copied[0].value) copied[0].value = merged[0].value;
+                if (!collections::may_have_ttls(BackendAccess::backend(*from_)) || !agree(merged[0], copied[0]))
+                    return false;
+                Batch records;
+                collections::OtherSiblings none;
+                merged[0].add_to(records, none, key);
+                KVILT_TRY(collections::CopyTarget<To>(*to_).write(records));
+                return true;
+            } else {
+                return false;
+            }
+        };
+        Result<bool> is_same = true;
+        KVILT_TRY(collections::find_differences(*from_, *to_, agree, [&](const std::string& key) {
+            if (is_same.value_or(false)) is_same = copy_merge_again(key);
+        }));
         KVILT_TRY(check());
         return is_same;
     }

@@ -162,4 +162,14 @@ TEST_CASE("each copied sibling keeps its TTL, and may expire during the copy") {
     CHECK(to.fetch("key").value().values.size() == 1);
 }
 
+TEST_CASE("a copy ends with the current merge of each key") {
+    auto from = ring::InMemory::open().value();
+    auto to = ring::InMemory::open().value();
+    const auto until = std::chrono::system_clock::now() + 5h;
+    from.put("key", "a", {.expires_at = until}).value();
+    const auto add_sibling = [&](const CopyProgress&) { from.put("key", "b", {.expires_at = until}).value(); };
+    copy(from, to, {.on_progress = add_sibling}).value();
+    CHECK(to.get("key").value() == "ab");
+}
+
 } // namespace become_a_ring
