@@ -125,6 +125,17 @@ TEST_CASE("a fast clock in another store on etcd never ends a value early") {
         fast.put("lock", "held", at_closing_time).value();
         CHECK(error_of(right.put("lock", "held", at_closing_time)) == Errc::incompatible);
     }
+    SUBCASE("by granting all leases of a large batch") {
+        clock.hours_ahead = 1;
+        auto slots = Map<int, int>::open(right, "slots").value();
+        Batch batch;
+        for (int hour = 0; hour < 24; ++hour) {
+            const remote::Etcd::PutOptions until{.expires_at = *at_closing_time.expires_at + 1h * hour};
+            fast.put(std::to_string(hour), "", until).value();
+            batch.in(slots).put(hour, 0, until).value();
+        }
+        CHECK(error_of(right.apply(batch)) == Errc::incompatible);
+    }
     SUBCASE("by having more expired keys than fit in a request") {
         const std::string key(60'000, 'k');
         for (int n = 0; n < 15; ++n) fast.put(key + std::to_string(n), "", at_closing_time).value();
@@ -242,4 +253,22 @@ TEST_CASE("moving data to and from etcd") {
         until_answered([&] { return both.finish(); });
         CHECK(until_answered([&] { return compare(local, target); }).count == 0);
     }
+}
+
+TEST_CASE("a live copy of an idle store on etcd can be resumed after a compaction") {
+    if (!EtcdServers::installed()) return;
+    EtcdServers servers({.members = 1});
+    const TemporaryDirectory directory;
+    auto local = Database::open(directory / "local").value();
+    remote::Etcd source = open_client(servers);
+    source.put("key", "value").value();
+    {
+        LiveCopy move(source, local);
+        move.catch_up().value();
+        open_client(servers, "other/").put("key", "").value();
+        const auto end = remote::etcd::detail::ChangeFeed::decode(subscribe(source).value().position());
+        move.catch_up().value();
+        servers.etcdctl({"compact", std::to_string(end->revision)});
+    }
+    CHECK(LiveCopy(source, local).finish());
 }

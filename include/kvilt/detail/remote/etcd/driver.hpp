@@ -2,6 +2,7 @@
 // docs/decisions/0039-talk-to-etcd-without-generated-code.md
 #pragma once
 
+#include <kvilt/detail/core/process/brief_scan.hpp>
 #include <kvilt/detail/remote/driver/backend.hpp>
 #include <kvilt/detail/remote/etcd/change_feed.hpp>
 #include <kvilt/detail/remote/etcd/deadline_lease.hpp>
@@ -96,6 +97,7 @@ public:
                     page.entries.push_back(entry_of(one));
             }));
             at.pin(read.header);
+            if (detail::BriefScan::is_running()) remember_leases(page.entries);
             if (page.entries.empty()) KVILT_TRY(is_shown); // otherwise the next page reports the error
             page.more = read.more || part.from != rest->from || !is_shown.ok();
             if (!page.more || !is_shown.ok()) break;
@@ -195,15 +197,25 @@ private:
         return {};
     }
 
-    // Each grant takes a request, so the first attempt omits the leases that are likely to exist. A deadline that
-    // passes meanwhile is written nevertheless, or a row could lose some of its index entries.
-    static std::set<Deadline> leases_to_grant(const Guards& guards, const Mutations& writes, bool is_retry) {
+    // An index build or a migration is about to write the deadlines of the rows that it scans.
+    void remember_leases(const std::vector<Entry>& entries) const {
+        constexpr std::size_t leases_max = 65'536;
+        const std::lock_guard lock(mutex_);
+        if (scanned_leases_.size() > leases_max) scanned_leases_.clear();
+        for (const Entry& entry : entries) scanned_leases_.insert(entry.deadline);
+    }
+
+    // Each grant takes a request, so the first attempt omits the leases that this store is known to use. Any other may
+    // be too short: see DeadlineLease. A deadline that passes meanwhile is written nevertheless, or a row could lose
+    // some of its index entries.
+    std::set<Deadline> leases_to_grant(const Guards& guards, const Mutations& writes, bool is_retry) const {
         std::set<Deadline> deadlines;
         for (const Mutation& write : writes.keys)
             if (write.value && lease_of(write.deadline) != 0 && !write.keeps_deadline) deadlines.insert(write.deadline);
-        if (is_retry) return deadlines;
-        if (deadlines.size() > 16 && !guards.keys.empty()) return {}; // as in an index build or a migration
+        if (is_retry || deadlines.empty()) return deadlines;
         for (const KeyGuard& guard : guards.keys) deadlines.erase(guard.deadline);
+        const std::lock_guard lock(mutex_);
+        std::erase_if(deadlines, [&](Deadline deadline) { return scanned_leases_.contains(deadline); });
         return deadlines;
     }
 
@@ -270,6 +282,8 @@ private:
     }
 
     PrefixedKeys keys_;
+    mutable std::mutex mutex_{};
+    mutable std::set<Deadline> scanned_leases_{}; // guarded by mutex_
 };
 
 inline Result<std::unique_ptr<Driver>> Driver::open(const Options& options) {
