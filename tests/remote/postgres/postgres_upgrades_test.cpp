@@ -44,3 +44,22 @@ TEST_CASE("upgrade() changes several collections on PostgreSQL at once, with two
         return remote::Postgres::open(options).value();
     });
 }
+
+TEST_CASE("upgrade() on PostgreSQL outlasts the server's limit on idle transactions") {
+    if (!PostgresServers::installed()) return;
+    const PostgresServers server;
+    Database db = remote::Postgres::open({.uri = server.uri(), .request_timeout = patience}).value();
+    using Numbers = Map<int, int>;
+    Numbers::open(db, "numbers").value().put(1, 1).value();
+    server.configure("idle_in_transaction_session_timeout", "2s");
+    const auto slowly = migration<1>([&](int number, Transaction<>& t) {
+        t.put_if_absent("migrated", "").value();
+        const SqlSession idle(server.uri()); // reaches the limit later than the upgrade's transaction
+        idle.run("BEGIN");
+        wait_until([&] { return PQconsumeInput(idle.get()) == 0; });
+        return number + 1;
+    });
+    const auto upgraded = upgrade(db, Numbers::declare("numbers", slowly.uses(plain_keys)));
+    REQUIRE(upgraded);
+    CHECK(std::get<0>(*upgraded).get(1) == 2);
+}

@@ -84,10 +84,20 @@ TEST_CASE("a remote snapshot shows a value that was renewed while the reply was 
     CHECK(std::ranges::distance(reader.scan()) == 1);
     renew_during_delay(1ms);
     CHECK(begin_transaction(reader).value().contains("lock").value());
-    renew_during_delay(5s);
-    CHECK(reader.snapshot().contains("lock").value());
-    renew_during_delay(5s);
-    auto transaction = begin_transaction(reader).value();
-    CHECK(!transaction.contains("absent").value());
-    CHECK(transaction.contains("lock").value());
+    for (const auto delay : {1ms, 5'000ms}) {
+        renew_during_delay(delay);
+        CHECK(reader.snapshot().contains("lock").value());
+        renew_during_delay(delay);
+        auto transaction = begin_transaction(reader).value();
+        CHECK(!transaction.contains("absent").value());
+        CHECK(transaction.contains("lock").value());
+    }
+
+    // The repeated read meets the next renewal.
+    renew_during_delay(1ms);
+    DelayedDriver::on_way_back = [&] {
+        DelayedDriver::time_us += 1'000;
+        renew_during_delay(1ms);
+    };
+    CHECK(std::ranges::distance(reader.scan()) == 1);
 }

@@ -157,6 +157,13 @@ public:
     Result<void> commit(const Batch& batch, Always, const WriteOptions& options) {
         if (options.sync) KVILT_TRY(sync_at_commit());
         for (const auto& schema_check : batch.schema_checks()) schema_checks_.require(*schema_check);
+        if constexpr (remote) { // before the commit, so that a table can react: see Collection::must_retry()
+            Result<void> fits;
+            batch.for_each([&](const LogRecord& record) {
+                if (fits && record.kind() != RecordKind::range_tombstone) fits = commit_.check_key(record.key());
+            });
+            KVILT_TRY(fits);
+        }
         return writes_.apply(batch);
     }
     Result<bool> commit(const Batch& batch, const AllEqual& condition, const WriteOptions& options) {

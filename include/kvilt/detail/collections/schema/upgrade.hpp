@@ -59,6 +59,8 @@ private:
     UpgradeTransactionOf(BackendOf<S>& store, Drafts& drafts) : state_(std::in_place, store) {
         state_.upgrade = &drafts;
         state_.backend.sequence_mode() = detail::SequenceMode::inside; // a failed upgrade must use up no ids
+        if (collections::is_remote(store)) // which must not end the transaction while the rows are being staged
+            state_.backend.hold_back_writers(std::chrono::steady_clock::duration::max());
     }
 
     detail::TransactionState<typename BackendOf<S>::Transaction> state_;

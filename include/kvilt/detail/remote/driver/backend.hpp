@@ -397,8 +397,12 @@ public:
         return check_snapshot();
     }
 
-    // Other clients cannot be blocked, so every attempt is optimistic.
-    void hold_back_writers(detail::LeaseClock::duration) const noexcept {}
+    // Other clients cannot be blocked, so every attempt is optimistic. Only an upgrade expects to take any time.
+    void hold_back_writers(detail::LeaseClock::duration expected) {
+        if (expected == detail::LeaseClock::duration::max()) snapshot().shared->may_idle = true;
+    }
+
+    Result<void> check_key(Bytes key) const { return backend_.mutations_.check_key(key); }
 
     // Applies the batch and returns true, unless anything in `reads` has changed since the snapshot. `read_until` is
     // the earliest deadline of any value that was read.

@@ -26,12 +26,17 @@ inline bool any_expires(const std::vector<Entry>& entries, Deadline after, Deadl
                                [&](const Entry& one) { return after < one.deadline && one.deadline <= until; });
 }
 
+// The snapshot of a server that may end idle ones, unless `may_idle` is set before the first read.
+template <class Snapshot>
+concept LimitsIdleTime = requires(Snapshot& at) { at.may_idle = true; };
+
 template <class D>
 struct DriverReadPoint {
     struct Shared {
         std::optional<typename D::Snapshot> snapshot{std::in_place}; // optional only to be replaceable
         Result<void> taken{};          // the error of take_snapshot() or note_failure(), which all reads report
         std::optional<Deadline> now{}; // values that have expired by this time are absent
+        bool may_idle = false;         // see LimitsIdleTime
     };
 
     std::shared_ptr<Shared> shared{};
@@ -40,27 +45,31 @@ struct DriverReadPoint {
 
     static DriverReadPoint unpinned() { return {std::make_shared<Shared>()}; }
 
-    // Must follow every request that may have pinned the snapshot. With a time from before that request, the snapshot
-    // could show a value together with writes that relied on its expiry, such as two rows with one unique value.
+    // For a snapshot that was not pinned through pinning().
     void pin_time(D& driver) const {
         if (!shared->now) shared->now = driver.now();
     }
 
-    // Returns read(snapshot), and pins the time. An entry that expires while the first reply is under way may have been
-    // renewed in time, so this starts over once if the reply has such an entry, or was slow enough to make one likely.
+    // Returns read(snapshot), and pins the time. The server pins the snapshot at an unknown time during the request.
+    //   1. The time is that of sending. A later one would hide values that were renewed just after the snapshot.
+    //   2. A commit that has relied on an expiry has erased the value, so no snapshot shows both: see Guards::expired.
+    //   3. To keep the time close, this starts over once if the request was slow, or an entry of its reply has expired.
     template <class Read>
     Result<std::vector<Entry>> pinning(D& driver, Read read) const {
         constexpr Deadline slow_us = 1'000'000;
         if (shared->now) return read(*shared->snapshot);
-        const Deadline sent = driver.now();
-        Result<std::vector<Entry>> entries = read(*shared->snapshot);
-        if (!entries) return entries;
-        const Deadline received = shared->now.emplace(driver.now());
-        if (received < sent + slow_us && !any_expires(*entries, sent, received)) return entries;
-        shared->now.reset();
-        entries = read(shared->snapshot.emplace());
-        if (entries) pin_time(driver);
-        return entries;
+        for (bool is_repeat = false;; is_repeat = true) {
+            if constexpr (LimitsIdleTime<typename D::Snapshot>) shared->snapshot->may_idle = shared->may_idle;
+            const Deadline sent = driver.now();
+            Result<std::vector<Entry>> entries = read(*shared->snapshot);
+            if (!entries) return entries;
+            const Deadline received = driver.now();
+            if (is_repeat || (received < sent + slow_us && !any_expires(*entries, sent, received))) {
+                shared->now = sent;
+                return entries;
+            }
+            shared->snapshot.emplace();
+        }
     }
 
     // Must follow every failed read. A transaction that has lost its snapshot can neither read nor commit.

@@ -27,6 +27,7 @@ public:
     struct Snapshot {
         std::mutex mutex{};
         bool is_pinned = false;
+        bool may_idle = false;            // see LimitsIdleTime
         std::optional<Pool::Slot> slot{}; // empty again once a read has failed, which ends the transaction
         std::optional<Committer::Ticket> ticket{};
     };
@@ -206,7 +207,8 @@ private:
         const std::lock_guard lock(at.mutex);
         if (!at.is_pinned) {
             KVILT_TRY(call.take_slot(detail::BriefScan::is_running() ? SlotUse::read : SlotUse::snapshot));
-            const Statement script[]{client_.sql().begin_snapshot, client_.sql().configure, query};
+            const Sql& configure = at.may_idle ? client_.sql().configure_for_idling : client_.sql().configure;
+            const Statement script[]{client_.sql().begin_snapshot, configure, query};
             KVILT_TRY_ASSIGN(rows, call.run_until_done(script));
             // The exact read may have to reconnect, which it cannot do within a snapshot.
             if (header != 0 && !Read::is_valid_if_quick(rows, header)) return rows;

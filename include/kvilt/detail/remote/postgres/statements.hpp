@@ -142,6 +142,10 @@ public:
     const Sql configure{
         .text = tables_.expand("SELECT {local_settings}, set_config('statement_timeout', '" + timeout_ms_ + "', true)"),
         .is_only_pooled = true};
+    // PostgreSQL 16 and earlier have no transaction_timeout.
+    const Sql configure_for_idling{configure.text + ", (SELECT count(set_config(name, '0', true)) "
+                                                    "FROM pg_catalog.pg_settings WHERE name IN "
+                                                    "('idle_in_transaction_session_timeout', 'transaction_timeout'))"};
     const Sql begin_snapshot = prepared("BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY");
     const Sql commit = prepared("COMMIT");
 
