@@ -279,7 +279,6 @@ void complete_opening(Opening& opening, S& store, detail::AnyBackend* erased, co
     program.has_local_indexes = is_partitioned;
     constexpr Capabilities shared{ext::Trait::remote, ext::Trait::schema_checks};
     program.is_shared = detail::actual_capabilities(backend).has(shared);
-    program.is_remote = detail::actual_capabilities(backend).has(ext::Trait::remote);
     program.upgrades_jointly = upgrades_atomically<S>;
     program.can_rename = rewrites_rows<S>;
     (collections::add_function<Value, S>(program, functions), ...);

@@ -78,7 +78,7 @@ TEST_CASE_ON(every_store, "rows that kvilt 0.23 shared between two maps are repo
         }
         Database db = site.open(dropped);
         CHECK(Numbers::open(db, "db0").error().subject.contains("those of db5"));
-        if (site.kind() != databases::postgres) CHECK(Numbers::open(db, "db5").error() == Errc::corruption);
+        CHECK(Numbers::open(db, "db5").error() == Errc::corruption);
         CHECK(Numbers::open_existing(db, dropped).value().get(1) == 5);
         CHECK(drop_map(db, dropped).value());
         CHECK(Numbers::open(db, dropped).value().count() == 0);

@@ -11,6 +11,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -32,8 +33,8 @@ struct StoredEntry {
     detail::RequiredFlags required{}; // of the entry and the root
 };
 
-// Each entry has its own key and is updated by compare-and-set, so opening a collection costs the same however many
-// collections there are. Entries are never erased: a dropped collection leaves its generation behind.
+// Each entry has its own key and is updated by compare-and-set, so after the first one, opening a collection costs the
+// same however many there are. Entries are never erased: a dropped collection leaves its generation behind.
 //
 // Thread-safe and cheap to copy. The class is not a template, so a program compiles it only once.
 class Catalogue {
@@ -45,7 +46,7 @@ public:
     static Catalogue of(BackendOf<S>& backend) {
         const detail::CallGate::Pass pass(detail::gate_of(backend));
         return {&backend,
-                {read_from<S>, swap_in<S>, sync_shards<S>, settle_shards<S>, time_in<S>},
+                {read_from<S>, read_together<S>, swap_in<S>, sync_shards<S>, settle_shards<S>, time_in<S>},
                 backend.collections_in_use(),
                 detail::catalogue_place(backend)};
     }
@@ -136,6 +137,7 @@ public:
 private:
     struct Calls {
         Result<Value> (*read)(void*, Bytes);
+        Result<bool> (*read_together)(void*, std::span<const Bytes>, Value*);
         Result<bool> (*swap)(void*, Bytes, const Value&, Bytes);
         Result<void> (*sync)(void*);
         Result<void> (*settle)(void*);
@@ -156,6 +158,11 @@ private:
 
     KVILT_DECL Catalogue(void* backend, const Calls& calls, std::shared_ptr<void>& in_use,
                          const detail::CataloguePlace& place);
+
+    // Calls use(n, value) with the value of key_of(n), for each n below `count`. A server gets few requests.
+    [[KVILT_COLD]] KVILT_DECL Result<void>
+    read_each(std::uint64_t count, detail::FunctionRef<std::string(std::uint64_t)> key_of,
+              detail::FunctionRef<Result<void>(std::uint64_t, const Result<Value>&)> use) const;
 
     // Reads all entries, but only the first time. Skips those that are damaged.
     [[KVILT_COLD]] KVILT_DECL Result<std::shared_ptr<const CatalogueSurvey>> survey() const;
@@ -179,6 +186,21 @@ private:
             Value value;
             KVILT_TRY(detail::copy_value(*static_cast<BackendOf<S>*>(backend), key, value));
             return value;
+        }
+    }
+
+    // Returns false, without reading, unless the store is on a server.
+    template <class S>
+    static Result<bool> read_together([[maybe_unused]] void* erased, [[maybe_unused]] std::span<const Bytes> keys,
+                                      [[maybe_unused]] Value* values) {
+        if constexpr (MayBeRemote<BackendOf<S>>) {
+            const auto& backend = *static_cast<BackendOf<S>*>(erased);
+            if (!collections::is_remote(backend)) return false;
+            const auto keep = [&](std::size_t n, const Record& record) { values[n] = record.cell.value; };
+            KVILT_TRY(detail::read_many(backend, keys, {}, keep));
+            return true;
+        } else {
+            return false;
         }
     }
 

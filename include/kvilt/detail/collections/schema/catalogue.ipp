@@ -173,15 +173,34 @@ KVILT_DECL std::uint64_t Catalogue::next_generation(std::uint64_t stored, std::u
     return std::max(stored, in_use_->observe(number, 0).load()) + 1;
 }
 
+KVILT_DECL Result<void>
+Catalogue::read_each(std::uint64_t count, detail::FunctionRef<std::string(std::uint64_t)> key_of,
+                     detail::FunctionRef<Result<void>(std::uint64_t, const Result<Value>&)> use) const {
+    constexpr std::size_t together_max = 512;
+    for (std::uint64_t first = 0; first < count; first += together_max) {
+        std::vector<std::string> keys;
+        while (keys.size() < together_max && first + keys.size() < count) keys.push_back(key_of(first + keys.size()));
+        const std::vector<Bytes> views(keys.begin(), keys.end());
+        std::vector<Value> values(keys.size());
+        KVILT_TRY_ASSIGN(is_read, calls_.read_together(backend_, views, values.data()));
+        for (std::size_t n = 0; n < keys.size(); ++n)
+            KVILT_TRY(use(first + n, is_read ? Result<Value>(std::move(values[n])) : read(keys[n])));
+    }
+    return {};
+}
+
 KVILT_DECL Result<std::vector<std::string>> Catalogue::listed_names() const {
     KVILT_TRY_ASSIGN(root, read_root());
     std::vector<std::string>& candidates = root.root.names;
-    for (std::uint64_t page = 0; page < root.root.pages; ++page) {
-        KVILT_TRY_ASSIGN(bytes, calls_.read(backend_, page_key(page)));
-        if (!bytes) return failure(Errc::corruption, "list collections", "a page of collection names is missing");
-        KVILT_TRY_ASSIGN(more, ValueCodec<std::vector<std::string>>::decode(*bytes));
+    const auto key_of = [](std::uint64_t page) { return page_key(page); };
+    const auto add = [&](std::uint64_t, const Result<Value>& bytes) -> Result<void> {
+        if (!bytes.ok()) return std::unexpected(bytes.error());
+        if (!*bytes) return failure(Errc::corruption, "list collections", "a page of collection names is missing");
+        KVILT_TRY_ASSIGN(more, ValueCodec<std::vector<std::string>>::decode(**bytes));
         for (const std::string& name : more) candidates.push_back(name);
-    }
+        return {};
+    };
+    KVILT_TRY(read_each(root.root.pages, key_of, add));
     return std::move(candidates);
 }
 
@@ -207,11 +226,13 @@ KVILT_DECL Result<std::shared_ptr<const CatalogueSurvey>> Catalogue::survey() co
     const auto names = listed_names();
     if (!names && names.error() != Errc::corruption) return std::unexpected(names.error());
     if (!names) return found; // Redis has evicted a page
-    for (const std::string& name : *names) {
-        const Result<Value> bytes = read(catalogue_key(entry_key_prefix, name));
+    const auto name_of = [&](std::uint64_t n) -> const std::string& { return names->at(static_cast<std::size_t>(n)); };
+    const auto key_of = [&](std::uint64_t n) { return catalogue_key(entry_key_prefix, name_of(n)); };
+    const auto add = [&](std::uint64_t n, const Result<Value>& bytes) -> Result<void> {
+        const std::string& name = name_of(n);
         if (!bytes.ok() && bytes.error() != Errc::corruption) return std::unexpected(bytes.error());
         const Result<CatalogueEntry> entry = decode_entry(bytes.ok() && *bytes ? Bytes(**bytes) : "");
-        if (!entry) continue;
+        if (!entry) return {};
         if (entry->kind.empty() && name.contains('*')) found->patterns.push_back(name);
         if (entry->number != derive_number({.name = name}, "rows"))
             found->owners.emplace(entry->number, ""); // even a dropped collection keeps its number from new names
@@ -220,7 +241,9 @@ KVILT_DECL Result<std::shared_ptr<const CatalogueSurvey>> Catalogue::survey() co
             if (owner.empty()) owner = name;
             if (owner != name) found->shared.push_back(number);
         }
-    }
+        return {};
+    };
+    KVILT_TRY(read_each(names->size(), key_of, add));
     in_use_->set_survey(found);
     return found;
 }

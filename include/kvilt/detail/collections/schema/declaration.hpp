@@ -107,7 +107,6 @@ struct Declaration {
     bool is_shared = false;                   // other processes may change the catalogue
     bool upgrades_jointly = false;            // the store supports upgrade()
     bool can_rename = false;                  // the store supports renamed_from()
-    bool is_remote = false;                   // each read is a request to a server
     bool is_draft = false;                    // it is an earlier version of a checked declaration
     const void* store = nullptr;              // see identity_of()
     // Set only if the program declares migrations, so that other programs do not link the code that checks them.

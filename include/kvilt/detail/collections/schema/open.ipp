@@ -40,21 +40,6 @@ inline Result<void> erase_unshared(const Catalogue& catalogue, const std::string
     return work.erase(work, number);
 }
 
-// Whether kvilt 0.23 or earlier derived one of the entry's numbers from a generation other than 0. That is true of at
-// least one of two collections that share a number, unless it has been renamed.
-inline bool has_old_number(const CatalogueEntry& entry) {
-    if (entry.name.size() > colliding_name_bytes_max) return false;
-    for (auto generation = std::min<std::uint64_t>(entry.generation, 4'096); generation > 0; --generation) {
-        const auto derives = [&](const std::string& purpose, std::uint64_t number) {
-            return (checksum64(purpose, checksum64(entry.name, generation)) | std::uint64_t{1} << 63) == number;
-        };
-        if (derives("rows", entry.number)) return true;
-        for (const CatalogueIndex& index : entry.indexes)
-            if (derives((index.unique ? "unique " : "index ") + index.members, index.number)) return true;
-    }
-    return false;
-}
-
 KVILT_DECL Result<void> erase_garbage(const Catalogue& catalogue, StoredEntry stored, const RowWork& work) {
     if (stored.entry.garbage.empty() || stored.required.to_write != 0) return {};
     for (const std::uint64_t number : stored.entry.garbage)
@@ -403,10 +388,10 @@ private:
     }
 
     // Deals with keys that kvilt 0.23 or earlier also gave to another collection. Returns false if the entry must be
-    // reread. Finding them takes a read for each collection, which is too much for every client of a server.
+    // reread.
     Result<bool> separate() const {
         const CatalogueEntry& entry = stored_.entry;
-        if (!exists() || (program_->is_remote && !has_old_number(entry))) return true;
+        if (!exists()) return true;
         KVILT_TRY_ASSIGN(sharers, catalogue_.sharers_of(entry.number, entry.name));
         if (!sharers.empty()) { // it may just have been renamed
             KVILT_TRY_ASSIGN(bytes, catalogue_.read(stored_.key));
