@@ -51,6 +51,7 @@ struct Server {
         if (query.starts_with("WITH settled")) return {{parameters.at(2), time}};
         if (!query.starts_with("SELECT r.k") && !query.starts_with("SELECT k")) return {{yes}};
         if (parameters.size() == 1) return {row("a")};
+        if (query.contains("AS claim")) return {{"a", time, "value", "", int8(5), xid, "", int8(8)}};
         std::vector<std::vector<std::string>> rows;
         for (const char* key : {"a", "b", "c", "d"})
             if (parameters[0] <= key && key < parameters[1]) rows.push_back(row(key));
@@ -110,6 +111,11 @@ bool scan(pg::Driver& driver, bool reverse) {
     return true;
 }
 
+bool claim(pg::Driver& driver) {
+    pg::Driver::Snapshot at;
+    return driver.claim_first({"a", "x"}, at).ok();
+}
+
 bool commit(pg::Driver& driver) {
     using enum Server::Outcome;
     const Result<bool> done = driver.commit({}, {.keys = {{"a", "value"}}}, nullptr);
@@ -133,6 +139,7 @@ int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
         ok &= commit(**driver);
         ok &= (*driver)->get_many(std::array{Bytes("a")}, nullptr).ok();
         for (const bool reverse : {false, true}) ok &= scan(**driver, reverse);
+        ok &= claim(**driver);
     }
     require(ok || size != 0);
     return 0;
