@@ -114,7 +114,8 @@ public:
         if (!Base::sync(*first, *last)) return;
         for (const SegmentNumber number : numbers)
             if (const auto segment = shared(number); segment != nullptr && segment->number == number)
-                history_.keep(number, segment->current_path(), {segment->memory.data(), segment->end.load()});
+                history_.keep(number, segment->current_path(), {segment->memory.data(), segment->end.load()},
+                              segment->shared);
         static_cast<void>(this->context().environment.files->sync_directory(this->context().directory));
     }
 

@@ -3,6 +3,8 @@
 #include <kvilt/secondary.hpp>
 
 #include "../../databases/every_store.hpp"
+#include "../env/temporary_directory.hpp"
+#include <filesystem>
 #include <string>
 #include <vector>
 
@@ -12,10 +14,11 @@ using namespace kvilt;
 using namespace kvilt::testing;
 
 // Deletes or truncates the newest files of the WAL, from none to all. Every reader must report any loss.
-void check_deleted_wal(const MemoryWorld& world, const std::string& last_key) {
+void check_deleted_wal(const MemoryWorld& world, const std::string& last_key,
+                       std::initializer_list<unsigned> lengths = {~0U, 0U, 104U}) {
     std::vector<std::string> names = world.kill()->files().list("store").value();
     std::erase_if(names, [](const std::string& name) { return !name.starts_with("log-"); });
-    for (const unsigned length : {~0U, 0U, 104U})
+    for (const unsigned length : lengths)
         for (std::size_t kept = 0; kept <= names.size(); ++kept) {
             const auto after = world.kill();
             for (std::size_t at = kept; at < names.size(); ++at)
@@ -51,6 +54,36 @@ TEST_CASE_ON(disk, "deleting WAL files never loses a synced write silently") {
     }
 }
 
+TEST_CASE_ON(disk, "a WAL file that is cut at any offset never loses a synced write silently") {
+    MemoryWorld& world = site.simulate();
+    SUBCASE("a new segment") {}
+    SUBCASE("a segment that an earlier run has begun") {
+        Database earlier = site.open();
+        earlier.put("earlier", "").value();
+        earlier.close().value();
+    }
+    Database db = site.open();
+    for (const char* key : {"a", "b", "c"}) db.put(key, "", {.sync = true}).value();
+    for (unsigned length = 56; length < 320; length += 8) {
+        CAPTURE(length);
+        check_deleted_wal(world, "c", {length});
+    }
+}
+
+TEST_CASE("the change feed does not truncate a WAL file that a hard-linked copy shares") {
+    namespace fs = std::filesystem;
+    const TemporaryDirectory root; // a MemoryWorld does not count links
+    Database running = Database::open(root / "running", {.change_feed = true}).value();
+    running.put("synced", "value", {.sync = true}).value();
+    fs::copy(root / "running", root / "killed");
+    fs::copy(root / "killed", root / "copy", fs::copy_options::recursive | fs::copy_options::create_hard_links);
+    fs::remove(root / "copy/LOCK");
+    Database original = Database::open(root / "killed").value();
+    original.flush().value();
+    original.close().value();
+    CHECK(Database::open(root / "copy").value().get("synced").value() == "value");
+}
+
 TEST_CASE_ON(disk, "open() reports a deleted WAL file that was first synced during a flush") {
     MemoryWorld& world = site.simulate();
     Database db = site.open();
@@ -78,6 +111,9 @@ TEST_CASE_ON(disk, "the shorter WAL file that resume() writes does not count as 
     REQUIRE(!db.put("failed", "value", {.sync = true}));
     const auto recover = [&](const Call&) {
         const auto after = world.kill();
+        const Environment environment = after->environment();
+        CHECK(open_secondary("store", {.environment = &environment}).value().get("synced").value() == "value");
+        CHECK(salvage("store", "saved", {.environment = environment}).value().losses.empty());
         CHECK(site.open_in(*after).get("synced").value() == "value");
     };
     world.on_call(recover);

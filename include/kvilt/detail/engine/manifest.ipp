@@ -205,7 +205,7 @@ KVILT_DECL void Manifest::move_mark(File* file, std::uint64_t offset, const Mani
     mark_->file = file;
     mark_->offset = offset;
     mark_->identity = state.identity;
-    mark_->first_unlisted = std::max(state.log.unlisted_from, state.log.reopened.number + 1);
+    mark_->first_unlisted = state.log.unlisted_from;
     mark_->write();
 }
 

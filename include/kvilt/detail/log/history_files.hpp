@@ -179,12 +179,13 @@ public:
     }
 
     // Archives a segment that is about to leave the log. `bytes` must be durable in the file at `path`. The caller
-    // syncs the directory afterwards.
-    void keep(SegmentNumber number, const std::string& path, Bytes bytes) {
+    // syncs the directory afterwards. A file that `is_shared` with another store is copied, as tidy() truncates it.
+    void keep(SegmentNumber number, const std::string& path, Bytes bytes, bool is_shared) {
         const SealedSegment segment{number, static_cast<std::uint32_t>(bytes.size())};
         if (bytes_max_ / 2 == 0) return; // the limit would keep nothing
-        const auto linked = files().link(path, path_of(segment));
-        if (!linked && (linked.error() == Errc::exists ? is_foreign(segment) : !copy(path_of(segment), bytes))) return;
+        auto kept = is_shared ? Result<void>() : files().link(path, path_of(segment));
+        if (is_shared || (!kept && kept.error() != Errc::exists)) kept = copy(path_of(segment), bytes);
+        if (!kept && (kept.error() != Errc::exists || is_foreign(segment))) return;
         const detail::MutexLock lock(mutex_);
         const auto next = first_from(number);
         if (next != kept_.end() && next->number == number) return; // archived by an earlier, failed attempt to free it

@@ -139,13 +139,16 @@ struct LogSegment {
         return to < rewritten_end + step_bytes ? Result<void>() : rewrite(files, to);
     }
 
-    // Replaces the file with a new one that has the same contents. The caller must sync the directory afterwards.
+    // Replaces the file with a shorter one that has the same frames. The caller must sync the directory afterwards.
     // unused_path() returns the path of a log file that does not exist.
-    Result<void> rewrite_to_new_file(FileSystem& files, std::uint32_t to,
+    Result<void> rewrite_to_new_file(FileSystem& files, std::uint64_t identity, std::uint32_t to,
                                      detail::FunctionRef<std::string()> unused_path) {
         std::string fresh_path = current_path() + new_file_suffix;
         KVILT_TRY_ASSIGN(fresh, detail::create_temporary(files, fresh_path));
         auto copied = fresh->write_at(0, {memory.data(), to});
+        char trailer[trailer_bytes];
+        write_trailer(trailer, identity, {number, to});
+        if (copied) copied = fresh->write_at(to, {trailer, trailer_bytes});
         if (copied) copied = fresh->sync();
         if (!copied) remove_if_possible(files, fresh_path); // the disk may be full
         KVILT_TRY(copied);

@@ -4,6 +4,7 @@
 #pragma once
 
 #include <kvilt/detail/core/containers/lean_vector.hpp>
+#include <kvilt/detail/log/segment_file.hpp>
 #include <kvilt/detail/log/segment_table.hpp>
 
 #include <algorithm>
@@ -61,7 +62,7 @@ public:
             if (!bad_ && segment.number == synced_.number && segment.end < synced_.offset)
                 bad_ = {segment.number, segment.end};
         if (bad_ && synced_ > *bad_) return damage();
-        KVILT_TRY(check_marked(state_.marked.number, state_.marked.offset));
+        KVILT_TRY(check_marked(state_.marked));
         scan_.clean = !bad_ && last_sealed_;
         if (bad_) {
             scan_.cut = *bad_;
@@ -94,15 +95,12 @@ private:
         return {};
     }
 
-    // A sync has made the length of this file durable. Only rewrite_to_new_file() shortens it, to its frames and
-    // perhaps a sync mark.
-    Result<void> check_marked(SegmentNumber number, std::size_t capacity) {
-        if (number == 0 || !state_.counts(number)) return {};
-        KVILT_TRY(check_sealed({number, FileHeader::bytes}));
-        const Segment& segment = *found_.find(number);
-        if (segment.capacity >= capacity ||
-            segment.capacity <= frames_from_start(segment.span(), context_.identity, number).end + Frame::header_bytes)
-            return {};
+    // A sync has made the length of this file durable.
+    Result<void> check_marked(LogPosition marked) {
+        if (marked.number == 0 || !state_.counts(marked.number)) return {};
+        KVILT_TRY(check_sealed({marked.number, FileHeader::bytes}));
+        const Segment& segment = *found_.find(marked.number);
+        if (!is_truncated(segment.span(), context_.identity, marked)) return {};
         return failure(Errc::corruption, "scan log", segment.path + " was truncated after a sync" + damage_cure);
     }
 

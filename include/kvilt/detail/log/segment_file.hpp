@@ -2,6 +2,7 @@
 // docs/formats/log.md
 #pragma once
 
+#include <kvilt/core/storage/frame.hpp>
 #include <kvilt/detail/core/call_policy.hpp>
 #include <kvilt/detail/core/containers/pages.hpp>
 #include <kvilt/detail/env/store_files.hpp>
@@ -47,6 +48,13 @@ Result<void> without_throwing(Write write) noexcept {
 
 // The suffix of a temporary file that will replace a segment's file.
 inline constexpr const char* new_file_suffix = ".new";
+
+// A file that is cut short on purpose has a trailer after its frames: room for a sync mark, and a value that depends on
+// the file's length. Any other file that is shorter than the manifest's mark says has been truncated.
+inline constexpr std::size_t trailer_bytes = Frame::header_bytes + 8;
+KVILT_DECL void write_trailer(char* to, std::uint64_t identity, LogPosition frames_end) noexcept;
+// `marked` holds the number and the capacity of the segment in `file`.
+KVILT_DECL bool is_truncated(Bytes file, std::uint64_t identity, LogPosition marked) noexcept;
 
 // Returns the lowest offset that can share a page cache folio with `offset`. Folios are aligned and at most 2 MiB.
 inline std::size_t folio_begin(std::size_t offset) noexcept { return offset & ~std::size_t{2_MiB - 1}; }

@@ -61,6 +61,18 @@ find_unused_files(const LogContext& context, const std::vector<std::string>& nam
     return paths;
 }
 
+KVILT_DECL void write_trailer(char* to, std::uint64_t identity, LogPosition frames_end) noexcept {
+    std::fill_n(to, Frame::header_bytes, '\0');
+    coding::store(to + Frame::header_bytes, mix(identity, frames_end.packed()));
+}
+
+KVILT_DECL bool is_truncated(Bytes file, std::uint64_t identity, LogPosition marked) noexcept {
+    if (file.size() >= marked.offset) return false;
+    if (file.size() < trailer_bytes) return true;
+    const LogPosition frames_end{marked.number, static_cast<std::uint32_t>(file.size() - trailer_bytes)};
+    return coding::load<std::uint64_t>(file.data() + file.size() - 8) != mix(identity, frames_end.packed());
+}
+
 KVILT_DECL bool is_zero_from(Bytes bytes, const File& file, std::size_t at) noexcept {
     static constexpr char zeros[4_KiB] = {};
     while ((at = static_cast<std::size_t>(std::min<std::uint64_t>(file.seek_data(at), bytes.size()))) < bytes.size())

@@ -242,7 +242,8 @@ public:
         for (const SegmentNumber number : segments_to_rewrite()) {
             Segment& segment = *find(number);
             const std::uint32_t end = segment.end.load();
-            KVILT_TRY(segment.rewrite_to_new_file(files, end, [this] { return store_.unused_path(); }));
+            KVILT_TRY(
+                segment.rewrite_to_new_file(files, context().identity, end, [this] { return store_.unused_path(); }));
             KVILT_TRY(files.sync_directory(context().directory));
             const detail::MutexLock lock(mutex_);
             segment.written = {};

@@ -118,6 +118,8 @@ KVILT_DECL void LogScanner::walk(SegmentNumber number, const Segment& segment) {
     const Bytes tail = bytes.substr(std::min(at, bytes.size()), commit_bytes_min);
     if (end != 0)
         skip_to(end);
+    else if (state().marked.number == number && log::detail::is_truncated(bytes, identity(), state().marked))
+        add_gap(segment.path, at, {});
     else if (!marked && !sstable::zeros(tail))
         skip_to(bytes.size());
     else if (state().reopened.number == number)

@@ -263,7 +263,12 @@ KVILT_DECL Result<void> DirectoryCopy::finish(std::map<std::string, CapturedFile
     add(engine::manifest_name(engine::parse_current(current_).value_or(0)), capture(manifest_));
     for (auto& [number, file] : tables_) add(sstable::table_name(number), {.table = std::move(file)});
     for (Segment& segment : segments_) {
-        if (segment.copy != nullptr) segment.copy->bytes = segment.end;
+        if (FileCopy* const copy = segment.copy.get()) {
+            copy->bytes = std::min(segment.end + log::detail::trailer_bytes, segment.capacity);
+            if (copy->bytes == segment.end + log::detail::trailer_bytes)
+                log::detail::write_trailer(copy->memory.data() + segment.end, state_.identity,
+                                           {segment.header->number, segment.end});
+        }
         KVILT_TRY(copy_if_damaged(segment));
         if (segment.copy != nullptr) add(segment.name, {.copy = std::move(segment.copy)});
     }
