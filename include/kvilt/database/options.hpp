@@ -59,9 +59,9 @@ struct DatabaseOptions {
     /// If false, files are read with system calls instead of memory mappings. An unreadable sector or a removed drive
     /// then yields Errc::io, where a mapping ends the process with `SIGBUS`. Use it on removable and network drives.
     ///
-    /// Each commit then makes a system call, and blocks are read through the cache. The filters and indexes of the
-    /// SSTables that have been read stay in memory, outside `memory_bytes_max`. The store does not record this option.
-    /// On POSIX systems, the note on descriptors at reads::Cached applies.
+    /// Each commit then makes a system call, and blocks, filters and indexes share `cache_bytes_max`. Lookups are
+    /// fastest if that has 17 bytes for each entry. The store does not record this option. On POSIX systems, the note
+    /// on descriptors at reads::Cached applies.
     bool map_files = true;
     /// If true, turns on the change feed for subscribe(), unless `read_only` is set.
     ///

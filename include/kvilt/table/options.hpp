@@ -57,8 +57,7 @@ struct Options {
     /// for none. The set must outlive the store.
     const compression::Codecs* codecs = nullptr;
 
-    /// If false, reads::Mixed reads all blocks like reads::Cached, and copies each SSTable's filter and index into
-    /// memory on first use, outside `cache_bytes_max`. reads::Mapped refuses false.
+    /// If false, reads::Mixed works like reads::Cached. reads::Mapped refuses false.
     bool map_files = true;
 };
 

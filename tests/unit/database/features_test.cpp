@@ -193,6 +193,26 @@ TEST_SUITE("database features") {
         }
     }
 
+    TEST_CASE("without mappings the filters and indexes count against the cache") {
+        constexpr int count = 20'000;
+        MemoryWorld world;
+        Database db = open_in(world).value();
+        BulkLoad load(db);
+        for (int n = 0; n < count; ++n) load.put(std::to_string(100'000 + 2 * n), "");
+        load.commit().value();
+        db.close().value();
+        for (const std::size_t limit : {std::size_t{64_KiB}, std::size_t{1_MiB}}) {
+            CAPTURE(limit);
+            db = open_in(world, {.cache_bytes_max = limit, .map_files = false}).value();
+            for (int n = 0; n < count; n += 100) CHECK(!db.get(std::to_string(100'001 + 2 * n)).value());
+            CHECK(db.stats().cache_bytes <= limit);
+            if (limit == 1_MiB) CHECK(db.stats().cache_bytes > 4 * count); // the whole filter
+            if (limit == 64_KiB) CHECK(db.stats().cache_misses > 50);      // its pages
+            for (int n = 0; n < count; n += 100) CHECK(db.get(std::to_string(100'000 + 2 * n)).value() == "");
+            db.close().value();
+        }
+    }
+
     TEST_CASE("cursors satisfy the laws with every option") {
         with_each_option([](const DatabaseOptions& options) {
             MemoryWorld world;

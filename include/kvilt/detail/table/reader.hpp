@@ -25,8 +25,10 @@ template <filter::detail::FilterPolicy Filter, CompressionPolicy Compression, Re
 class TableReader {
     using Blocks = typename Reads::template Blocks<Compression, Threads>;
     using BlockView = sstable::BlockView;
-    using Metadata = std::conditional_t<Reads::mapped, MappedMetadata, CachedMetadata<Filter, Blocks>>;
-    static constexpr bool can_page_filter = !Reads::mapped && requires { typename Filter::PagedView; };
+    static constexpr bool has_cache = !std::same_as<Blocks, MappedBlocks>;
+    using Metadata =
+        std::conditional_t<has_cache, CachedMetadata<Filter, CachedBlocks<Compression, Threads>>, MappedMetadata>;
+    static constexpr bool can_page_filter = has_cache && requires { typename Filter::PagedView; };
 
 public:
     using Cache = typename Reads::template Cache<Threads>;
@@ -46,7 +48,8 @@ public:
                                                      std::shared_ptr<Cache> cache) {
         std::shared_ptr<TableReader> reader(new TableReader(context, file, std::move(cache)));
         KVILT_TRY(reader->parts_.open(context, file, detail::codecs_of<Compression>(context.codecs), reader->blocks_));
-        if constexpr (!Reads::mapped) reader->metadata_.reserve_index(reader->parts_, reader->blocks_);
+        if constexpr (has_cache)
+            if (!reader->is_mapped()) reader->metadata_.reserve_index(reader->parts_, reader->blocks_.cached());
         return reader;
     }
     TableReader(const TableReader&) = delete;
@@ -54,8 +57,9 @@ public:
     ~TableReader() {
         if (!obsolete_.load(std::memory_order_acquire)) return;
         remove_table(context_, file_.number);
-        if constexpr (!mapped)
-            if (loaded_.load(std::memory_order_acquire)) blocks_.cache().erase(file_.number, parts_.index.blocks());
+        if constexpr (has_cache)
+            if (!is_mapped() && loaded_.load(std::memory_order_acquire))
+                blocks_.cached().cache().erase(file_.number, parts_.index.blocks());
     }
 
     // Loads and verifies the properties, index and filter on first use. find() and cursors call this automatically and
@@ -215,6 +219,9 @@ private:
     TableReader(const TableContext& context, const TableFile& file, std::shared_ptr<Cache> cache)
         : context_(context), file_(file), blocks_(std::move(cache)) {}
 
+    // If not, the filter and the index count against the cache.
+    bool is_mapped() const noexcept { return mapped && (!has_cache || context_.map_files); }
+
     // Whether every entry is a put without a TTL, and the only version of its key.
     bool is_all_live() const noexcept {
         return single_version() && file_.tombstones == 0 && file_.deadlines.first == 0;
@@ -261,12 +268,12 @@ private:
         if (Threads::many && detail::NoWait::is_active()) return detail::would_wait();
         const std::lock_guard lock(loading_);
         if (loaded_.load(std::memory_order_relaxed)) return {};
-        if constexpr (Reads::mapped) {
+        if (is_mapped()) {
             KVILT_TRY_ASSIGN(filter_bytes, parts_.load(file_, blocks_));
             filter_ = Filter::View::open(parts_.footer.filter, filter_bytes);
-        } else {
+        } else if constexpr (has_cache) {
             filter_.reset(); // an earlier attempt may have failed after reading the filter
-            KVILT_TRY(metadata_.load(file_, parts_, blocks_, filter_));
+            KVILT_TRY(metadata_.load(file_, parts_, blocks_.cached(), filter_));
         }
         KVILT_TRY(blocks_.prepare(parts_));
         loaded_.store(true, std::memory_order_release);
@@ -297,12 +304,12 @@ private:
     [[KVILT_NOINLINE]] Result<bool> find_paged(Bytes key, std::uint64_t hash, Sequence at, Found& found) const
         requires can_page_filter
     {
-        if (metadata_.can_promote(parts_, blocks_)) {
+        if (metadata_.can_promote(parts_, blocks_.cached())) {
             if (Threads::many && detail::NoWait::is_active()) return detail::would_wait();
             const std::lock_guard lock(loading_);
-            KVILT_TRY(metadata_.promote(parts_, blocks_, filter_));
+            KVILT_TRY(metadata_.promote(parts_, blocks_.cached(), filter_));
         }
-        Result<bool> hit = metadata_.may_contain(parts_, blocks_, hash);
+        Result<bool> hit = metadata_.may_contain(parts_, blocks_.cached(), hash);
         if (hit.ok() && *hit) hit = find_by_index(key, at, found);
         metadata_.count_lookup(hit.ok() && *hit);
         return hit;
@@ -375,10 +382,10 @@ private:
     mutable Blocks blocks_;                               // after open(), only load_now() modifies these three fields
     mutable FileParts parts_;                             // open() sets path and footer
     mutable std::optional<typename Filter::View> filter_; // empty if the file has no filter of this kind
-    [[KVILT_NO_UNIQUE_ADDRESS]] mutable Metadata
-        metadata_; // may set filter_ later; destroyed before blocks_ and its cache
     mutable typename Threads::template Atomic<bool> loaded_{false};
     mutable typename Threads::template Atomic<int> hit_score_{0}; // only a hint, so updates may be lost
+    [[KVILT_NO_UNIQUE_ADDRESS]] mutable Metadata
+        metadata_; // may set filter_ later; destroyed before blocks_ and its cache
     [[KVILT_NO_UNIQUE_ADDRESS]] mutable typename Threads::Mutex loading_{};
     mutable std::unique_ptr<LiveCount[]> live_counts_{}; // the pointer is guarded by loading_
     std::atomic<bool> obsolete_{false};

@@ -1,4 +1,4 @@
-// Keeps the index and the filter of an SSTable within the block cache's budget, for reads::Cached.
+// Keeps the index and the filter of an SSTable within the block cache's budget, if the file is not mapped.
 // docs/decisions/0069-charge-filters-and-indexes-to-the-block-caches-budget.md
 #pragma once
 
@@ -201,14 +201,14 @@ private:
         return {};
     }
 
+    std::atomic<bool> paged_{false}; // first, so that it lies next to the other fields that every lookup reads
+    std::atomic<unsigned> hit_streak_{0};
     Reservation index_memory_;
     Reservation filter_memory_;
     Reservation checksum_memory_;
     typename Blocks::Buffer filter_;
     std::optional<PagedView> paged_view_;
     std::vector<std::uint64_t> page_checksums_; // kept after promote(), since other threads may still be using them
-    std::atomic<bool> paged_{false};
-    std::atomic<unsigned> hit_streak_{0};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::sstable

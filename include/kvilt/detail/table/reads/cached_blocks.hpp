@@ -21,6 +21,7 @@ public:
     explicit CachedBlocks(std::shared_ptr<Cache> cache) noexcept : cache_(std::move(cache)) {}
 
     Cache& cache() const noexcept { return *cache_; }
+    CachedBlocks& cached() noexcept { return *this; } // as in MixedBlocks
 
     // Memory that is aligned as filters require.
     struct Free {

@@ -53,6 +53,7 @@ public:
         return in_place_ ? MappedBlocks::verify_at(parts, address) : Bytes();
     }
 
+    Cached& cached() noexcept { return cached_; }
     bool reads_in_place() const noexcept { return in_place_; }
     bool watches(std::uint64_t sample) const noexcept { return MappedBlocks::watches(sample) && in_place_; }
 
