@@ -60,6 +60,8 @@ TEST_CASE_ON(unreplicated, "a checkpoint needs no room beside the store and can 
     world.inject({.kind = CallKind::write, .os_code = ENOSPC, .for_ever = true, .path = "table-"});
     world.inject({.kind = CallKind::create, .path = "CLOCK"});
     REQUIRE(db.checkpoint("copy").error() == Errc::io);
+    world.inject({.kind = CallKind::create, .path = "copy/manifest-"});
+    REQUIRE(db.checkpoint("copy").error() == Errc::io);
     db.checkpoint("copy").value();
     world.clear_faults();
     const Database copy = site.open("copy");

@@ -88,12 +88,12 @@ KVILT_DECL Result<void> write_checkpoint(const Environment& environment, const s
                                          detail::FunctionRef<Result<void>()> write_files) {
     KVILT_TRY(manifest.required.check_write(directory));
     KVILT_TRY(prepare_checkpoint(environment, directory, permissions));
-    if (auto written = write_files(); !written) {
-        static_cast<void>(remove_copy(*environment.files, directory, {}));
-        return written;
-    }
-    KVILT_TRY(Manifest::create(environment, directory, manifest));
-    return {};
+    Result<void> written = write_files();
+    if (written)
+        if (auto made = Manifest::create(environment, directory, manifest); !made)
+            written = std::unexpected(std::move(made).error());
+    if (!written) static_cast<void>(remove_copy(*environment.files, directory, {}));
+    return written;
 }
 
 } // namespace kvilt::inline KVILT_ABI::detail::engine
