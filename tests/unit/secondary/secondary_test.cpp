@@ -418,6 +418,40 @@ TEST_CASE("a secondary forgets a failed write after resume() whenever it has ref
     }
 }
 
+// A read is not atomic with a write, so it can return the mark of the synced segment, and then the rest of an edit.
+TEST_CASE("a secondary notices a manifest edit whose first bytes it has read too early") {
+    bool was_torn = true;
+    for (int at = 0; std::exchange(was_torn, false); ++at) {
+        CAPTURE(at);
+        WriterAndSecondary pair;
+        pair.writer.put("key", "value", {.sync = true}).value();
+        const std::string path = pair.file_named("manifest-");
+        const std::size_t end = detail::engine::Manifest::read(pair.environment, "store").value().bytes();
+        const auto file = pair.world.files().open(path, OpenMode::write).value();
+        const auto start = [&] { return pair.world.contents(path).value().substr(end, 16); };
+        std::string hidden;
+        bool is_writing = false;
+        pair.world.on_call([&, reads = 0](const Call& call) mutable {
+            if (is_writing || call.kind != CallKind::read || !call.path.ends_with(path)) return;
+            is_writing = true;
+            if (!call.done && reads++ == at) {
+                const std::string mark = start();
+                pair.writer.flush().value();
+                hidden = start();
+                file->write_at(end, mark).value();
+                was_torn = true;
+            } else if (!hidden.empty()) {
+                file->write_at(end, std::exchange(hidden, {})).value();
+            }
+            is_writing = false;
+        });
+        const auto reader = pair.follow();
+        pair.world.on_call({});
+        CHECK(reader.value().get("key").value() == "value");
+        REQUIRE((was_torn || at > 1));
+    }
+}
+
 TEST_CASE("a secondary opens while the writer commits a bulk load") {
     const commits::Shards::Options options{.partition = {.shards = 3}};
     MemoryWorld world;
