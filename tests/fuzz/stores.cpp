@@ -156,6 +156,31 @@ bool salvage_and_read(MemoryWorld& world) {
     return true;
 }
 
+// Edits the files, and keeps the manifest's mark valid. It is checked with mix(), which no_checksums.hpp cannot
+// replace.
+void edit_and_sign(Input& input, const std::vector<std::string*>& files) {
+    constexpr std::size_t mark_bytes = detail::engine::Manifest::mark_bytes;
+    const auto word = [](const std::string& file, std::size_t at) {
+        return detail::coding::load<std::uint64_t>(file.data() + at);
+    };
+    struct Mark {
+        std::string* file;
+        std::uint64_t identity;
+        std::size_t at;
+    };
+    std::vector<Mark> marks;
+    for (std::string* const file : files)
+        if (const auto header = ext::FileHeader::read(*file, "man")) {
+            const std::size_t at = file->find_last_not_of('\0') / 8 * 8 + 8 - mark_bytes;
+            if (word(*file, at + 8) == detail::mix(header->identity, word(*file, at)))
+                marks.push_back({file, header->identity, at});
+        }
+    input.edit(files);
+    for (const auto& [file, identity, at] : marks)
+        if (at + mark_bytes <= file->size())
+            detail::coding::store(file->data() + at + 8, detail::mix(identity, word(*file, at)));
+}
+
 template <class S>
 void fuzz_files_of(Input& input, std::initializer_list<std::string_view> prefixes, bool salvages) {
     static const Files valid = valid_files<S>();
@@ -163,7 +188,7 @@ void fuzz_files_of(Input& input, std::initializer_list<std::string_view> prefixe
     const auto targets = files.named(prefixes);
     if (targets.empty()) return;
     const bool intact = input.empty();
-    input.edit(targets);
+    edit_and_sign(input, targets);
     MemoryWorld world(small_world);
     files.write_to(world);
     if (salvages) return require((salvage_and_read<S>(world) || !intact) && files.are_in(world));
