@@ -159,7 +159,8 @@ bool salvage_and_read(MemoryWorld& world) {
 // Edits the files, and keeps the manifest's mark valid. It is checked with mix(), which no_checksums.hpp cannot
 // replace.
 void edit_and_sign(Input& input, const std::vector<std::string*>& files) {
-    constexpr std::size_t mark_bytes = detail::engine::Manifest::mark_bytes;
+    using detail::engine::Manifest;
+    constexpr std::size_t mark_bytes = Manifest::mark_bytes;
     const auto word = [](const std::string& file, std::size_t at) {
         return detail::coding::load<std::uint64_t>(file.data() + at);
     };
@@ -172,13 +173,13 @@ void edit_and_sign(Input& input, const std::vector<std::string*>& files) {
     for (std::string* const file : files)
         if (const auto header = ext::FileHeader::read(*file, "man")) {
             const std::size_t at = file->find_last_not_of('\0') / 8 * 8 + 8 - mark_bytes;
-            if (word(*file, at + 8) == detail::mix(header->identity, word(*file, at)))
+            if (word(*file, at + 8) == Manifest::mark_check(header->identity, word(*file, at)))
                 marks.push_back({file, header->identity, at});
         }
     input.edit(files);
     for (const auto& [file, identity, at] : marks)
         if (at + mark_bytes <= file->size())
-            detail::coding::store(file->data() + at + 8, detail::mix(identity, word(*file, at)));
+            detail::coding::store(file->data() + at + 8, Manifest::mark_check(identity, word(*file, at)));
 }
 
 template <class S>

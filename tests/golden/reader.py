@@ -138,7 +138,7 @@ class Manifest:
         edits = list(frames(data, self.identity, number))
         need(edits, f"{name} has a corrupt frame")
         rest = data[edits[-1][2] :]
-        has_mark = len(rest) >= 16 and u64(rest, 8) == mix(self.identity, u64(rest, 0))
+        has_mark = len(rest) >= 16 and u64(rest, 8) == mix(self.identity ^ M64, u64(rest, 0))
         need(not any(rest[16 * has_mark :]), f"{name} has a corrupt frame")
         for _, records, _ in edits:
             self.apply([(record[3].decode(), record[4]) for record in records])

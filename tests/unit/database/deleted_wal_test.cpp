@@ -1,4 +1,6 @@
 // An operator "cleans up logs" after the program has ended without close().
+#include <kvilt/detail/engine/manifest.hpp>
+#include <kvilt/detail/log/segment_file.hpp>
 #include <kvilt/salvage.hpp>
 #include <kvilt/secondary.hpp>
 
@@ -119,6 +121,40 @@ TEST_CASE_ON(disk, "the shorter WAL file that resume() writes does not count as 
     world.on_call(recover);
     db.resume().value();
     world.on_call({});
+}
+
+TEST_CASE_ON(disk, "a store opens after a crash that followed a resume() by kvilt 0.35") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open();
+    db.put("synced", "value", {.sync = true}).value();
+    world.inject({.kind = CallKind::sync, .path = "log-"});
+    REQUIRE(!db.put("failed", "value", {.sync = true}));
+    std::size_t converted = 0;
+    world.on_call([&](const Call&) {
+        const auto after = world.kill();
+        const std::vector<std::string> names = after->files().list("store").value();
+        for (const std::string& name : names) {
+            const auto file = after->files().open("store/" + name, OpenMode::write).value();
+            std::string bytes(file->size().value(), '\0');
+            file->read_at(0, bytes.data(), bytes.size()).value();
+            if (name.starts_with("log-") && bytes.size() > 64 && bytes.size() < 512) {
+                file->resize(bytes.size() - log::detail::trailer_bytes).value();
+                ++converted;
+            } else if (const auto header = ext::FileHeader::read(bytes, "man")) {
+                const std::size_t at = bytes.find_last_not_of('\0') / 8 * 8;
+                const auto word = detail::coding::load<std::uint64_t>(&bytes[at - 8]);
+                if (detail::coding::load<std::uint64_t>(&bytes[at]) !=
+                    detail::engine::Manifest::mark_check(header->identity, word))
+                    continue;
+                detail::coding::store(&bytes[at], detail::mix(header->identity, word));
+                file->write_at(0, bytes).value();
+            }
+        }
+        CHECK(site.open_in(*after).get("synced").value() == "value");
+    });
+    db.resume().value();
+    world.on_call({});
+    CHECK(converted > 0);
 }
 
 } // namespace

@@ -119,6 +119,10 @@ public:
     // ignored. Any thread may call this without a lock, and does not wait for the sync of an edit.
     KVILT_DECL void mark_synced(SegmentNumber number, std::size_t capacity) const noexcept;
     static constexpr std::size_t mark_bytes = 16;
+    // Differs from the check value of kvilt 0.35. Its marks are ignored, because its resume() wrote no trailer.
+    static std::uint64_t mark_check(std::uint64_t identity, std::uint64_t word) noexcept {
+        return mix(~identity, word);
+    }
 
     // Returns true if keep() has succeeded on this object.
     bool kept() const noexcept { return unsynced_ != nullptr; }

@@ -214,7 +214,7 @@ KVILT_DECL void Manifest::Mark::write() const noexcept {
     const std::uint64_t word = segment.packed();
     char encoded[mark_bytes];
     coding::store(encoded, word);
-    coding::store(encoded + 8, mix(identity, word));
+    coding::store(encoded + 8, mark_check(identity, word));
     KVILT_TRY_BLOCK { static_cast<void>(file->write_at(offset, {encoded, mark_bytes})); }
     KVILT_CATCH(...) {}
 }
@@ -313,8 +313,8 @@ KVILT_DECL Result<void> Manifest::replay(Bytes bytes) {
     if (applied == LogPosition{}) return damaged(at.offset, "its first frame is damaged, and so is its copy");
     offset_ = at.offset;
     coding::Reader mark(bytes.substr(at.offset));
-    if (const auto word = mark.fixed<std::uint64_t>(); mark.fixed<std::uint64_t>() == mix(state_.identity, word))
-        state_.log.marked = LogPosition::unpack(word);
+    const auto word = mark.fixed<std::uint64_t>();
+    if (mark.fixed<std::uint64_t>() == mark_check(state_.identity, word)) state_.log.marked = LogPosition::unpack(word);
     return {};
 }
 
