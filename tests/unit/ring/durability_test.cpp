@@ -39,8 +39,7 @@ TEST_CASE_TEMPLATE("acknowledged writes survive a kill, and a power loss after s
     write_old_state(store);
     write_new_state(store);
     check_survivors<Store>("kill", world.memory().kill());
-    // While a leader is down, the background catch-up of a lagging follower elects that follower. With Ack::async, this
-    // failover loses the writes that it has missed.
+    // The keys of a follower that still lags would be unavailable without their leader.
     if constexpr (std::same_as<Store, presets::RedisCluster>) store.cluster().repair().value();
     SUBCASE("one node is down") {
         store.cluster().faults().crash(NodeId{0}).value();
@@ -70,6 +69,83 @@ TEST_CASE("writes that an asynchronous follower has missed survive a kill, and s
     store.cluster().faults().crash(leader).value();
     store.cluster().faults().heal_all();
     CHECK(store.sync().error() == Errc::unavailable);
+}
+
+TEST_CASE("a follower that has rejected writes does not replace its leader") {
+    using Store = presets::RedisCluster;
+    for (const int code : {ENOSPC, EIO}) {
+        CAPTURE(code);
+        MemoryWorld world;
+        auto store = Store::open("ring", small<Store>(3), world.environment()).value();
+        auto cluster = store.cluster();
+        const NodeId leader = cluster.owners("k")[0], follower = cluster.owners("k")[1];
+        store.put("k", "old").value();
+        for (const CallKind kind : {CallKind::create, CallKind::write, CallKind::reserve})
+            world.inject({.kind = kind,
+                          .os_code = code,
+                          .for_ever = true,
+                          .path = "ring/node-" + std::to_string(follower.number)});
+        store.put("k", std::string(10'000, 'n')).value();
+        cluster.stop(leader).value();
+        world.clear_faults();
+        store.resume().value();
+        CHECK_THROWS_WITH(store.put("k", "fork").value(), doctest::Contains("may have the only copy"));
+        cluster.start(leader).value();
+        cluster.stop(leader).value();
+        CHECK(store.get("k").value().value().size() == 10'000);
+    }
+}
+
+TEST_CASE("a slow leader is kept while its follower lacks writes") {
+    using Store = presets::RedisCluster;
+    SlowWorld world;
+    auto options = synced<Store>();
+    options.log.sync = Store::Options().log.sync;
+    auto store = world.open<Store>(options);
+    auto cluster = store.cluster();
+    const NodeId leader = cluster.owners("k")[0], follower = cluster.owners("k")[1];
+    store.put("k", "old").value();
+    cluster.stop(follower).value();
+    store.put("k", "new").value();
+    world.hang_device(leader.number);
+    const std::jthread syncing([&] { (void)store.put("k", "new", {.sync = true}); });
+    CHECK(eventually([&] { return liveness(store, leader.number) == Liveness::suspect; }));
+    {
+        const std::jthread starting([&] { CHECK(cluster.start(follower)); });
+        CHECK(eventually([&] { return liveness(store, follower.number) != Liveness::dead; }));
+        CHECK(store.get("k").value() == "new");
+        world.heal();
+    }
+    CHECK(store.get("k").value() == "new");
+}
+
+TEST_CASE("a follower that has caught up takes over although it could not catch up with another node") {
+    using Store = presets::RedisCluster;
+    MemoryWorld world;
+    auto store = Store::open("ring", small<Store>(5), world.environment()).value();
+    auto cluster = store.cluster();
+    const NodeId leader = cluster.owners("k")[0], follower = cluster.owners("k")[1];
+    NodeId absent = leader;
+    for (int n = 0; absent == leader; ++n) {
+        if (const auto owners = cluster.owners(key(n)); owners[0] == follower) absent = owners[1];
+        store.put(key(n), "old").value();
+    }
+    store.put("k", "old").value();
+    cluster.stop(follower).value();
+    store.put("k", "new").value();
+    cluster.stop(absent).value();
+    SUBCASE("in the same run") {}
+    SUBCASE("in the next run") {
+        (void)store.close();
+        const std::string directory = "ring/node-" + std::to_string(absent.number);
+        world.files().rename(directory, "ring/unmounted").value();
+        store = Store::open("ring", small<Store>(5), world.environment()).value();
+        cluster = store.cluster();
+        cluster.stop(follower).value();
+    }
+    cluster.start(follower).value();
+    cluster.stop(leader).value();
+    CHECK(store.get("k").value() == "new");
 }
 
 } // namespace ring_durability

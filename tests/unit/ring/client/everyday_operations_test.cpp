@@ -263,10 +263,11 @@ TEST_CASE("a failover between two replicas loses no schema") {
             CHECK_THROWS_WITH(users.put(n, {"bob", 30}).value(), doctest::Contains("needs both replicas"));
     }
     stop_and_start(store, {leader}, {follower});
-    CHECK(map_names(store).error() == Errc::unavailable);
+    CHECK(map_names(store).value().size() == 1);
     stop_and_start(store, {}, {leader});
     auto users = Map<int, Release3>::open(store, "users").value();
     for (int n = 0; n < 10; ++n) CHECK(users.get(n).ok());
+    CHECK(users.contains(-1).value());
     users.put(0, {"eve", 20, 1}).value();
 }
 

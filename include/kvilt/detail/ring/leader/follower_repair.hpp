@@ -170,6 +170,7 @@ private:
 
     void on_caught_up(NodeId) override {
         ++repaired_followers_;
+        this->note_acknowledged(this->target());
         if (!local_handler_) this->note_replicas_at_target(++at_target_); // lets a full follower drop its undo log
         conclude();
     }

@@ -59,6 +59,7 @@ protected:
         excluded_.clear();
         failed_.clear();
         attempts_ = 0;
+        needed_replica_ = no_node;
     }
 
     GroupId group() const noexcept { return group_; }
@@ -129,7 +130,7 @@ protected:
 
     // Returns whether the node is suspect or has failed, and the others can elect a leader without it.
     bool avoids(NodeId node) const {
-        if (!this->coordinator().suspects(node) && !among(failed_, node)) return false;
+        if ((!this->coordinator().suspects(node) || node == needed_replica_) && !among(failed_, node)) return false;
         const auto is_healthy = [this](NodeId voter) {
             return !among(non_voters_, voter) && !among(failed_, voter) &&
                    this->coordinator().liveness(voter) == Liveness::alive;
@@ -145,6 +146,12 @@ protected:
     }
 
     void suspect_leader(const Leader& leader) { this->coordinator().leader_cache().suspect_leader(group_, leader); }
+
+    // Call before a client learns of a write that only one replica may have, and when both have reached a position.
+    void note_acknowledged([[maybe_unused]] Position at) {
+        if constexpr (R::replication_factor == 2)
+            if (auto* const leases = this->coordinator().leases()) leases->acknowledge(group_, {at.term, at.sequence});
+    }
 
     void observe_term(const GroupStatus& status) {
         this->coordinator().leader_cache().observe_term(group_, status.current_term);
@@ -301,18 +308,33 @@ private:
         });
     }
 
-    // Of two replicas, one that was down must not replace the other before it has caught up. That would discard all
-    // writes of its outage, rather than the few that were in flight.
+    // Of two replicas, one must not replace the other while it lacks acknowledged writes, which that would discard. For
+    // those of earlier processes, only outages are known. A partition leaves the majority free to continue.
+    bool would_discard_writes(NodeId candidate, Position position, NodeId other) const {
+        const bool has_stood = polled_status(other) != nullptr && !among(excluded_, other);
+        if (other == candidate || has_stood || among(non_voters_, other)) return false;
+        if (const auto* const leases = this->coordinator().leases()) {
+            const auto [term, sequence] = leases->acknowledged(group_);
+            if (term != 0 && position >= Position{term, sequence}) return false;
+            if (term != 0 && !this->coordinator().is_cut_off_from(other)) return true;
+        }
+        return this->coordinator().has_missed(candidate, other);
+    }
+    // A replica that is merely slow remains the leader, so that the other one can catch up with it.
+    void insist_on(NodeId replica) {
+        if (this->coordinator().alive(replica) && !among(excluded_, replica) &&
+            std::exchange(needed_replica_, replica) != replica)
+            return poll_voters();
+        this->end_turn();
+        ++round_;
+        on_no_leader(name_of(replica) + " is out of service and may have the only copy of some writes: start() it " +
+                     "or, if its disk is lost, rebuild() it" + (failed_.empty() ? "" : failure_reason_));
+    }
+
     void propose(const Leader& candidate, Position position) {
         if constexpr (R::replication_factor == 2)
             for (const NodeId other : replicas_)
-                if (!this->coordinator().alive(other) && !among(non_voters_, other) &&
-                    this->coordinator().has_missed(candidate.node, other)) {
-                    this->end_turn();
-                    ++round_;
-                    return on_no_leader(name_of(other) + " is down and may have the only copy of some writes: start() "
-                                                         "it or, if its disk is lost, rebuild() it");
-                }
+                if (would_discard_writes(candidate.node, position, other)) return insist_on(other);
         candidate_ = candidate;
         ++round_;
         granted_.clear();
@@ -347,6 +369,7 @@ private:
     std::vector<NodeId> failed_{};          // nodes whose storage has failed a request of this operation
     Errc failure_code_ = Errc::unavailable; // of the last such request
     std::string failure_reason_{};
+    NodeId needed_replica_ = no_node; // not avoided although it is suspect
     std::size_t attempts_ = 0;
     std::uint64_t round_ = 0;
     std::vector<PollReply> poll_replies_{};

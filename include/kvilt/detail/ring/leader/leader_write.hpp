@@ -181,7 +181,9 @@ private:
 
     void conclude() {
         if (written_.replicas == R::majority) this->note_replicas_at_target(written_.replicas);
-        if (written_.replicas >= needed_) this->finish();
+        if (written_.replicas < needed_) return;
+        this->note_acknowledged(this->target());
+        this->finish();
     }
 
     WriteRequest request_;

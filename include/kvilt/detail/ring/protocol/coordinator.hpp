@@ -104,6 +104,7 @@ public:
         const Liveness believed = links_.failure_detector ? links_.failure_detector->liveness(node) : Liveness::alive;
         return node == self_ && believed == Liveness::dead ? Liveness::alive : believed;
     }
+    bool is_cut_off_from(NodeId node) const { return node != self_ && !network_.connected(self_, node); }
     bool alive(NodeId node) const { return liveness(node) != Liveness::dead; } // includes suspects
     bool suspects(NodeId node) const { return liveness(node) == Liveness::suspect; }
     bool may_be_full(NodeId node) const {

@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <memory>
 #include <mutex>
+#include <utility>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
@@ -48,6 +49,18 @@ public:
         return committed != 0 && sequence <= committed && lease.term.load() == term;
     }
 
+    // With two replicas: the term and sequence number up to which a replica needs the group's writes in order to have
+    // all that were acknowledged. Zero until this process has written to the group or caught up its follower.
+    using Mark = std::pair<std::uint64_t, std::uint64_t>;
+    Mark acknowledged(std::size_t group) const {
+        const std::lock_guard lock(leases_[group].mutex);
+        return leases_[group].acknowledged;
+    }
+    void acknowledge(std::size_t group, Mark write) {
+        const std::lock_guard lock(leases_[group].mutex);
+        leases_[group].acknowledged = std::max(leases_[group].acknowledged, write);
+    }
+
 private:
     struct Lease {
         void begin(std::uint64_t later) noexcept {
@@ -57,6 +70,7 @@ private:
 
         typename Threads::template Atomic<std::uint64_t> term{0};
         typename Threads::template Atomic<std::uint64_t> committed{0};
+        Mark acknowledged{};
         [[KVILT_NO_UNIQUE_ADDRESS]] typename Threads::Mutex mutex{};
     };
 
