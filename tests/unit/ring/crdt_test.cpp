@@ -3,7 +3,7 @@
 #include <kvilt/testing/detail/laws/test_data.hpp>
 
 #include "../seed.hpp"
-#include "ring.hpp"
+#include "isolation/slow_world.hpp"
 #include <array>
 #include <set>
 
@@ -13,7 +13,9 @@ using namespace ring;
 
 namespace {
 
-using Shop = Of<replication::Quorum<3, 2, 2, QuorumMode::sloppy>, conflict::Crdt>;
+using Shop =
+    assemble<memtable::Art<threads::Many>, log::Written, table::None, partition::ScatterGather<partition::Ring<16>>,
+             replication::Quorum<3, 2, 2, QuorumMode::sloppy>, conflict::Crdt>;
 
 // Every acknowledged change survives a power loss.
 Shop open(MemoryWorld& world) {
@@ -296,4 +298,25 @@ TEST_CASE("a replica that has missed the erase of a counter does not add to the 
     counters.add("likes", 1).value();
     counters.add("likes", 1).value();
     CHECK(counters.get("likes").value() == 12);
+}
+
+TEST_CASE("a replica does not add to the old sum while the erase of the counter waits in its queue") {
+    SlowWorld world;
+    auto options = synced<Shop>();
+    options.log.sync = Shop::Options().log.sync;
+    auto store = world.open<Shop>(options);
+    std::vector<std::jthread> clients;
+    for (int client = 0; client < 4; ++client)
+        clients.emplace_back([&, name = key(client)] {
+            const auto owners = store.cluster().owners(name);
+            Counters here(store.via(owners[2])), there(store.via(owners[0]));
+            int wrong = 0;
+            for (int round = 0; round < 100; ++round) {
+                here.add(name, 100).value();
+                there.erase(name, {.sync = true}).value();
+                here.add(name, 1).value();
+                wrong += there.get(name).value() != 1;
+            }
+            CHECK(wrong == 0);
+        });
 }

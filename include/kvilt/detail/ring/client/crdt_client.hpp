@@ -58,12 +58,19 @@ public:
         return used;
     }
 
+    // Whether a replica may lack an acknowledged write. An update can overtake the writes in a queue. Queues come
+    // first, because a write that leaves one without being applied makes its replica stale.
     bool has_stale_replica(KeyView key) const {
         const Result<std::string> bytes = key_of(key);
         if (!bytes || !requests_.cluster.check()) return false;
         const auto& nodes = requests_.cluster->nodes();
         const typename ring::Cluster<Ring>::Gate::Pass pass(nodes.gate());
-        return nodes.stale_replicas(nodes.placement().shard_of(*bytes)) != 0;
+        const ShardId shard = nodes.placement().shard_of(*bytes);
+        for (const NodeId replica : nodes.placement().replicas(shard))
+            if (const auto* const isolated = nodes.slot(replica).isolated();
+                isolated != nullptr && isolated->queue().has_unapplied())
+                return true;
+        return nodes.stale_replicas(shard) != 0;
     }
 
     // Returns the latest fence epoch that the coordinator knows.
