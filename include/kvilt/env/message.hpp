@@ -69,7 +69,7 @@ enum class MessageKind : std::uint8_t {
     /// `latest_time`. With `page_bytes`, it lists about that many bytes from an index, instead of scanning the shard.
     list_tombstones,
     /// Asks which of the tombstones in `payload` (keys and digests) the receiver also stores durably. The reply lists
-    /// them in `payload`.
+    /// them in `payload`. With `sync_deferred`, they need not be durable yet.
     confirm_tombstones,
     /// Moves the receiver to `new_fence_epoch`, after which it rejects messages from earlier epochs. The
     /// receiver also advances its clock past the timestamps in `context`. The reply sets `has_hints`, and its

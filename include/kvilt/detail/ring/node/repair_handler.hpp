@@ -251,7 +251,7 @@ private:
         });
         KVILT_TRY(found);
         if constexpr (ExpiresWithoutLeader<C>) KVILT_TRY(store_cells(expired, false, request.fence_epoch));
-        KVILT_TRY(metadata_.make_durable());
+        if (!request.sync_deferred) KVILT_TRY(metadata_.make_durable());
         return send_reply(reply, same, sink);
     }
 

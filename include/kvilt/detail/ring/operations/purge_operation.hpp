@@ -26,6 +26,8 @@ public:
     // Purges the shards in [begin, end). Run only one purge at a time per ring. Calls hold_requests(true) before step
     // 2, and hold_requests(false) after it succeeds. Every node must have entered the fence epoch `entered`. With
     // `batch_bytes`, it reads the index of tombstones instead of all cells, and takes about that many bytes of keys.
+    // A caller that passes hold_requests must also keep nodes from restarting. Step 1, which would sync for each shard,
+    // then leaves that to the fence.
     explicit PurgeOperation(Coordinator& coordinator, ShardId begin = 0, ShardId end = ~ShardId{0},
                             std::function<void(bool)> hold_requests = {}, std::uint64_t entered = 0,
                             std::uint32_t batch_bytes = 0)
@@ -48,8 +50,10 @@ private:
                       {.kind = MessageKind::list_tombstones, .shard = shard_, .page_bytes = batch_bytes_});
             break;
         case Phase::confirm:
-            this->ask(placement.replicas(shard_)[replica_index_],
-                      {.kind = MessageKind::confirm_tombstones, .shard = shard_, .payload = key_digests_});
+            this->ask(placement.replicas(shard_)[replica_index_], {.kind = MessageKind::confirm_tombstones,
+                                                                   .shard = shard_,
+                                                                   .sync_deferred = hold_requests_ != nullptr,
+                                                                   .payload = key_digests_});
             break;
         case Phase::fence:
             while (node_ < placement.nodes() && !placement.is_member(NodeId{node_})) ++node_;

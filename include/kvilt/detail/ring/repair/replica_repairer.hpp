@@ -238,6 +238,8 @@ public:
         std::optional<RequestGate::Closed> closed; // the fence would fail requests in flight
         bool is_dropping = false;
         const auto hold_requests = [&](bool hold) {
+            if (hold) // shortens the syncs of the fence, for which requests wait
+                (void)ring_.each([](NodeId, Replica& replica) { return replica.storage().make_durable(); });
             (is_dropping = !hold) ? closed.reset() : void(closed.emplace(ring_.gate()));
             if (hold) give_up_hints_for_full_nodes();
         };
