@@ -173,6 +173,62 @@ TEST_CASE("concurrently created collections keep their names as well as their sc
     CHECK(noted.fetch(1).value().values.size() == 2);
 }
 
+TEST_CASE("a map that was created concurrently with different types does not open until it is dropped") {
+    using Labels = Map<std::string, std::string>;
+    using Counts = Map<int, int>;
+    MemoryWorld world;
+    auto store = open_ring(world);
+    auto other = open_ring(world, "other");
+    Carts::open(store, "keys").value().put(1, "eggs").value();
+    Labels::open(other, "keys").value().put("abcd", "jam").value();
+    Carts::open(store, "values").value().put(1, "eggs").value();
+    Counts::open(other, "values").value().put(2, 3).value();
+    join(other, store);
+
+    const auto is_mixed = [](const auto& opened) { return !opened && opened.error() == Errc::corruption; };
+    CHECK(is_mixed(Carts::open(store, "keys")));
+    CHECK(is_mixed(Labels::open(store, "keys")));
+    CHECK(is_mixed(Carts::open(store, "values")));
+    CHECK(is_mixed(Counts::open(store, "values")));
+    store.close().value();
+    store = open_ring(world);
+    CHECK(is_mixed(Carts::open(store, "keys")));
+    if (auto carts = Carts::open_existing(store, "keys"))
+        CHECK(carts->get(1).value() == "eggs");
+    else
+        CHECK(Labels::open_existing(store, "keys").value().get("abcd").value() == "jam");
+
+    CHECK(drop_map(store, "keys").value());
+    join(other, store); // a late replica
+    CHECK_FALSE(Carts::open(store, "keys").value().contains(1).value());
+}
+
+TEST_CASE("a map whose enumerators were numbered differently on two sides does not open") {
+    enum class Light { red, green };
+    enum class Longer { red, green, amber };
+    enum class Swapped { green, red };
+    MemoryWorld world;
+    auto store = open_ring(world);
+    auto other = open_ring(world, "other");
+    for (const char* name : {"clash", "fits"}) {
+        Map<Light, int>::open(store, std::string("keys ") + name).value();
+        Map<int, Light>::open(store, std::string("values ") + name).value();
+    }
+    Map<Swapped, int>::open(other, "keys clash").value();
+    Map<int, Swapped>::open(other, "values clash").value();
+    Map<Longer, int>::open(other, "keys fits").value();
+    Map<int, Longer>::open(other, "values fits").value();
+    join(other, store);
+
+    const auto message = doctest::Contains("could not reach each other");
+    CHECK_THROWS_WITH((Map<Light, int>::open(store, "keys clash").value()), message);
+    CHECK_THROWS_WITH((Map<Swapped, int>::open(store, "keys clash").value()), message);
+    CHECK_THROWS_WITH((Map<int, Light>::open(store, "values clash").value()), message);
+    CHECK_THROWS_WITH((Map<int, Swapped>::open(store, "values clash").value()), message);
+    CHECK(Map<Longer, int>::open(store, "keys fits"));
+    CHECK(Map<int, Longer>::open(store, "values fits"));
+}
+
 TEST_CASE("a merge function merges the values of a map and never the catalogue") {
     auto store = InMemory::open(small<InMemory>(3)).value();
     auto other = InMemory::open(small<InMemory>(3)).value();

@@ -5,6 +5,7 @@
 #include <kvilt/detail/collections/schema/catalogue_format.hpp>
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/detail/collections/schema/declaration.hpp>
+#include <kvilt/detail/collections/schema/notes.hpp>
 
 #include <algorithm>
 
@@ -356,15 +357,19 @@ inline void merge_into(CatalogueRoot& root, const CatalogueRoot& other) {
 
 // Merges two conflicting catalogue entries for the same name on a ring. A collection's number is derived from its name,
 // so both entries describe the same rows, and the result must list the schemas of both. If the entries disagree on the
-// kind or key type, the later generation wins, and the program that wrote the losing entry can no longer open the
-// collection. The same holds if one of them is a drop. Leaderless rings have no indexes or upgrades to merge.
+// kind, or one of them is a drop, the later generation wins. Keys, untagged values and enums do not show who wrote
+// them, so a disagreement about them leaves a note that makes open() fail. Leaderless rings have no indexes or upgrades
+// to merge.
 inline void merge_into(CatalogueEntry& entry, CatalogueEntry other) {
     // A drop wins a tie, because it may already have erased the rows.
     if (std::pair(other.generation, other.kind.empty()) > std::pair(entry.generation, entry.kind.empty()))
         std::swap(entry, other);
-    if (entry.kind.empty() || entry.kind != other.kind || entry.key != other.key || entry.number != other.number ||
-        is_tagged(entry.schemas[0].shape) != is_tagged(other.schemas[0].shape))
-        return;
+    if (entry.kind.empty() || entry.kind != other.kind || entry.number != other.number) return;
+    const std::string& ours = entry.schemas[0].shape;
+    const std::string& theirs = other.schemas[0].shape;
+    if (entry.key != other.key || (ours != theirs && !(is_tagged(ours) && is_tagged(theirs))))
+        return entry.add_note({0, mixed_note, entry.key + " -> " + ours, other.key + " -> " + theirs});
+    note_clashing_enumerators(entry, other);
     for (const CatalogueSchema& schema : other.schemas) {
         const std::size_t known = entry.find_schema(schema.shape, schema.migration);
         if (known == entry.schemas.size())

@@ -95,6 +95,7 @@ inline constexpr const char* unique_note = "#unique";
 inline constexpr const char* sequence_note = "#sequence";
 inline constexpr const char* renamed_note = "#renamed";
 inline constexpr const char* reserved_note = "#reserved";
+inline constexpr const char* mixed_note = "#mixed";
 inline constexpr const char* retired_pattern_note = "#retired";
 inline constexpr const char* upgraded_pattern_note = "#pattern";
 

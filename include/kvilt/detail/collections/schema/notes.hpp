@@ -67,6 +67,9 @@ struct EnumConflict {
 // Prefers a conflict in which the number has changed.
 [[KVILT_COLD]] KVILT_DECL EnumConflict find_conflict(const Enumerators& recorded, const codec::EnumType& declared);
 
+// Adds a mixed_note to `entry` if it and a concurrent version of it have given an enumerator different meanings.
+[[KVILT_COLD]] KVILT_DECL void note_clashing_enumerators(CatalogueEntry& entry, const CatalogueEntry& other);
+
 // Prepares `type` as the target of a translation: its defaults are those that rows of this stage have always had, and
 // enumerators whose numbers have changed are matched by name. The values come from `producer`, if it is not null.
 [[KVILT_COLD]] KVILT_DECL Result<Outline> translation_target(const CatalogueEntry& entry, Stage stage,

@@ -133,6 +133,36 @@ KVILT_DECL EnumConflict find_conflict(const Enumerators& recorded, const codec::
     return conflict;
 }
 
+// A number that both versions have recorded under one name comes from their common history, and may have been renamed.
+inline void note_clash(CatalogueEntry& entry, const Enumerators& ours, const Enumerators& theirs) {
+    const auto text = [](const codec::Enumerator& one) {
+        return one.name + " = " + std::to_string(static_cast<std::int64_t>(one.number));
+    };
+    for (const codec::Enumerator& our : ours) {
+        bool is_common = false;
+        for (const codec::Enumerator& same : ours)
+            is_common |= same.number == our.number && has_enumerator(theirs, same);
+        for (const codec::Enumerator& their : theirs)
+            if (!is_common && (our.name == their.name || our.number == their.number) && !has_enumerator(ours, their))
+                return entry.add_note({0, mixed_note, text(our), text(their)});
+    }
+}
+
+KVILT_DECL void note_clashing_enumerators(CatalogueEntry& entry, const CatalogueEntry& other) {
+    const CatalogueDefault key{0, key_enumerators_note};
+    for (std::size_t position = 0; position < entry.key.size(); ++position) // a key has fewer enums than characters
+        note_clash(entry, noted_enumerators(entry, key, position), noted_enumerators(other, key, position));
+    for (const CatalogueSchema& schema : other.schemas) {
+        auto ours = Outline::of(schema.shape);
+        auto theirs = Outline::of(schema.shape);
+        if (!ours || !theirs) continue;
+        ours->recall_enumerators(entry, schema.stage());
+        theirs->recall_enumerators(other, schema.stage());
+        for (std::size_t n = 0; n < ours->places.size(); ++n)
+            note_clash(entry, ours->places[n].recorded, theirs->places[n].recorded);
+    }
+}
+
 // A number without a name, such as a combination of flags, cannot be translated. The exception is 0, which an enum has
 // when it is value-initialized.
 inline std::string renumbering_of(const Place& place) {

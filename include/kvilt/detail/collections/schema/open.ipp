@@ -552,6 +552,12 @@ private:
 
     Result<void> check_kind_and_key() const {
         const CatalogueEntry& entry = stored_.entry;
+        if (const CatalogueDefault* const mixed = entry.find_note(mixed_note); mixed != nullptr && creates_)
+            return named({Errc::corruption, 0, "",
+                          "nodes that could not reach each other have defined it with both `" + mixed->shape +
+                              "` and `" + mixed->value +
+                              "`, so its rows may be of either kind: call open_existing() with the first, copy the "
+                              "rows that you recognize to a new collection, and drop this one"});
         if (entry.kind != program_->kind)
             return failure(Errc::incompatible, "open",
                            entry.name + " is a " + entry.kind + ", not a " + program_->kind + ": choose another name");

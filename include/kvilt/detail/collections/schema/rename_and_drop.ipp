@@ -24,6 +24,7 @@ inline CatalogueEntry vacated(CatalogueEntry entry) {
     for (const CatalogueIndex& index : std::exchange(entry.indexes, {})) entry.add_garbage(index); // for its notes
     entry.garbage = garbage;
     entry.staging = 0;
+    erase_where(entry.defaults, [](const CatalogueDefault& note) { return note.field == mixed_note; });
     entry.kind.clear();
     return entry;
 }
