@@ -329,6 +329,24 @@ TEST_CASE("a join that does not fit is undone, and health() names the node that 
     }
 }
 
+TEST_CASE("the nodes that a leave has filled are not reported as full once it is undone") {
+    std::array<MemoryWorld, 5> worlds;
+    Disks disks{worlds, true};
+    Careful::Options options;
+    options.partition.nodes = {{.directory = "0/a"}, {.directory = "1/b"}, {.directory = "2/c"}};
+    for (std::size_t disk = 0; disk < 3; ++disk) {
+        worlds[disk].set_capacity(3_MiB);
+        worlds[disk].files().create_directory(std::to_string(disk)).value();
+    }
+    Environment environment = worlds[4].environment();
+    environment.files = &disks;
+    auto store = Careful::open("4", options, environment).value();
+    const NodeId large = store.cluster().join({.directory = "3", .capacity = 2}).value().node;
+    for (int n = 0; n < 360; ++n) store.put(key(n), std::string(8'000, 'v')).value();
+    CHECK_THROWS_WITH(store.cluster().leave(large).value(), doctest::Contains("the change was undone"));
+    CHECK_FALSE(problems(store).contains("disk is full"));
+}
+
 TEST_CASE("replace() carries over the hints that full nodes have no room for") {
     FullRing full;
     auto cluster = full.store->cluster();

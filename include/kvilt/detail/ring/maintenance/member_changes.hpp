@@ -316,8 +316,12 @@ private:
         };
         const bool was_changing = is_changing();
         Result<MoveReport> done = run(change, progress, {.node = change.node});
-        if (!done && done.error() == Errc::full && !was_changing && is_changing() && run(undo, {}, {}))
-            done.error().subject += "; the change was undone: add a larger disk, or give the full node less capacity";
+        if (done || done.error() != Errc::full || was_changing || !is_changing() || !run(undo, {}, {})) return done;
+        done.error().subject += "; the change was undone: add a larger disk, or give the full node less capacity";
+        (void)ring_.each([](NodeId, Replica& replica) { // a node counts as full until it has reclaimed the space
+            if (replica.storage().device_full()) (void)replica.storage().make_room(16_KiB, true);
+            return Result<void>();
+        });
         return done;
     }
 
