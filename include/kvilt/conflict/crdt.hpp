@@ -38,14 +38,14 @@ struct Crdt : VectorClock<> {
     /// Readers never see siblings, and counters and sets have no TTL, so this policy adds no capabilities.
     static constexpr Capabilities provides{};
 
-    /// Turns a plain `put()`, which would overwrite other nodes' updates, into a compile-time error.
+    /// Turns a plain `put()`, which would overwrite other nodes' updates, and `erase()` into compile-time errors.
     struct PutCheck {
         /// Fails to compile, with a message that points to Counters and Sets.
         template <class None = void>
         PutCheck() {
             static_assert(!std::is_void_v<None>,
-                          "kvilt: a store with conflict::Crdt holds counters and sets, and a plain put would overwrite "
-                          "concurrent updates. Include <kvilt/ring/crdt.hpp> and use kvilt::Counters or kvilt::Sets.");
+                          "kvilt: a store with conflict::Crdt holds counters and sets, so it has no plain put() or "
+                          "erase(). Include <kvilt/ring/crdt.hpp> and use kvilt::Counters or kvilt::Sets.");
         }
     };
 

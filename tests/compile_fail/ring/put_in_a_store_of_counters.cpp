@@ -1,4 +1,4 @@
-// expect: kvilt: a store with conflict::Crdt holds counters and sets, and a plain put would overwrite
+// expect: kvilt: a store with conflict::Crdt holds counters and sets, so it has no plain put
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/crdt.hpp>
 
