@@ -49,7 +49,7 @@ public:
     // plan_restore().
     Result<void> repair(NodeId node) {
         KVILT_TRY_ASSIGN(lost, prepare(node));
-        if (!lost.empty() && ring_.is_running(lost[0])) return cannot_write(lost[0]);
+        KVILT_TRY(check_may_stop(lost, node));
         if (!lost.empty() && lifecycle_.is_working(node))
             return failure(Errc::unavailable, "repair node", name_of(lost[0]) + " is also lost: rebuild() it first");
         return restore(node, /*is_damaged=*/true);
@@ -63,11 +63,12 @@ public:
             if (!ring_.is_running(node) && !ring_.check_none_congested())
                 (void)lifecycle_.examine(node); // its disk may have been swapped
             KVILT_TRY(check_disks_respond(node, moved));
-            if (node != moved) KVILT_TRY(lifecycle_.check_mounted(node));
+            if (node != moved) KVILT_TRY(lifecycle_.check_mounted(opener_.directory_of(node)));
         }
         const bool verifies = loss_ == DataLoss::accept || !std::ranges::all_of(nodes, [&](NodeId node) {
                                   return gives_up_no_copy(node, node == moved);
                               });
+        given_up_ = nodes;
         repair_damaged(nodes, moved, verifies);
         relocate_ = std::move(relocate);
         std::ranges::sort(nodes, {}, [&](NodeId node) { return std::pair(ring_.is_running(node), node); });
@@ -179,8 +180,17 @@ private:
         return probed || probed.error() == Errc::full;
     }
 
-    static std::unexpected<Error> cannot_write(NodeId id) {
-        return failure(Errc::unavailable, "repair node", name_of(id) + " cannot write: fix or replace its disk first");
+    // A lost node that still runs cannot store the fence for the repair of `node`, so it has to stop. That is allowed
+    // if a majority has each write, and the node is about to be rebuilt or a mirror can no longer write anyway.
+    Result<void> check_may_stop(const std::vector<NodeId>& lost, NodeId node) const {
+        const bool is_spare = ring_.traits().has_leader && ring_.placement().copies() > 2 &&
+                              ring_.promised_copies() > 1 && lost.size() == 1;
+        const bool is_stuck = ring_.placement().shards() == 1 && !lifecycle_.is_working(node);
+        for (const NodeId other : lost)
+            if (ring_.is_running(other) && !(is_spare && (is_stuck || among(given_up_, other))))
+                return failure(Errc::unavailable, "repair node",
+                               name_of(other) + " cannot write: fix or replace its disk first");
+        return {};
     }
 
     RestoreFacts current_facts(NodeId target) const {
@@ -278,15 +288,14 @@ private:
     Result<RestorePlan> patch(NodeId node, const std::vector<NodeId>& lost, bool trusts_unidentified) {
         if (ring_.traits().has_leader && ring_.placement().is_moving())
             return failure(Errc::not_found, "repair node", "its groups are moving");
-        for (const NodeId other : lost)
-            if (ring_.is_running(other)) return cannot_write(other);
+        KVILT_TRY(check_may_stop(lost, node));
         KVILT_TRY_ASSIGN(files, opener_.files_of(node));
         StagedFiles staged(*files, opener_.directory_of(node));
         KVILT_TRY_ASSIGN(was_interrupted, staged.resume());
         if (was_interrupted) return start_patched(node, {});
         KVILT_TRY(staged.discard());
         RepairedCopy copy(*this, node);
-        KVILT_TRY(copy.find_sources(loss_, trusts_unidentified));
+        KVILT_TRY(copy.find_sources(loss_, trusts_unidentified, lost));
         const RepairOutage::Scope outage(ring_.upkeep().repair_outage,
                                          ring_.supervisor() ? to_us(ring_.traits().slow_disks.request_timeout) : 0);
         return while_stopped(node, [&](std::unique_ptr<Replica>& old) -> Result<RestorePlan> {
@@ -471,6 +480,7 @@ private:
     ReplicaRepairer repairer_{*this};
     DataLoss loss_;
     Relocate relocate_{};
+    std::vector<NodeId> given_up_{}; // the nodes that rebuild() was called for
     bool has_failed_to_fill_ = false;
     Throttle throttle_{ring_.upkeep().closing};
     RebuildReport report_{};

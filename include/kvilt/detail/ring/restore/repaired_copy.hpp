@@ -21,12 +21,12 @@ public:
     RepairedCopy(const ControlContext& context, NodeId node) : ControlContext(context), node_(node) {}
 
     // Call before the node stops. Errc::not_found: its files are outdated.
-    Result<void> find_sources(DataLoss loss, bool trusts_unidentified) {
+    Result<void> find_sources(DataLoss loss, bool trusts_unidentified, const std::vector<NodeId>& lost) {
         KVILT_TRY(add_source(node_, loss));
         KVILT_TRY(lifecycle_.stop_old_copies());
         for (const NodeId peer : ring_.members(node_))
             if (const auto why = ring_.slot(peer).read_state().down_reason();
-                ring_.is_running(peer) || (why && is_damage(*why)))
+                ring_.is_running(peer) ? !among(lost, peer) : why && is_damage(*why))
                 (void)add_source(peer, loss); // the others may suffice
         for (ReplicaSource& source : sources_)
             if (opener_.ring_identity().check_current(source.node))
@@ -49,6 +49,8 @@ public:
             for (ReplicaSource& source : sources_)
                 if (source.node != node_)
                     KVILT_TRY(source.read({all()}, [this](const Record&) { return throttle_.pace(); }));
+        for (const NodeId other : lost)
+            if (ring_.is_running(other)) KVILT_TRY(stop_unless_needed(other, facts));
         KVILT_TRY(fence(lost));
         KVILT_TRY_ASSIGN(plan, plan_restore(facts));
         KVILT_TRY_ASSIGN(storage, opener_.create_engine_below(node_, StagedFiles::subdirectory));
@@ -102,6 +104,15 @@ private:
     }
     std::string members_record() const {
         return placement_.members_version() == 0 ? std::string() : placement_.members().encode();
+    }
+
+    // For a peer that cannot write, but can still be read. A source knows its holes only where it has been read.
+    Result<void> stop_unless_needed(NodeId peer, const RestoreFacts& facts) {
+        const std::vector<Range> holes = own().holes_in(all());
+        for (ReplicaSource& source : sources_)
+            if (source.node != node_) KVILT_TRY(source.read(holes, [this](const Record&) { return throttle_.pace(); }));
+        KVILT_TRY(plan_restore(facts));
+        return lifecycle_.kill(peer);
     }
 
     // The node may have lost writes or votes on which requests in flight rely; see FenceOperation.
