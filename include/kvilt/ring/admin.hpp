@@ -255,7 +255,7 @@ public:
     ///   numbers.
     /// @retval Errc::unavailable A node is down or unreachable, or another node is joining.
     /// @retval Errc::exists The directory is not empty, or overlaps another node's directory.
-    /// @retval Errc::not_found The parent of the directory does not exist.
+    /// @retval Errc::not_found The parent of the directory does not exist, or its former disk is not mounted.
     /// @retval Errc::incompatible The directory belongs to another ring.
     /// @retval Errc::io A system call failed on one of the nodes.
     /// @retval Errc::full A node ran out of space.
@@ -315,14 +315,14 @@ public:
     /// the ring. Other nodes may be lost or full at the same time.
     ///
     /// If the call fails before the ring has recorded the new directory, a running node keeps running. If it fails
-    /// later, the node stays down until you rebuild or replace it again, and health() reports it as lost.
+    /// later, or the process crashes, the node stays down until maintenance or another call has rebuilt it.
     ///
     /// @retval Errc::invalid_argument The ring has no such node, the node already uses this directory, or the capacity
     ///   is not between 1e-9 and 1e9.
     /// @retval Errc::unavailable The node may have the only copy of some writes (see DataLoss), or another node is
     ///   down and must be started first.
     /// @retval Errc::exists The directory is not empty, or overlaps another node's directory.
-    /// @retval Errc::not_found The parent of the directory does not exist.
+    /// @retval Errc::not_found The parent of the directory does not exist, or its former disk is not mounted.
     /// @retval Errc::incompatible The new directory belongs to another node or ring.
     /// @retval Errc::io A system call failed on one of the nodes.
     /// @retval Errc::full A node ran out of space.

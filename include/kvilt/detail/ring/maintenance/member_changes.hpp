@@ -31,6 +31,7 @@ public:
                 return failure(Errc::unavailable, "join", "another node is joining: try again when it has finished");
             while (spec.directory.empty() && opener_.is_taken(node)) ++node.number;
             opener_.keep_path(spec);
+            KVILT_TRY(lifecycle_.check_mounted(opener_.directories().path_of(node, spec)));
             KVILT_TRY(start_empty(node, spec));
         }
         auto joined = run_or_undo({Kind::join, node, spec}, {Kind::leave, node}, progress);
@@ -71,7 +72,7 @@ public:
     }
 
     // The salvaged data reaches the other nodes before the member table changes. If the process exits after that
-    // change, the node stays down until it is rebuilt in the new directory.
+    // change, maintenance rebuilds the node in the new directory.
     Result<RebuildReport> replace(NodeId node, NodeSpec spec, DataLoss loss) {
         KVILT_TRY(ring_.check_known(node));
         KVILT_TRY(check_capacity(spec.capacity));
@@ -82,6 +83,7 @@ public:
             return failure(Errc::invalid_argument, "replace node",
                            name_of(node) + " is already in this directory: use rebuild(), or choose another directory");
         KVILT_TRY(opener_.check_directory(node, spec)); // before the node is stopped
+        KVILT_TRY(lifecycle_.check_mounted(opener_.directories().path_of(node, spec)));
         const std::uint64_t bytes =
             !ring_.is_running(node) || ring_.slot(node).is_congested()
                 ? 0
@@ -91,6 +93,7 @@ public:
             bool settled = false;
             Result<void> changed = opener_.prepare_directory(node, spec);
             if (changed) changed = check_room(node, bytes);
+            if (changed && opener_.root()) (void)opener_.directories().mark_empty(node); // or else it counts as lost
             if (changed) changed = change_table(change, settled, lost);
             if (!changed) opener_.find_directory(node);
             ring_.slot(node).report()->on_directory_change(opener_.directory_of(node));

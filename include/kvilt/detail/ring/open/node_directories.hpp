@@ -280,6 +280,13 @@ public:
         return {};
     }
 
+    // Tells a new, empty directory from a bare mount point, so that maintenance fills it after a crash.
+    Result<void> mark_empty(NodeId node) const {
+        KVILT_TRY_ASSIGN(files, root_->files_at(of(node)));
+        KVILT_TRY(files->create_directory(of(node)));
+        KVILT_TRY(files->open(marker_of(node), OpenMode::create));
+        return files->sync_directory(of(node));
+    }
     // A marker beside CURRENT is stale: an earlier release may have rebuilt the node since.
     bool is_marked_rebuilding(NodeId node, FileSystem& files) const {
         return files.exists(marker_of(node)).value_or(false) &&

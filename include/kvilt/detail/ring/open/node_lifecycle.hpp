@@ -206,8 +206,8 @@ public:
         return {};
     }
 
-    Result<void> check_mounted(NodeId node) const {
-        return opener_.root() ? mounts_.check_mounted(*opener_.root(), opener_.directory_of(node)) : Result<void>();
+    Result<void> check_mounted(const std::string& directory) const {
+        return opener_.root() ? mounts_.check_mounted(*opener_.root(), directory) : Result<void>();
     }
     // Opens a node with a new, empty engine. Its directory must not contain an engine.
     Result<std::unique_ptr<Replica>> create_empty(NodeId node) {
