@@ -12,6 +12,7 @@ namespace {
 
 using namespace kvilt;
 using namespace std::chrono_literals;
+using fuzz::Kind;
 using fuzz::require;
 using fuzz::Ring;
 using kvilt::testing::MemoryWorld;
@@ -29,13 +30,13 @@ const std::string missed_value(300, 'v'); // several pages of a catch-up
 std::string missed_key(int number) { return "missed-" + std::to_string(number); }
 
 // A closed ring in which one node has missed every kind of write. Node 0 has moved to disk 3, which began group 1.
-World lagging(bool has_leader) {
+World lagging(Kind kind) {
     World world(new MemoryWorld({.capacity_bytes = 1_GiB, .file_bytes_max = 4_MiB}));
     world->files().create_directory("/other").value();
     world->replace("/other/file", "must not change").value();
-    const auto store = Ring::open(*world, has_leader).value();
+    const auto store = Ring::open(*world, kind).value();
     require(store->put("settled", "value") && store->put("erased", "value"));
-    require(store->stop(NodeId{0}) && store->replace(NodeId{0}, Ring::disk(3)));
+    if (kind != Kind::pairs) require(store->stop(NodeId{0}) && store->replace(NodeId{0}, Ring::disk(3)));
     require(store->repair() && store->stop(laggard));
     require(store->erase("erased") && store->put("expires", "value", 1min));
     for (int n = 0; n < missed_keys; ++n) require(store->put(missed_key(n), missed_value));
@@ -51,10 +52,10 @@ World catching_up(const MemoryWorld& from) {
         if (call.done && call.kind == kvilt::testing::CallKind::write && call.path.starts_with("/disk2"))
             points.push_back(world->kill());
     });
-    require(Ring::open(*world, true).value()->repair());
+    require(Ring::open(*world, Kind::mirror).value()->repair());
     for (World& point : points) {
         std::size_t bytes = 0;
-        Ring::edit_node(*point, true, laggard.number, [&](const ring::NodeEngine& node) {
+        Ring::edit_node(*point, Kind::mirror, laggard.number, [&](const ring::NodeEngine& node) {
             node.view(ring::StoredKey::own("log/1-resume"), [&](Bytes value) { bytes = value.size(); }).value();
             return ring::EngineBatch();
         });
@@ -67,7 +68,7 @@ World catching_up(const MemoryWorld& from) {
 World backed_up(const MemoryWorld& from) {
     World world = from.kill();
     Backups backups("/backups", world->environment());
-    require(Ring::open(*world, true).value()->back_up(backups));
+    require(Ring::open(*world, Kind::mirror).value()->back_up(backups));
     destroy("/store", {.environment = world->environment()}).value();
     require(world->contents("/backups/000001/FILES").value().starts_with("kvilt backup 2"));
     return world;
@@ -75,9 +76,9 @@ World backed_up(const MemoryWorld& from) {
 
 // ---- Using a ring
 
-void use(MemoryWorld& world, bool has_leader, bool intact) {
+void use(MemoryWorld& world, Kind kind, bool intact, bool rebuilds) {
     const fuzz::Checker check{intact};
-    if (const auto opened = Ring::open(world, has_leader); check(opened.ok())) {
+    if (const auto opened = Ring::open(world, kind); check(opened.ok())) {
         Ring& store = **opened;
         const auto is_absent = [&](Bytes key) { return !store.get(key).value_or(std::optional(std::string())); };
         const auto read = [&] {
@@ -90,27 +91,34 @@ void use(MemoryWorld& world, bool has_leader, bool intact) {
         world.clock().advance(2min);
         for (int step = 0; step < 20 && store.maintain();) ++step;
         check(store.repair());
+        if (rebuilds) check(store.rebuild(laggard));
         check(store.is_healthy());
         check(store.stop(NodeId{0}));
         read();
         check(is_absent("expires"));
         check(store.close());
     }
-    check(destroy("/store", {.environment = world.environment()}).ok());
+    DestroyOptions options{.environment = world.environment()};
+    if (kind == Kind::pairs) options.node_directories = {Ring::disk(3), Ring::disk(1), Ring::disk(2)};
+    check(destroy("/store", options).ok());
     require(world.contents("/other/file") == "must not change");
 }
 
 // ---- Edits
 
+using Names = std::vector<const char*>;
+const Names recovery_records{"peers", "clock", "witness",  "unsettled", "listed",
+                             "swept", "marks", "unlogged", "log/1",     "log/1-resume"};
+const Names absence_records{"missed", "mounts"};
+
 // The metadata records come first, then the time of each hint, then the keys and values of the logs and indexes.
-ring::EngineBatch edit_records(fuzz::Input input, const ring::NodeEngine& node) {
+ring::EngineBatch edit_records(fuzz::Input input, const Names& names, const ring::NodeEngine& node) {
     struct Stored {
         std::string key{}, value{}, time{}, stamp{};
         bool operator==(const Stored&) const = default;
     };
     std::vector<Stored> before;
-    for (const char* name :
-         {"peers", "clock", "witness", "unsettled", "listed", "swept", "marks", "unlogged", "log/1", "log/1-resume"}) {
+    for (const char* name : names) {
         before.push_back({std::string(Bytes(ring::StoredKey::own(name)))});
         node.view(before.back().key, [&](Bytes value) { before.back().value = value; }).value();
     }
@@ -119,7 +127,8 @@ ring::EngineBatch edit_records(fuzz::Input input, const ring::NodeEngine& node) 
         before.push_back({std::string(record.key), std::string(record.cell.value), time, stamp.substr(time.size())});
         return {};
     };
-    for (const Range& range : {Range{"\2", "\3"}, Range{"\4", "\x08"}}) node.scan(range, add).value();
+    for (const Range& range : {Range{"\2", "\3"}, Range{"\4", "\x08"}})
+        if (&names == &recovery_records) node.scan(range, add).value();
 
     std::vector<Stored> after = before;
     std::vector<std::string*> targets;
@@ -211,26 +220,28 @@ void edit_messages(fuzz::Input& input) {
 
 // The first byte chooses the state, and the second the part of it to edit.
 int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
-    enum State : std::uint8_t { leaderless, mirror, interrupted, backup, messages };
-    static const World lagging_mirror = lagging(true);
-    static const World valid[]{lagging(false), lagging_mirror->kill(), catching_up(*lagging_mirror),
-                               backed_up(*lagging_mirror)};
+    enum State : std::uint8_t { leaderless, mirror, interrupted, backup, pairs, messages };
+    static const World lagging_mirror = lagging(Kind::mirror);
+    static const World valid[]{lagging(Kind::leaderless), lagging_mirror->kill(), catching_up(*lagging_mirror),
+                               backed_up(*lagging_mirror), lagging(Kind::pairs)};
     fuzz::Input input(data, size);
     const std::size_t state = input.number(1) % (messages + 1), part = input.number(1) % 8;
     if (state == messages) return edit_messages(input), 0;
-    const bool intact = input.empty(), has_leader = state != leaderless;
+    const bool intact = input.empty(), edits_absences = state != backup && part == 4;
+    const Kind kind = state == leaderless ? Kind::leaderless : state == pairs ? Kind::pairs : Kind::mirror;
     const World world = valid[state]->kill();
     if (state == backup) {
         if (!edit_backup(input, *world, part)) return require(!intact), 0;
     } else if (part < 5) { // one node, or the same edits on all
+        const Names& names = edits_absences ? absence_records : recovery_records;
         for (std::size_t node = 0; node < 3; ++node)
             if (part == node || part >= 3)
-                Ring::edit_node(*world, has_leader, node + 1, std::bind_front(edit_records, input));
-    } else if (part == 5) {
+                Ring::edit_node(*world, kind, node + 1, std::bind_front(edit_records, input, std::cref(names)));
+    } else if (part == 5 && kind != Kind::pairs) {
         edit_file(input, *world, "/store/KVILT-DIRECTORIES");
     } else {
         edit_manifest(input, *world, part == 6 ? "/store" : Ring::disk(1));
     }
-    use(*world, has_leader, intact);
+    use(*world, kind, intact, /*rebuilds=*/edits_absences);
     return 0;
 }

@@ -3,6 +3,8 @@
 #include <kvilt/kvilt.hpp>
 #include <kvilt/ring/presets.hpp>
 
+#include "../mounts.hpp"
+
 namespace fuzz {
 namespace {
 
@@ -14,6 +16,9 @@ namespace ring = kvilt::detail::ring;
 using Leaderless =
     Store<memtable::Art<threads::Many>, log::Written, table::Lsm<compaction::Leveled, filter::Bloom<10>, reads::Cached>,
           partition::Slots<4>, replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
+using Pairs =
+    Store<memtable::Art<threads::Many>, log::Written, table::Lsm<compaction::Leveled, filter::Bloom<10>, reads::Cached>,
+          partition::Slots<4>, replication::LeaderFollower<2, Ack::async>, conflict::Overwrite>;
 
 template <class S>
 class RingOf final : public Ring {
@@ -23,10 +28,12 @@ public:
         options.log.segment_bytes_min = options.log.segment_bytes_max = 32_KiB;
         options.log.spare_bytes_max = 0;
         options.memtable.bytes_max = 256_KiB;
-        options.partition.nodes = {{.directory = disk(0)}, {.directory = disk(1)}, {.directory = disk(2)}};
+        options.partition.nodes = {
+            {.directory = disk(std::same_as<S, Pairs> ? 3 : 0)}, {.directory = disk(1)}, {.directory = disk(2)}};
         if constexpr (Policies::has_leader) options.replication.catch_up_page_bytes = 64;
-        KVILT_TRY_ASSIGN(store, S::open("/store", options, world.environment()));
-        return std::unique_ptr<Ring>(new RingOf(std::move(store)));
+        auto files = std::make_unique<mounts::Mounts>(world, std::set{disk(0), disk(1), disk(2), disk(3)});
+        KVILT_TRY_ASSIGN(store, S::open("/store", options, files->environment()));
+        return std::unique_ptr<Ring>(new RingOf(std::move(files), std::move(store)));
     }
 
     static void edit(MemoryWorld& world, const std::string& directory, const Edit& make_batch) {
@@ -51,8 +58,12 @@ public:
     bool erase(Bytes key) override { return store_.erase(key).ok(); }
     bool stop(NodeId node) override { return store_.cluster().stop(node).ok(); }
     bool replace(NodeId node, const std::string& directory) override {
-        return store_.cluster().replace(node, {.directory = directory}).ok();
+        if constexpr (std::same_as<S, Pairs>)
+            return false;
+        else
+            return store_.cluster().replace(node, {.directory = directory}).ok();
     }
+    bool rebuild(NodeId node) override { return store_.cluster().rebuild(node).ok(); }
     bool maintain() override { return store_.cluster().maintain().more; }
     bool repair() override { return store_.cluster().repair().ok(); }
     bool is_healthy() override { return store_.cluster().health().empty(); }
@@ -62,19 +73,22 @@ public:
 private:
     using Policies = typename kvilt::detail::BackendIn<S>::Ring;
 
-    explicit RingOf(S store) : store_(std::move(store)) {}
+    RingOf(std::unique_ptr<FileSystem> files, S store) : files_(std::move(files)), store_(std::move(store)) {}
 
+    std::unique_ptr<FileSystem> files_;
     S store_;
 };
 
 } // namespace
 
-Result<std::unique_ptr<Ring>> Ring::open(MemoryWorld& world, bool has_leader) {
-    return has_leader ? RingOf<presets::Mirrored>::open(world) : RingOf<Leaderless>::open(world);
+Result<std::unique_ptr<Ring>> Ring::open(MemoryWorld& world, Kind kind) {
+    if (kind == Kind::pairs) return RingOf<Pairs>::open(world);
+    return kind == Kind::mirror ? RingOf<presets::Mirrored>::open(world) : RingOf<Leaderless>::open(world);
 }
 
-void Ring::edit_node(MemoryWorld& world, bool has_leader, std::size_t node, const Edit& edit) {
-    (has_leader ? RingOf<presets::Mirrored>::edit : RingOf<Leaderless>::edit)(world, disk(node), edit);
+void Ring::edit_node(MemoryWorld& world, Kind kind, std::size_t node, const Edit& edit) {
+    if (kind == Kind::pairs) return RingOf<Pairs>::edit(world, disk(node), edit);
+    (kind == Kind::mirror ? RingOf<presets::Mirrored>::edit : RingOf<Leaderless>::edit)(world, disk(node), edit);
 }
 
 } // namespace fuzz

@@ -2,6 +2,7 @@
 #include <kvilt/backup.hpp>
 #include <kvilt/table.hpp>
 
+#include "../../mounts.hpp"
 #include "../../rings.hpp"
 #include "ring.hpp"
 #include <filesystem>
@@ -13,10 +14,11 @@ using namespace ring;
 namespace fs = std::filesystem;
 using Names = Map<int, std::string>;
 
-void load(MemoryWorld& world, const std::string& name, const fs::path& rings = KVILT_GOLDEN_DIR "/v14/rings") {
+void load(MemoryWorld& world, const std::string& name, const fs::path& rings = KVILT_GOLDEN_DIR "/v14/rings",
+          const fs::path& target = {}) {
     for (const auto& entry : fs::recursive_directory_iterator(rings / name)) {
         if (!entry.is_regular_file()) continue;
-        const fs::path path = entry.path().lexically_relative(rings);
+        const fs::path path = target / entry.path().lexically_relative(rings);
         std::string bytes(entry.file_size(), '\0');
         std::ifstream(entry.path(), std::ios::binary).read(bytes.data(), static_cast<std::streamsize>(bytes.size()));
         world.files().create_directory(path.parent_path().string()).value();
@@ -104,6 +106,26 @@ TEST_CASE("a mirror's backup written by 0.29.0 restores every replica from one")
     store.cluster().stop(NodeId{0}).value();
     check_contents(store);
     store.put("new", "value").value();
+}
+
+TEST_CASE("a ring written by 0.35.0 remembers a missed peer and a mounted disk") {
+    MemoryWorld world;
+    load(world, "pair", KVILT_GOLDEN_DIR "/v35/rings", "/");
+    const NodeId leader{2};
+    const std::string disk = "/pair/disk" + std::to_string(leader.number);
+    world.files().rename(disk, "/unmounted").value();
+    mounts::Mounts files(world, {"/pair/disk0", "/pair/disk1", "/pair/disk2"});
+    files.points().erase(disk);
+    presets::RedisCluster::Options options;
+    options.partition.nodes = {
+        {.directory = "/pair/disk0"}, {.directory = "/pair/disk1"}, {.directory = "/pair/disk2"}};
+    auto store = presets::RedisCluster::open("/pair/ring", options, files.environment()).value();
+    REQUIRE(store.cluster().owners("key").front() == leader);
+    CHECK_THROWS_WITH(store.put("key", "fork").value(), doctest::Contains("may have the only copy"));
+    CHECK_THROWS_WITH(store.cluster().rebuild(leader).value(), doctest::Contains("is not mounted"));
+    world.files().rename("/unmounted", disk).value();
+    store.cluster().start(leader).value();
+    CHECK(store.get("key").value() == "new");
 }
 
 struct Order {
