@@ -113,7 +113,7 @@ TEST_CASE("a ring written by 0.35.0 remembers a missed peer and a mounted disk")
     load(world, "pair", KVILT_GOLDEN_DIR "/v35/rings", "/");
     const NodeId leader{2};
     const std::string disk = "/pair/disk" + std::to_string(leader.number);
-    world.files().rename(disk, "/unmounted").value();
+    world.files().rename(disk, "/pair/unmounted").value();
     mounts::Mounts files(world, {"/pair/disk0", "/pair/disk1", "/pair/disk2"});
     files.points().erase(disk);
     presets::RedisCluster::Options options;
@@ -123,7 +123,7 @@ TEST_CASE("a ring written by 0.35.0 remembers a missed peer and a mounted disk")
     REQUIRE(store.cluster().owners("key").front() == leader);
     CHECK_THROWS_WITH(store.put("key", "fork").value(), doctest::Contains("may have the only copy"));
     CHECK_THROWS_WITH(store.cluster().rebuild(leader).value(), doctest::Contains("is not mounted"));
-    world.files().rename("/unmounted", disk).value();
+    world.files().rename("/pair/unmounted", disk).value();
     store.cluster().start(leader).value();
     CHECK(store.get("key").value() == "new");
 }
