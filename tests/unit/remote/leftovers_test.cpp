@@ -1,4 +1,4 @@
-// What a dead process or an older release has left on a server.
+// Abandoned index builds and mixed collections, which a dead process or an older release has left on a server.
 #include <kvilt/detail/collections/schema/collections_in_use.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
