@@ -96,6 +96,45 @@ TEST_CASE("a follower that has rejected writes does not replace its leader") {
     }
 }
 
+TEST_CASE("a follower that has rejected writes does not replace its leader in the next run") {
+    using Store = presets::RedisCluster;
+    for (const bool closes : {false, true})
+        for (const bool starts_late : {false, true}) {
+            CAPTURE(closes);
+            CAPTURE(starts_late);
+            MemoryWorld world;
+            auto earlier = Store::open("ring", small<Store>(3), world.environment()).value();
+            const NodeId leader = earlier.cluster().owners("k")[0], follower = earlier.cluster().owners("k")[1];
+            const std::string directory = "ring/node-" + std::to_string(follower.number);
+            earlier.put("k", "old").value();
+            earlier.sync().value();
+            for (const CallKind kind : {CallKind::create, CallKind::reserve})
+                world.inject({.kind = kind, .os_code = ENOSPC, .for_ever = true, .path = directory});
+            earlier.put("k", std::string(10'000, 'n'), {.sync = true}).value();
+            if (closes) {
+                world.clear_faults();
+                earlier.close().value();
+            }
+            const auto next = world.kill();
+            if (starts_late) next->files().rename(directory, "ring/unmounted").value();
+            auto store = Store::open("ring", small<Store>(3), next->environment()).value();
+            auto cluster = store.cluster();
+            if (starts_late) {
+                next->files().rename("ring/unmounted", directory).value();
+                for (const CallKind kind : {CallKind::create, CallKind::reserve})
+                    next->inject({.kind = kind, .os_code = ENOSPC, .for_ever = true, .path = directory});
+                (void)cluster.start(follower);
+            }
+            cluster.stop(leader).value();
+            next->clear_faults();
+            (void)store.resume();
+            const auto without_leader = store.get("k");
+            CHECK((!without_leader.ok() || without_leader->value().size() == 10'000));
+            cluster.start(leader).value();
+            CHECK(store.get("k").value().value().size() == 10'000);
+        }
+}
+
 TEST_CASE("a slow leader is kept while its follower lacks writes") {
     using Store = presets::RedisCluster;
     SlowWorld world;

@@ -55,6 +55,7 @@ public:
         KVILT_TRY(with_ring_advice(control->open_directory(options.partition.nodes), ""));
         auto cluster = std::unique_ptr<Cluster>(new Cluster(options, environment, std::move(control)));
         KVILT_TRY(with_ring_advice(cluster->control_->open(cluster->nodes_, *cluster), ""));
+        cluster->note_earlier_writes();
         return cluster;
     }
     static Result<std::unique_ptr<Cluster>> open(const Options& options) {
@@ -509,6 +510,27 @@ private:
         engine::OptionsOf<P> whole = options_.engine;
         if constexpr (P::tables) engine::fit_defaults_to_memory(whole, environment().files->memory_limit_bytes());
         work_memory_ = engine::make_work_memory(whole);
+    }
+
+    // An earlier process may have acknowledged whatever either of two replicas has; see LeaderLeases::acknowledged().
+    void note_earlier_writes() {
+        if constexpr (Ring::has_leader && Ring::Replication::replication_factor == 2) {
+            const typename Gate::Pass pass(nodes_.gate());
+            for (GroupId group = placement().begin_group(); group < placement().end_group(); ++group) {
+                Position latest;
+                int replies = 0;
+                const auto ask = [&](Member<Ring>& member) {
+                    const auto* const replica = member.serving_group(placement().first_shard(group));
+                    if (replica == nullptr) return;
+                    const Result<Position> last = replica->last_write();
+                    if (!last.ok()) return;
+                    latest = std::max(latest, *last);
+                    ++replies;
+                };
+                for (const NodeId node : placement().replicas_of(group)) nodes_.slot(node).with(ask);
+                if (replies == 2) leases_->acknowledge(group, {latest.term, latest.sequence});
+            }
+        }
     }
 
     RingCommits<Ring> commits() noexcept { return RingCommits<Ring>(*this); }

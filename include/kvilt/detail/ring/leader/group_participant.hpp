@@ -101,6 +101,12 @@ public:
     // See GroupState. Takes no lock.
     Position stored_position() const { return state_.stored_position(); }
 
+    // Like the position, but disregards terms without writes.
+    Result<Position> last_write() const {
+        KVILT_TRY_ASSIGN(lock, lock_for_client());
+        return state_.history().position_of(state_.history().last_write(state_.position()));
+    }
+
     // ---- the durable position, if the WAL syncs every write
 
     // Call when all writes up to `position` are durable.

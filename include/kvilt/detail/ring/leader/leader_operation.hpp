@@ -308,8 +308,8 @@ private:
         });
     }
 
-    // Of two replicas, one must not replace the other while it lacks acknowledged writes, which that would discard. For
-    // those of earlier processes, only outages are known. A partition leaves the majority free to continue.
+    // Of two replicas, one must not replace the other while it lacks acknowledged writes, which that would discard. If
+    // one was absent at open(), only outages are known. A partition leaves the majority free to continue.
     bool would_discard_writes(NodeId candidate, Position position, NodeId other) const {
         const bool has_stood = polled_status(other) != nullptr && !among(excluded_, other);
         if (other == candidate || has_stood || among(non_voters_, other)) return false;

@@ -50,7 +50,8 @@ public:
     }
 
     // With two replicas: the term and sequence number up to which a replica needs the group's writes in order to have
-    // all that were acknowledged. Zero until this process has written to the group or caught up its follower.
+    // all that were acknowledged. If a replica was absent at open(), it is zero until this process has written to the
+    // group or caught up its follower.
     using Mark = std::pair<std::uint64_t, std::uint64_t>;
     Mark acknowledged(std::size_t group) const {
         const std::lock_guard lock(leases_[group].mutex);
