@@ -35,7 +35,9 @@ void check_deleted_wal(const MemoryWorld& world, const std::string& last_key,
             } else {
                 CHECK(kept < names.size());
                 CHECK(db.error() == Errc::corruption);
-                CHECK(!salvage("store", "saved", {.environment = environment}).value().losses.empty());
+                // A cut may remove only the empty frame that follows the last sync.
+                if (salvage("store", "saved", {.environment = environment}).value().losses.empty())
+                    CHECK(Database::open("saved", {.environment = &environment}).value().contains(last_key).value());
             }
         }
 }
@@ -70,6 +72,26 @@ TEST_CASE_ON(disk, "a WAL file that is cut at any offset never loses a synced wr
         CAPTURE(length);
         check_deleted_wal(world, "c", {length});
     }
+}
+
+TEST_CASE_ON(disk, "a WAL file that is cut after it was reopened never loses a write silently") {
+    MemoryWorld& world = site.simulate();
+    Database earlier = site.open();
+    for (const char* key : {"a", "b", "c"}) earlier.put(key, "", {.sync = true}).value();
+    earlier.close().value();
+    const Database db = site.open();
+    for (unsigned length = 56; length < 320; length += 4) {
+        CAPTURE(length);
+        check_deleted_wal(world, "c", {length});
+    }
+}
+
+TEST_CASE_ON(disk, "a sync repeats a failed write of the manifest's mark") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open();
+    world.inject({.kind = CallKind::write, .path = "manifest-"});
+    for (const char* key : {"a", "b"}) db.put(key, "", {.sync = true}).value();
+    check_deleted_wal(world, "b");
 }
 
 TEST_CASE("the change feed does not truncate a WAL file that a hard-linked copy shares") {

@@ -200,8 +200,9 @@ private:
         std::uint64_t identity = 0;
         SegmentNumber first_unlisted = 0; // the edits account for all earlier segments
         LogPosition segment{};            // see LogState::marked
+        bool has_failed = false;          // the last write(), which the next sync then repeats
 
-        KVILT_DECL void write() const noexcept;
+        KVILT_DECL void write() noexcept;
     };
     KVILT_DECL void move_mark(File* file, std::uint64_t offset, const ManifestState& state) noexcept;
 

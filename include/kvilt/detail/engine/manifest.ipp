@@ -195,9 +195,9 @@ KVILT_DECL void Manifest::close_kept() const noexcept {
 
 KVILT_DECL void Manifest::mark_synced(SegmentNumber number, std::size_t capacity) const noexcept {
     const std::lock_guard lock(mark_->mutex);
-    if (number <= mark_->segment.number || capacity == 0) return; // 0 if the segment has been freed
-    mark_->segment = {number, static_cast<std::uint32_t>(capacity)};
-    mark_->write();
+    const bool is_new = number > mark_->segment.number && capacity != 0; // 0 if the segment has been freed
+    if (is_new) mark_->segment = {number, static_cast<std::uint32_t>(capacity)};
+    if (is_new || mark_->has_failed) mark_->write();
 }
 
 KVILT_DECL void Manifest::move_mark(File* file, std::uint64_t offset, const ManifestState& state) noexcept {
@@ -209,14 +209,15 @@ KVILT_DECL void Manifest::move_mark(File* file, std::uint64_t offset, const Mani
     mark_->write();
 }
 
-KVILT_DECL void Manifest::Mark::write() const noexcept {
+KVILT_DECL void Manifest::Mark::write() noexcept {
+    has_failed = false;
     if (file == nullptr || segment.number < first_unlisted) return;
     const std::uint64_t word = segment.packed();
     char encoded[mark_bytes];
     coding::store(encoded, word);
     coding::store(encoded + 8, mark_check(identity, word));
-    KVILT_TRY_BLOCK { static_cast<void>(file->write_at(offset, {encoded, mark_bytes})); }
-    KVILT_CATCH(...) {}
+    KVILT_TRY_BLOCK { has_failed = !file->write_at(offset, {encoded, mark_bytes}).ok(); }
+    KVILT_CATCH(...) { has_failed = true; }
 }
 
 KVILT_DECL std::uint32_t Manifest::version_of(const Formats& formats) noexcept {
