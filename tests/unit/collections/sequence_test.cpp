@@ -10,6 +10,10 @@
 
 #include "../../databases/every_store.hpp"
 #include "../error_of.hpp"
+#include <algorithm>
+#include <atomic>
+#include <thread>
+#include <vector>
 
 namespace sequence_test {
 
@@ -253,6 +257,24 @@ TEST_CASE_ON(every_store, "insert() does not take a reserved id that another wri
         };
         CHECK(rows.insert({}).value() > next);
     }
+}
+
+// No user code runs between the reservation and the transaction's first read, so this takes a race.
+TEST_CASE_ON(disk, "a transaction that begins with insert() does not take an id that has been put and erased") {
+    Database store = site.open();
+    auto rows = Table<Contested, PrimaryKey<&Contested::id>, AutoIncrement>::open(store, "rows").value();
+    std::atomic<int> last = 0;
+    std::vector<int> erased;
+    std::jthread intruder([&](std::stop_token stop) {
+        for (; !stop.stop_requested(); std::this_thread::sleep_for(std::chrono::microseconds(200)))
+            if (const int id = last + 1; rows.put_if_absent({id, {}}).value()) {
+                rows.erase(id).value();
+                erased.push_back(id);
+            }
+    });
+    for (int n = 0; n < 3'000; ++n) last = transact(store, [&](auto& t) { return t.in(rows).insert({}); }).value();
+    intruder = {};
+    CHECK(std::ranges::count_if(erased, [&](int id) { return rows.contains(id).value(); }) == 0);
 }
 
 TEST_CASE_ON(every_store, "dropping a table erases its sequence") {

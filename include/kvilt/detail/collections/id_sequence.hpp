@@ -161,6 +161,9 @@ public:
     Result<Next<Id>> next(bool reserves) {
         if constexpr (MayBeInTransaction<Backend>)
             if (chooses_outside()) {
+                // The first read takes the snapshot. A later one could miss a row with the id that is put and erased.
+                std::optional<std::string> unused;
+                if (!is_remote()) KVILT_TRY(detail::copy_value(backend_, table_.rows(), unused));
                 KVILT_TRY_ASSIGN(reserved, outside().template next<Id>(true));
                 return Next<Id>{reserved.id, true};
             }
