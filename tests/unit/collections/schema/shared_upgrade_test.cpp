@@ -35,6 +35,8 @@ struct HookedDriver : MemoryDriver {
     }
     Result<remote::ext::Page> scan_page(const remote::ext::PageRequest& request, Snapshot& at) {
         if (hook) KVILT_TRY(hook(Moment::before_read));
+        reverse_pages += request.reverse ? 1 : 0;
+        if (request.reverse && fails_in_reverse) return failure(Errc::unavailable, "scan", "timed out");
         return MemoryDriver::scan_page(request, at);
     }
     Result<bool> commit(const remote::ext::Guards& guards, const remote::ext::Mutations& writes, Snapshot* at) {
@@ -46,6 +48,8 @@ struct HookedDriver : MemoryDriver {
 
     Hook hook;
     static inline Deadline time_us = 1;
+    static inline int reverse_pages = 0;
+    static inline bool fails_in_reverse = false;
 };
 
 struct World {
@@ -276,8 +280,22 @@ TEST_CASE("an index build on a server ends although another client keeps appendi
         ++rows;
         return items.put({rows, rows});
     };
+    bool finds_the_end = true;
+    SUBCASE("by finding the last row") {}
+    SUBCASE("with the writer, if that fails") { finds_the_end = false; }
     Database newer = remote::DriverStore<HookedDriver>::open({server, append}).value();
-    auto indexed = IndexedItems::open(newer, "items").value();
-    CHECK(rows < rows_max);
-    CHECK(indexed.verify().value() == static_cast<std::uint64_t>(rows));
+    HookedDriver::fails_in_reverse = !finds_the_end;
+    auto indexed = IndexedItems::open(newer, "items");
+    HookedDriver::fails_in_reverse = false;
+    CHECK((rows < rows_max) == finds_the_end);
+    CHECK(indexed.value().verify().value() == static_cast<std::uint64_t>(rows));
+}
+
+// For a reverse page, etcd loads and sorts the whole range.
+TEST_CASE("an index build on a server reads no page in reverse unless it meets new rows") {
+    Database db = World().connect();
+    for (int n = 0; n < 10; ++n) Items::open(db, "items").value().put({n, n}).value();
+    HookedDriver::reverse_pages = 0;
+    IndexedItems::open(db, "items").value();
+    CHECK(HookedDriver::reverse_pages == 0);
 }

@@ -28,7 +28,7 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 //   3. With a staging area, a batch requires only its staged rows and unique keys to be absent. kvilt 0.17 and earlier
 //      join an upgrade without regard to the lease, and commit each staged row together with its entries.
 //   4. A duplicate is reported only once a commit has confirmed that the row and the other row's entry coexist.
-//   5. A row beyond the one that was last at the start has been written since, so it has its entries.
+//   5. A row beyond the one that was last at some time during the build is newer, so it has its entries.
 template <class Backend>
 class SharedBuild {
 public:
@@ -47,9 +47,9 @@ public:
     // Succeeds once the position has passed the last row.
     Result<void> run() {
         KVILT_TRY(take_over());
-        KVILT_TRY_ASSIGN(last, last_key());
+        std::optional<Result<std::string>> last; // without it, the build merely ends later
         detail::engine::WorkMemory::Loan memory(detail::work_memory_of(backend_));
-        while (lease_.position <= last) {
+        while (!last || !last->ok() || lease_.position <= **last) {
             // After a conflict, read only one batch ahead, because writers would make the other rows stale.
             KVILT_TRY_ASSIGN(chunk, is_contended_ ? scan_chunk(backend_, memory, rows_, lease_.position, size_.rows())
                                                   : scan_chunk(backend_, memory, rows_, lease_.position));
@@ -60,6 +60,7 @@ public:
                 rest = rest.subspan(done != 0 ? done : rest.size());
                 if (done == 0) KVILT_TRY(yield_to_successor(monotonic_us() - start));
             }
+            if (may_trail_writer_ && !last) last.emplace(last_key());
         }
         return {};
     }
@@ -77,7 +78,7 @@ private:
     };
     using Values = std::map<Bytes, std::string>;
 
-    // Excludes the prefix of the rows, like the lease's position.
+    // Excludes the prefix of the rows, like the lease's position. etcd reads the whole table to answer this.
     Result<std::string> last_key() const {
         const detail::BriefScan brief;
         std::string last;
@@ -149,6 +150,7 @@ private:
             if (!is_staged) add(one, known, batch, expected);
             ++count;
         }
+        may_trail_writer_ |= batch.empty() && table_.entry.staging == 0;
         const Result<bool> committed = commit(std::move(batch), std::move(expected), rows[count - 1].key + '\0');
         if (!size_.adapt(count, committed)) KVILT_TRY(committed);
         is_contended_ |= !committed.value_or(false);
@@ -246,7 +248,8 @@ private:
     Catalogue::Value stored_lease_{};
     UpgradeLease lease_{};
     BatchSize size_;
-    bool is_contended_ = false; // a commit has failed, so batches no longer assume that their keys are absent
+    bool is_contended_ = false;     // a commit has failed, so batches no longer assume that their keys are absent
+    bool may_trail_writer_ = false; // a whole batch has needed no entries
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::collections
