@@ -33,6 +33,14 @@ struct SteppedClock final : Clock {
     std::atomic<int> hours_ahead = 0;
 };
 
+struct Older {
+    int count;
+};
+struct Newer {
+    int count;
+    int added = 0;
+};
+
 } // namespace
 
 TEST_CASE("etcd takes guarded batches of the sizes at which their nesting changes") {
@@ -72,6 +80,23 @@ TEST_CASE("a commit on etcd grants each new lease once") {
     auto holds = expiries::Holds::open(db, "holds").value();
     CHECK(backend.stats().requests - before < 100);
     CHECK(holds.verify().value() == 200);
+}
+
+TEST_CASE("migrate() on etcd keeps the TTLs of many rows in few requests") {
+    if (!EtcdServers::installed()) return;
+    const EtcdServers servers({.members = 1});
+    {
+        Database earlier = open_client(servers);
+        auto rows = Map<int, Older>::open(earlier, "rows").value();
+        for (int n = 0; n < 200; ++n) rows.put(n, {n}, {.expires_in = 1h}).value();
+    }
+    remote::Etcd client = open_client(servers);
+    const auto& backend = kvilt::detail::BackendAccess::backend(client);
+    Database db = std::move(client);
+    auto rows = Map<int, Newer>::open(db, "rows").value();
+    const std::uint64_t before = backend.stats().requests;
+    CHECK(rows.migrate().value() == 200);
+    CHECK(backend.stats().requests - before < 100);
 }
 
 TEST_CASE("upgrade() on etcd takes large rows, and many rows with TTLs in few requests") {

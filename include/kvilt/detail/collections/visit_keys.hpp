@@ -2,7 +2,9 @@
 #pragma once
 
 #include <kvilt/detail/collections/backend_access.hpp>
+#include <kvilt/detail/core/process/brief_scan.hpp>
 
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -10,6 +12,7 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Calls visit(keys) with chunks of the keys that have the prefix `first` and whose value satisfies select(). The cursor
 // is closed while visit() runs, because an open cursor would delay the reclamation of overwritten data.
+// select() must not run user code: see BriefScan.
 template <class Backend, class Select, class Visitor>
 Result<void> visit_chunks(Backend& backend, const std::string& first, Select select, Visitor visit) {
     constexpr std::size_t rows_max = 1'000;
@@ -18,6 +21,8 @@ Result<void> visit_chunks(Backend& backend, const std::string& first, Select sel
         for (std::size_t seen = rows_max; seen == rows_max;) {
             std::vector<std::string> keys;
             {
+                std::optional<detail::BriefScan> brief; // so that etcd's driver knows the leases of these rows
+                if (collections::is_remote(backend) && !collections::in_transaction(backend)) brief.emplace();
                 auto rows = collections::shard_cursor(backend, shard, rest);
                 for (seen = 0; seen < rows_max && rows.next(); ++seen) {
                     rest.from = rows.key();
