@@ -228,10 +228,11 @@ KVILT_DECL Backup Backups::describe(const Place& one) const {
 
 KVILT_DECL std::vector<std::uint64_t> Backups::sharing(const std::vector<Place>& places,
                                                        const detail::engine::BackupFile& file) {
+    // The result must include the backup that `file` comes from, even if its list repeats the path.
+    const auto is_same = [&](const auto& other) { return other.origin == file.origin && other.path == file.path; };
     std::vector<std::uint64_t> numbers;
     for (const Place& one : places)
-        if (const auto* const same = one.list.find(file.path); same != nullptr && same->origin == file.origin)
-            numbers.push_back(one.number);
+        if (std::any_of(one.list.files.begin(), one.list.files.end(), is_same)) numbers.push_back(one.number);
     return numbers;
 }
 
