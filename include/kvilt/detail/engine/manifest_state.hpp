@@ -17,6 +17,9 @@
 
 namespace kvilt::inline KVILT_ABI::detail::engine {
 
+// A thousand years of a million writes per second. Recovery refuses a larger number, which could soon wrap around.
+inline constexpr Sequence sequence_plausible_max = sequence_max / 2;
+
 using Formats = std::vector<std::pair<std::string, std::string>>; // pairs of policy slot and format name
 
 // The format marker that a store acquires before its first record with a deadline is written.

@@ -223,9 +223,9 @@ private:
             recovered.flush();
             state_->active->segments = state_->log->segments();
         }
-        if (highest > sequence_max / 2) // a thousand years of a million writes per second; later ones could wrap around
+        if (highest > sequence_plausible_max)
             return failure(Errc::corruption, "open store",
-                           "the manifest or the log has an impossible sequence number: restore a backup");
+                           "the manifest or the log has an impossible sequence number: salvage() the store");
         state_->active->highest = highest;
         state_->published.store(highest);
         state_->may_erase_ranges.store(has_format(state_->options.formats, range_tombstone_format) ||

@@ -5,7 +5,14 @@
 
 namespace kvilt::inline KVILT_ABI::detail::salvage {
 
-KVILT_DECL Result<void> ShardWriter::add(const Record& record) {
+// Only one version of each key is kept, so any number can replace a forged one. The margin is for later writes.
+constexpr Sequence made_plausible(Sequence sequence) noexcept {
+    return sequence <= engine::sequence_plausible_max / 2 ? sequence : 1;
+}
+
+KVILT_DECL Result<void> ShardWriter::add(const Record& original) {
+    Record record = original;
+    record.sequence = made_plausible(record.sequence);
     manifest_.sequence = std::max(manifest_.sequence, record.sequence);
     if (!tables_) return add_to_segment(record);
     if (builder_ && builder_->bytes() >= file_bytes_max_) KVILT_TRY(finish_table());
@@ -31,7 +38,7 @@ KVILT_DECL Result<void> ShardWriter::finish(engine::Formats formats, Sequence hi
         for (TableFile& file : manifest_.tables) file.deadlines = {};
     manifest_.identity = context_.identity;
     manifest_.formats = std::move(formats);
-    manifest_.sequence = std::max(manifest_.sequence, highest);
+    manifest_.sequence = std::max(manifest_.sequence, made_plausible(highest));
     KVILT_TRY(engine::Manifest::create(context_.environment, context_.directory, manifest_));
     return {};
 }
