@@ -21,7 +21,7 @@ public:
 private:
     void snapshot() {
         Window window(life_.oracles);
-        data_.audit(window, life_.runs_on(StoreKind::postgres));
+        data_.audit(window);
     }
 
     void backup() {

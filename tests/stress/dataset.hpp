@@ -94,15 +94,14 @@ struct Dataset {
     }
 
     // Checks a snapshot of the store, which must show a moment within `window`. Returns the state of each worker.
-    std::vector<State> audit(Window& window, bool is_on_server = false) const {
+    std::vector<State> audit(Window& window) const {
         const Snapshot snapshot = db.snapshot();
         window.close();
         std::vector<State> states;
         Account total;
         unsigned transfers = 0;
         for (unsigned worker = 0; worker < workers; ++worker) {
-            const State& found = states.emplace_back(read(snapshot, worker));
-            window.check(worker, is_on_server ? window.without_expired(worker, found) : found);
+            window.check(worker, states.emplace_back(read(snapshot, worker)));
             transfers += states.back().transfers;
         }
         for (unsigned n = 0; n < accounts; ++n) {

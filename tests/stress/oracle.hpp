@@ -69,22 +69,6 @@ public:
         for (unsigned worker = 0; worker < workers; ++worker) oracles_[worker].unwatch(states_[worker]);
     }
 
-    // Known fault: a snapshot on a server judges TTLs by the time at which its request was sent. It can show a value
-    // that has expired during the window together with later writes. Returns `found` without such values.
-    State without_expired(unsigned worker, State found) const {
-        for (const Space space : {plain, map, table})
-            for (unsigned slot = 0; slot < slots; ++slot) {
-                Stamp& stamp = found.stamps[space][slot];
-                const auto expires = [&](const State& before, const State& after) {
-                    return before.stamps[space][slot] == stamp && after.stamps[space][slot] == absent;
-                };
-                const std::deque<State>& states = states_[worker];
-                if (ttl_of(stamp) == Ttl::imminent && std::ranges::adjacent_find(states, expires) != states.end())
-                    stamp = absent;
-            }
-        return found;
-    }
-
     void check(unsigned worker, const State& found) const {
         const std::deque<State>& states = states_[worker];
         if (std::ranges::any_of(states, [&](const State& state) { return difference(found, state).empty(); })) return;
