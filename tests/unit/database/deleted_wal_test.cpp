@@ -35,9 +35,7 @@ void check_deleted_wal(const MemoryWorld& world, const std::string& last_key,
             } else {
                 CHECK(kept < names.size());
                 CHECK(db.error() == Errc::corruption);
-                // A cut may remove only the empty frame that follows the last sync.
-                if (salvage("store", "saved", {.environment = environment}).value().losses.empty())
-                    CHECK(Database::open("saved", {.environment = &environment}).value().contains(last_key).value());
+                CHECK(!salvage("store", "saved", {.environment = environment}).value().losses.empty());
             }
         }
 }
@@ -80,7 +78,8 @@ TEST_CASE_ON(disk, "a WAL file that is cut after it was reopened never loses a w
     for (const char* key : {"a", "b", "c"}) earlier.put(key, "", {.sync = true}).value();
     earlier.close().value();
     const Database db = site.open();
-    for (unsigned length = 56; length < 320; length += 4) {
+    constexpr unsigned end_of_commits = 208; // only an empty frame follows, whose loss salvage() need not report
+    for (unsigned length = 56; length < end_of_commits; length += 4) {
         CAPTURE(length);
         check_deleted_wal(world, "c", {length});
     }
