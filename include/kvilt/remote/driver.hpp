@@ -137,6 +137,9 @@ struct Limits {
 /// HasFeed. Map::pop_first() uses `claim_first(range, at)` if that exists. It returns a vector with at most one entry:
 /// the first unexpired one that no other such call has returned, as long as that call's snapshot or its commit lasts.
 ///
+/// If the server records when commits begin, add `Result<Deadline> last_commit_time(Snapshot&)`, which returns the
+/// latest such time in a pinned snapshot. Otherwise, a snapshot keeps values that expire while it is being pinned.
+///
 /// If a pinned snapshot occupies a connection of a pool that other processes share, add `bool shares_connections()
 /// const` and return true. A transaction then releases its snapshot while it reserves AutoIncrement ids, and repeats
 /// its reads in a new one.

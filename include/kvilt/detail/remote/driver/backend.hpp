@@ -437,7 +437,7 @@ private:
                          seen != seen_.end() && guard.range.before_end(seen->first); ++seen)
                         guard.entries.push_back(unchanged(seen));
                 }
-        if (!seen_.empty()) guards.expired = deadlines_in(guards, at_.shared->now.value_or(0));
+        if (!seen_.empty()) guards.expired = deadlines_in(guards, at_.shared->expired_until);
         return guards;
     }
 

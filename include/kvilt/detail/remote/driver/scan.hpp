@@ -8,6 +8,7 @@
 #include <kvilt/remote/driver.hpp>
 
 #include <algorithm>
+#include <atomic>
 #include <functional>
 #include <map>
 #include <memory>
@@ -30,13 +31,21 @@ inline bool any_expires(const std::vector<Entry>& entries, Deadline after, Deadl
 template <class Snapshot>
 concept LimitsIdleTime = requires(Snapshot& at) { at.may_idle = true; };
 
+// An optional part of ext::Driver.
+template <class D>
+concept DatesCommits = requires(D& driver, typename D::Snapshot& at) {
+    { driver.last_commit_time(at) } -> std::same_as<Result<Deadline>>;
+};
+
 template <class D>
 struct DriverReadPoint {
     struct Shared {
         std::optional<typename D::Snapshot> snapshot{std::in_place}; // optional only to be replaceable
         Result<void> taken{};          // the error of take_snapshot() or note_failure(), which all reads report
-        std::optional<Deadline> now{}; // values that have expired by this time are absent
-        bool may_idle = false;         // see LimitsIdleTime
+        std::optional<Deadline> now{}; // remaining TTLs count from this time
+        std::atomic<Deadline> expired_until = 0;  // values with a deadline up to this one are absent
+        std::atomic<Deadline> in_doubt_until = 0; // see settle_time()
+        bool may_idle = false;                    // see LimitsIdleTime
     };
 
     std::shared_ptr<Shared> shared{};
@@ -47,17 +56,18 @@ struct DriverReadPoint {
 
     // For a snapshot that was not pinned through pinning().
     void pin_time(D& driver) const {
-        if (!shared->now) shared->now = driver.now();
+        if (!shared->now) shared->now = shared->expired_until = driver.now();
     }
 
     // Returns read(snapshot), and pins the time. The server pins the snapshot at an unknown time during the request.
     //   1. The time is that of sending. A later one would hide values that were renewed just after the snapshot.
     //   2. A commit that has relied on an expiry has erased the value, so no snapshot shows both: see Guards::expired.
     //   3. To keep the time close, this starts over once if the request was slow, or an entry of its reply has expired.
+    //   4. If the driver dates its commits, no value is shown beside a commit that began after its deadline.
     template <class Read>
     Result<std::vector<Entry>> pinning(D& driver, Read read) const {
         constexpr Deadline slow_us = 1'000'000;
-        if (shared->now) return read(*shared->snapshot);
+        if (shared->now) return settle_time(driver, read(*shared->snapshot));
         for (bool is_repeat = false;; is_repeat = true) {
             if constexpr (LimitsIdleTime<typename D::Snapshot>) shared->snapshot->may_idle = shared->may_idle;
             const Deadline sent = driver.now();
@@ -65,11 +75,24 @@ struct DriverReadPoint {
             if (!entries) return entries;
             const Deadline received = driver.now();
             if (is_repeat || (received < sent + slow_us && !any_expires(*entries, sent, received))) {
-                shared->now = sent;
-                return entries;
+                shared->now = shared->expired_until = sent;
+                shared->in_doubt_until = received;
+                return settle_time(driver, std::move(entries));
             }
             shared->snapshot.emplace();
         }
+    }
+
+    // The snapshot's last commit decides about the values that expired during the first request. That takes another
+    // request, so it waits until a read meets such a value. Threads that race here all get the same time.
+    Result<std::vector<Entry>> settle_time([[maybe_unused]] D& driver, Result<std::vector<Entry>> entries) const {
+        if constexpr (DatesCommits<D>)
+            if (const Deadline until = shared->in_doubt_until; entries && any_expires(*entries, *shared->now, until)) {
+                KVILT_TRY_ASSIGN(committed, driver.last_commit_time(*shared->snapshot));
+                shared->expired_until = std::clamp(committed, *shared->now, until);
+                shared->in_doubt_until = 0;
+            }
+        return entries;
     }
 
     // Must follow every failed read. A transaction that has lost its snapshot can neither read nor commit.
@@ -81,7 +104,7 @@ struct DriverReadPoint {
     // Records that the entry was read, and returns false if it has expired.
     bool note(const Entry& entry) const {
         if (seen != nullptr) seen->insert_or_assign(entry.key, std::pair(entry.version, entry.deadline));
-        if (entry.deadline <= *shared->now) return false;
+        if (entry.deadline <= shared->expired_until) return false;
         if (first_deadline != nullptr) *first_deadline = std::min(*first_deadline, entry.deadline);
         return true;
     }

@@ -64,6 +64,12 @@ public:
         return {};
     }
 
+    Result<Deadline> last_commit_time(Snapshot& at) {
+        if (!client_.clock.follows_server()) return 0;
+        KVILT_TRY_ASSIGN(rows, run("read snapshot", client_.sql().last_commit_time, &at));
+        return rows.number(0, 0).value_or(0);
+    }
+
     Result<std::vector<Entry>> get_many(std::span<const Bytes> keys, Snapshot* at) {
         if (keys.size() == 1) return entries_in(read("get", client_.sql().get, at, keys.front()));
         Array wanted(Array::bytea);

@@ -153,6 +153,12 @@ public:
     const Read get_many = lookup("= ANY ($1::bytea[])", "= ANY ($1::bytea[] || {header_key})");
     const Read scan_up = page("k");
     const Read scan_down = page("k DESC");
+    // Every commit dates its session. Times well after the snapshot's are from before the clock was set back.
+    const Sql last_commit_time{
+        .text = tables_.expand("SELECT (extract(epoch FROM max(used)) * 1000000)::int8 FROM {commits} "
+                               "WHERE id > 0 AND used < now() + " +
+                               timeout_ms_ + " * interval '1 ms'"),
+        .old_texts = {"SELECT 0::int8"}};
     // The extra column is the claim. It is NULL if others have claimed all entries, of which the first is returned.
     const Sql claim_first =
         read("LATERAL (SELECT *, " + claim_ + " AS claim" + candidates_ + "pg_try_advisory_xact_lock(" + claim_ +
