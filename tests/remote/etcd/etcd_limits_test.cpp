@@ -25,6 +25,12 @@ remote::Etcd open_client(const EtcdServers& servers, const char* prefix = "shop/
         .value();
 }
 
+std::int64_t lease_at(const EtcdServers& servers, Bytes name) {
+    using remote::etcd::detail::Driver, remote::etcd::detail::lease_of;
+    const auto driver = Driver::open({.endpoints = servers.endpoints(), .request_timeout = patience}).value();
+    return lease_of(driver->get_many({&name, 1}, nullptr).value().at(0).deadline);
+}
+
 struct SteppedClock final : Clock {
     std::chrono::microseconds monotonic_time() const override { return {}; }
     WallTime wall_time() const override { return std::chrono::system_clock::now() + 1h * hours_ahead.load(); }
@@ -148,7 +154,15 @@ TEST_CASE("a fast clock in another store on etcd never ends a value early") {
     SUBCASE("by granting too short a lease") {
         clock.hours_ahead = 1;
         fast.put("lock", "held", at_closing_time).value();
-        CHECK(error_of(right.put("lock", "held", at_closing_time)) == Errc::incompatible);
+        right.put("lock", "held", at_closing_time).value();
+        CHECK(lease_at(servers, "right/lock") != lease_at(servers, "fast/lock"));
+    }
+    SUBCASE("by granting a lease that it does not use yet") {
+        fast.put("lock", "held", at_closing_time).value();
+        fast.erase("lock").value();
+        right.put("lock", "held", at_closing_time).value();
+        fast.put("lock", "held", at_closing_time).value();
+        CHECK(lease_at(servers, "right/lock") != lease_at(servers, "fast/lock"));
     }
     SUBCASE("by granting all leases of a large batch") {
         clock.hours_ahead = 1;
@@ -159,15 +173,75 @@ TEST_CASE("a fast clock in another store on etcd never ends a value early") {
             fast.put(std::to_string(hour), "", until).value();
             batch.in(slots).put(hour, 0, until).value();
         }
-        CHECK(error_of(right.apply(batch)) == Errc::incompatible);
+        CHECK(right.apply(batch));
     }
     SUBCASE("by having more expired keys than fit in a request") {
         const std::string key(60'000, 'k');
         for (int n = 0; n < 15; ++n) fast.put(key + std::to_string(n), "", at_closing_time).value();
-        right.put("lock", "held", at_closing_time).value();
+        SUBCASE("in its own lease") { right.put("lock", "held", at_closing_time).value(); }
+        SUBCASE("in a lease that kvilt 0.37 has shared") {
+            open_client(servers, "").put("right/lock", "held", at_closing_time).value();
+        }
         clock.hours_ahead = 2;
         CHECK(fast.put_if_absent(key + "9", "").value());
         CHECK(right.contains("lock").value());
+    }
+}
+
+TEST_CASE("users of etcd who may not write each other's keys can use the same expiry time") {
+    if (!EtcdServers::installed()) return;
+    EtcdServers servers({.members = 1});
+    for (const std::string user : {"root", "ann", "bob"}) {
+        servers.etcdctl({"role", "add", user});
+        servers.etcdctl({"user", "add", user + ":sesame"});
+        servers.etcdctl({"user", "grant-role", user, user});
+        servers.etcdctl({"role", "grant-permission", user, "--prefix", "readwrite", user + "/"});
+    }
+    servers.etcdctl({"auth", "enable"});
+    SteppedClock clock;
+    const remote::Etcd::PutOptions at_closing_time{.expires_at = clock.wall_time() + 90min};
+    for (const int hours : {0, 0, 2})
+        for (const std::string user : {"ann", "bob", "root"}) {
+            clock.hours_ahead = hours;
+            auto store = remote::Etcd::open({.endpoints = servers.endpoints(),
+                                             .prefix = user + "/",
+                                             .credentials = {user, "sesame"},
+                                             .request_timeout = patience,
+                                             .clock = &clock})
+                             .value();
+            if (hours == 0) CHECK(store.put("lock", "held", at_closing_time));
+            CHECK(store.put_if_absent("lock", "taken").value() == (hours == 2));
+        }
+}
+
+TEST_CASE("the clients of a store on etcd agree on a postponed deadline") {
+    if (!EtcdServers::installed()) return;
+    const EtcdServers servers({.members = 1});
+    SteppedClock clock;
+    const remote::Etcd::PutOptions at_closing_time{.expires_at = clock.wall_time() + 90min};
+    SUBCASE("so a copied row expires with its index entries") {
+        Database source = open_client(servers, "source/"), target = open_client(servers);
+        expiries::Holds::open(source, "holds").value().put({1, 1, 1}, at_closing_time).value();
+        copy(source, target).value();
+        CHECK(compare(source, target).value().count == 0);
+        Database other = open_client(servers, "shop/", &clock);
+        auto holds = expiries::Holds::open(other, "holds").value();
+        holds.update(1, [](expiries::Hold& hold) { hold.seat = 2; }).value();
+        holds.put({3, 3, 3}, at_closing_time).value();
+        clock.hours_ahead = 2;
+        holds.put({2, 2, 2}).value();
+        for (Database* db : {&source, &target})
+            CHECK(expiries::Holds::open(*db, "holds").value().verify().value() == 1);
+    }
+    SUBCASE("even if each one erases its value") {
+        std::set<std::int64_t> leases;
+        for (int run = 0; run < 6; ++run) {
+            remote::Etcd store = open_client(servers);
+            store.put("lock", "held", at_closing_time).value();
+            leases.insert(lease_at(servers, "shop/lock"));
+            store.erase("lock").value();
+        }
+        CHECK(leases.size() <= 2);
     }
 }
 

@@ -7,6 +7,7 @@
 #include <kvilt/detail/remote/etcd/change_feed.hpp>
 #include <kvilt/detail/remote/etcd/deadline_lease.hpp>
 #include <kvilt/detail/remote/etcd/key_space.hpp>
+#include <kvilt/detail/remote/etcd/store_leases.hpp>
 #include <kvilt/detail/remote/etcd/transaction_request.hpp>
 #include <kvilt/detail/remote/time_limit.hpp>
 #include <kvilt/remote/driver.hpp>
@@ -97,7 +98,7 @@ public:
                     page.entries.push_back(entry_of(one));
             }));
             at.pin(read.header);
-            if (detail::BriefScan::is_running()) remember_leases(page.entries);
+            if (detail::BriefScan::is_running()) leases_.remember(page.entries);
             if (page.entries.empty()) KVILT_TRY(is_shown); // otherwise the next page reports the error
             page.more = read.more || part.from != rest->from || !is_shown.ok();
             if (!page.more || !is_shown.ok()) break;
@@ -120,21 +121,18 @@ public:
 
     // ---- writing
 
-    Result<bool> commit(const Guards& guards, const Mutations& writes, const Snapshot* at) const {
+    Result<bool> commit(const Guards& guards, Mutations writes, const Snapshot* at) const {
         for (const Mutation& write : writes.keys) KVILT_TRY(keys_.check_key(write.key));
         for (const Deadline deadline : guards.expired) KVILT_TRY(DeadlineLease(keys_, deadline).expire());
         const bool is_plain =
             guards.keys.empty() && guards.ranges.empty() && writes.erased_ranges.empty() && writes.keys.size() == 1;
         const TimeLimit::Clock::time_point begin = TimeLimit::Clock::now();
-        for (bool is_retry = false;; is_retry = true) {
-            const std::set<Deadline> deadlines = leases_to_grant(guards, writes, is_retry);
-            // However short its TTL, the first lease must last until all the others have been granted.
-            const auto life_min = std::chrono::floor<std::chrono::seconds>(
-                4 * (TimeLimit::Clock::now() - begin) + std::chrono::milliseconds(10 * deadlines.size()));
-            for (const Deadline deadline : deadlines) KVILT_TRY(DeadlineLease(keys_, deadline).grant(life_min.count()));
+        KVILT_TRY(leases_.assign(guards, writes, begin));
+        for (;;) {
             Result<bool> committed = is_plain ? write_alone(writes.keys.front()) : transact(guards, writes, at);
             // Errc::not_found means that a lease does not exist, and that nothing was written.
             if (committed.ok() || committed.error() != Errc::not_found) return committed;
+            KVILT_TRY(leases_.grant_again(writes, begin));
         }
     }
 
@@ -195,28 +193,6 @@ private:
         const auto after = range.end == no_end ? at.dividers.end() : at.dividers.lower_bound(range.end);
         if (after != at.dividers.begin()) range.from = std::max(range.from, *std::prev(after));
         return {};
-    }
-
-    // An index build or a migration is about to write the deadlines of the rows that it scans.
-    void remember_leases(const std::vector<Entry>& entries) const {
-        constexpr std::size_t leases_max = 65'536;
-        const std::lock_guard lock(mutex_);
-        if (scanned_leases_.size() > leases_max) scanned_leases_.clear();
-        for (const Entry& entry : entries) scanned_leases_.insert(entry.deadline);
-    }
-
-    // Each grant takes a request, so the first attempt omits the leases that this store is known to use. Any other may
-    // be too short: see DeadlineLease. A deadline that passes meanwhile is written nevertheless, or a row could lose
-    // some of its index entries.
-    std::set<Deadline> leases_to_grant(const Guards& guards, const Mutations& writes, bool is_retry) const {
-        std::set<Deadline> deadlines;
-        for (const Mutation& write : writes.keys)
-            if (write.value && lease_of(write.deadline) != 0 && !write.keeps_deadline) deadlines.insert(write.deadline);
-        if (is_retry || deadlines.empty()) return deadlines;
-        for (const KeyGuard& guard : guards.keys) deadlines.erase(guard.deadline);
-        const std::lock_guard lock(mutex_);
-        std::erase_if(deadlines, [&](Deadline deadline) { return scanned_leases_.contains(deadline); });
-        return deadlines;
     }
 
     // Unlike a transaction, a plain erase is accepted even if the cluster is full.
@@ -282,8 +258,7 @@ private:
     }
 
     PrefixedKeys keys_;
-    mutable std::mutex mutex_{};
-    mutable std::set<Deadline> scanned_leases_{}; // guarded by mutex_
+    mutable StoreLeases leases_{keys_};
 };
 
 inline Result<std::unique_ptr<Driver>> Driver::open(const Options& options) {

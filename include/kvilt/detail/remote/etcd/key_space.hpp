@@ -37,7 +37,7 @@ inline std::optional<StoredRange> stored_part(const std::string& prefix, const R
     return stored;
 }
 
-// The prefix of the keys that change feeds and DeadlineLease write for a moment. They cannot collide with row keys, in
+// The prefix of the keys that change feeds and DeadlineLease write temporarily. They cannot collide with row keys, in
 // which the second 0xFF would have to be followed by an eight-byte collection number.
 inline constexpr Bytes marker_prefix{"\xffkvilt:m\xff"
                                      "f"};
@@ -58,7 +58,6 @@ public:
     Client& client() const noexcept { return *client_; }
     Deadline now() const { return to_us(clock_.wall_time()); }
 
-    bool has_system_clock() const { return &clock_ == &conflict::Expiring::system_clock(); }
     StoredKey stored(Bytes key) const noexcept { return {prefix(), key}; }
 
     Result<void> check_key(Bytes key) const {
