@@ -73,6 +73,12 @@ private:
 
         open("club/eu/").put("a", "1").value();
         CHECK(is_refused("club/"));
+
+        for (const std::string prefix : {"team/", "[t]\\*?\xff/"}) { // as kvilt 0.34 created it
+            open("").put(prefix + "eu/" + std::string(remote::detail::layout_key), "plain").value();
+            open(prefix + "eu/").put("a", "1").value();
+            CHECK(is_refused(prefix));
+        }
     }
 
     void check_new_stores(const std::string& first_prefix, const std::string& second_prefix) const {

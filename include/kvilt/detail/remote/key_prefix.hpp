@@ -34,7 +34,7 @@ inline constexpr Bytes prefix_terminator("#kvilt:keys/");
 // The layout record is stored at `Options::prefix` plus this key. It cannot collide with a row key, in which the second
 // 0xFF would have to be followed by an eight-byte collection number.
 inline constexpr Bytes layout_key("\xffkvilt:m\xfflayout");
-// Where listing keys is costly, a plain store leaves this key under each shorter prefix that would contain it.
+// On Redis, kvilt 0.35 to 0.37 look for the stores within a new prefix only if they find this key under it.
 inline constexpr Bytes nesting_key("#kvilt:nested");
 inline constexpr Bytes plain_layout("plain");
 inline constexpr Bytes terminated_layout("terminated");
@@ -173,17 +173,13 @@ private:
         for (std::size_t size = 1; size < prefix.size(); ++size)
             if (prefix[size - 1] == '/' || prefix[size - 1] == ':') others.emplace(prefix, 0, size);
         const auto shorter = others;
-        constexpr bool is_ordered = Provides<Backend, Capability::ordered_keys>; // Redis must list the whole server
-        KVILT_TRY_ASSIGN(mark,
-                         is_ordered ? Result<std::optional<std::string>>() : unless_denied(read(nesting_key), {}));
-        if (is_ordered || mark) {
-            const Result<void> listed = list_([&](Bytes key) {
-                if (KeyPrefix::is_nested_record(key))
-                    others.insert(prefix + std::string(key.substr(0, key.size() - layout_key.size())));
-                return Visit::more;
-            });
-            if (!listed && listed.error().os_code != os::access_denied) return listed;
-        }
+        const Result<void> listed = list_([&](Bytes key) {
+            if (KeyPrefix::is_nested_record(key))
+                others.insert(prefix + std::string(key.substr(0, key.size() - layout_key.size())));
+            return Visit::more;
+        });
+        // The server may refuse for good: to this user, behind a proxy without SCAN, or for an overfull hash slot.
+        if (!listed && listed.error() != Errc::io && listed.error() != Errc::full) return listed;
         for (const std::string& other : others) {
             move_(KeyPrefix{other});
             KVILT_TRY_ASSIGN(layout, unless_denied(read(layout_key), {}));
@@ -195,7 +191,7 @@ private:
                            "the keys of \"" + prefix + "\" would mix with those of the store \"" + other +
                                "\": set .key_layout = KeyLayout::terminated, or choose another prefix");
         }
-        if (is_ordered) return {};
+        if (Provides<Backend, Capability::ordered_keys>) return {};
         for (const std::string& other : shorter) {
             move_(KeyPrefix{other});
             static_cast<void>(backend_.write(nesting_key, Bytes(), Equals(), WriteOptions())); // may not be permitted

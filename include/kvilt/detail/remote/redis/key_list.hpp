@@ -113,11 +113,14 @@ private:
     // returned it, and would skip keys after a restart or failover, so all pages come from one connection.
     template <class Visitor>
     Result<void> scan(Visitor& visit) const {
+        std::string pattern;
+        for (const char byte : prefix_) pattern.append({'\\', byte});
+        pattern.push_back('*');
         std::string cursor = "0";
         Lease connection;
         do {
             Request request{.reply_type = ReplyType::page_of_scan};
-            CommandWriter(request.text, 4).add("SCAN").add(cursor).add("COUNT").add(1000);
+            CommandWriter(request.text, 6).add("SCAN").add(cursor).add("MATCH").add(pattern).add("COUNT").add(1000);
             if (!connection) {
                 KVILT_TRY_ASSIGN(answer, client_.call("list keys", request));
                 connection = std::move(answer);
