@@ -192,6 +192,8 @@ TEST_CASE("a map that was created concurrently with different types does not ope
     CHECK(is_mixed(Counts::open(store, "values")));
     store.close().value();
     store = open_ring(world);
+    CHECK(is_mixed(Carts::open_existing(store, "keys")));
+    CHECK(is_mixed(Labels::open_existing(store, "keys")));
     CHECK(is_mixed(Carts::open(store, "keys")));
     if (auto carts = Carts::open_existing(store, "keys"))
         CHECK(carts->get(1).value() == "eggs");
@@ -227,6 +229,46 @@ TEST_CASE("a map whose enumerators were numbered differently on two sides does n
     CHECK_THROWS_WITH((Map<int, Swapped>::open(store, "values clash").value()), message);
     CHECK(Map<Longer, int>::open(store, "keys fits"));
     CHECK(Map<int, Longer>::open(store, "values fits"));
+}
+
+TEST_CASE("a sloppy ring does not create a map that absent nodes may have defined differently") {
+    using Labels = Map<std::string, std::string>;
+    using namespace detail::collections;
+    MemoryWorld world;
+    auto store = Sloppy::open("ring", small<Sloppy>(4), world.environment()).value();
+    auto other = Sloppy::open("other", small<Sloppy>(4), world.environment()).value();
+    auto cluster = store.cluster();
+    const auto owners = cluster.owners(detail::map_catalogue_key);
+    const auto has_same_owners = [&](Bytes space, const std::string& name) {
+        return std::ranges::is_permutation(cluster.owners(catalogue_key(space, name)), owners);
+    };
+    std::string name = "m";
+    while (!has_same_owners(entry_key_prefix, name) || !has_same_owners(ring_entry_key_prefix, name)) name += 'm';
+    // Every change of the catalogue also reads this key.
+    const auto readers = cluster.owners(catalogue_key(replica_key_prefix, ""));
+    std::vector<NodeId> stale, away;
+    for (NodeId node{0}; node.number < 4; ++node.number) {
+        const bool has_all = std::ranges::count(owners, node) != 0 && std::ranges::count(readers, node) != 0;
+        (has_all && stale.size() < 2 ? stale : away).push_back(node);
+    }
+
+    Carts::open(other, name).value().put(1, "eggs").value();
+    for (const NodeId node : stale) cluster.stop(node).value();
+    join(other, store); // as if they had stopped between the reads and the writes of open()
+    for (const NodeId node : away) cluster.stop(node).value();
+    for (const NodeId node : stale) cluster.start(node).value();
+    CHECK_THROWS_WITH(Labels::open(store, name).value(), doctest::Contains("may have the only copy"));
+    cluster.start(away[0]).value();
+    cluster.start(away[1]).value();
+    CHECK(Carts::open(store, name).value().get(1).value() == "eggs");
+
+    for (const NodeId node : owners) { // one absent node is no obstacle
+        cluster.repair().value();
+        cluster.stop(node).value();
+        for (int n = 0; n < 20; ++n) store.put(key(n), "v").value();
+        CHECK(Carts::open(store, key(static_cast<int>(node.number))));
+        cluster.start(node).value();
+    }
 }
 
 TEST_CASE("a merge function merges the values of a map and never the catalogue") {

@@ -43,6 +43,9 @@ inline bool is_in_catalogue(Bytes key) noexcept {
     return key == map_catalogue_key || key.starts_with(Bytes("\xffkvilt:m\0\xf8\0", 11));
 }
 
+// The operation of the error with which a ring refuses to change a catalogue key that may be newer on absent nodes.
+inline constexpr const char* confirming_catalogue = "confirm catalogue";
+
 // The start of the catalogue keys that hold the id sequences of tables.
 inline constexpr Bytes sequence_key_prefix("\xffkvilt:m\0\xf8\0s", 12);
 

@@ -224,17 +224,19 @@ public:
             KVILT_TRY(read(key, levels.read, front(), use));
         return context;
     }
-    // Call before reading a catalogue key in order to replace it. Fails if the write could be lost, or could overwrite
+    // Call before reading a catalogue key in order to replace it. Fails if the write could be lost, or could contradict
     // a version that the read does not see. The error is Errc::read_only, so existing collections still open.
     Result<MetadataLevels> prepare_metadata_write(Bytes key) {
-        if constexpr (C::total_order && !Ring::Replication::provides.has(Capability::reads_see_writes)) {
-            const MetadataLevels weakest = MetadataLevels::of<Ring>(false, options_.replication);
-            Result<void> ready;
-            if constexpr (!Ring::has_leader) ready = ReadBarrier(*this, weakest.write, weakest.read, key).run("");
+        if constexpr (!Ring::Replication::provides.has(Capability::reads_see_writes)) {
+            if constexpr (!Ring::has_leader) {
+                const MetadataLevels weakest = MetadataLevels::of<Ring>(false, options_.replication);
+                if (const auto seen = ReadBarrier(*this, weakest.write, weakest.read, key).run(""); !seen)
+                    return failure(Errc::read_only, confirming_catalogue, seen.error().subject);
+            }
             if constexpr (MetadataLevels::needs_both_replicas<Ring>)
-                if (ready && !(ready = rewrite_on_all_replicas(key)))
-                    ready.error().subject += MetadataLevels::both_replicas_advice;
-            if (!ready) return failure(Errc::read_only, "change collection", ready.error().subject);
+                if (const auto written = rewrite_on_all_replicas(key); !written)
+                    return failure(Errc::read_only, "change collection",
+                                   written.error().subject + MetadataLevels::both_replicas_advice);
         }
         return metadata_levels(key);
     }

@@ -228,6 +228,31 @@ TEST_CASE("a site does not overwrite a schema that was added while it was down")
     CHECK(users.get(1).value()->age == 30);
 }
 
+TEST_CASE("a site does not use an enum number that was given away while it was down") {
+    enum class Light { red };
+    enum class Amber { red, amber };
+    enum class Blue { red, blue };
+    MemoryWorld world;
+    auto options = small<Sites>();
+    options.partition.nodes = at_two_sites(8);
+    options.replication.hint_bytes_max = 0;
+    auto store = Sites::open("ring", options, world.environment()).value();
+    Map<Light, Light>::open(store, "lights").value();
+    for (const NodeId node : oslo) store.cluster().stop(node).value();
+    Map<Amber, Amber>::open(store, "lights").value().put(Amber::amber, Amber::amber).value();
+    store.close().value();
+
+    store = open(world, "oslo");
+    for (const NodeId node : bern) store.cluster().stop(node).value();
+    const auto message = doctest::Contains("is down and may have the only");
+    CHECK_THROWS_WITH((Map<Blue, Light>::open(store, "lights").value()), message);
+    CHECK_THROWS_WITH((Map<Light, Blue>::open(store, "lights").value()), message);
+    Map<Light, Light>::open(store, "lights").value().put(Light::red, Light::red).value();
+    for (const NodeId node : bern) store.cluster().start(node).value();
+    CHECK(Map<Light, Blue>::open(store, "lights").error() == Errc::incompatible);
+    CHECK(Map<Amber, Amber>::open(store, "lights"));
+}
+
 } // namespace site_schemas
 
 TEST_CASE("sites reject level linearizable and also level two if they have one replica each") {

@@ -130,7 +130,7 @@ public:
     // Returns the stored bytes of an entry, a lease or a staged row.
     Result<Value> read(Bytes key) const { return calls_.read(backend_, key); }
 
-    // On a ring with vector clocks, concurrent writes (during a network partition, say) give a catalogue key siblings.
+    // On a ring with vector clocks, failed writes and releases before 0.38 can leave a catalogue key with siblings.
     // Every reader merges them deterministically and writes the result back, like read repair.
     KVILT_DECL static Result<Value> merge_siblings(Bytes key, std::vector<std::string> siblings);
 

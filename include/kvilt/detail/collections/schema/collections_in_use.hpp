@@ -105,7 +105,8 @@ public:
     // A call in which this program has spelled out a name, so that it does the same in every store.
     enum class Mention : char {
         declared, // beside a declare_each()
-        retired
+        retired,
+        mixed // in an open() that has reported its mixed_note
     };
     KVILT_DECL bool has_mention(Mention how, std::string_view name);
     KVILT_DECL void note_mention(Mention how, std::string_view name);

@@ -42,9 +42,9 @@ KVILT_DECL bool discard_dropped_indexes(const CatalogueEntry& stored, CatalogueE
                                                             const CatalogueEntry& declared, const Declaration& program);
 
 // Adds the missing notes to an entry that needs no other change, if the store accepts the write. Returns false if the
-// entry has changed since it was read.
-[[KVILT_COLD]] KVILT_DECL bool record_notes(const Catalogue& catalogue, StoredEntry& stored,
-                                            const Declaration& program);
+// entry has changed since it was read. Fails only if a ring cannot confirm the entry: see confirming_catalogue.
+[[KVILT_COLD]] KVILT_DECL Result<bool> record_notes(const Catalogue& catalogue, StoredEntry& stored,
+                                                    const Declaration& program);
 
 // Returns the end of the message for a changed key type. It is empty unless a name or a time in it has changed.
 [[KVILT_COLD]] KVILT_DECL std::string key_advice(const std::string& stored, const std::string& declared);

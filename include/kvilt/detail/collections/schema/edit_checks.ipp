@@ -598,13 +598,15 @@ KVILT_DECL Result<void> check_history(const CatalogueEntry& stored, const Catalo
     return program.check_inputs(stored, program, audits && !is_guest);
 }
 
-KVILT_DECL bool record_notes(const Catalogue& catalogue, StoredEntry& stored, const Declaration& program) {
+KVILT_DECL Result<bool> record_notes(const Catalogue& catalogue, StoredEntry& stored, const Declaration& program) {
     CatalogueEntry entry = stored.entry;
     if (entry.find_schema(program.type.text, program.migration) == entry.schemas.size() || !entry.upgrader.empty() ||
         entry.staging != 0 || !add_notes(entry, program) || entry == stored.entry ||
         catalogue.is_replica().value_or(true))
         return true;
-    return catalogue.replace(stored, std::move(entry)).value_or(true); // after an error, the next open() tries again
+    Result<bool> replaced = catalogue.replace(stored, std::move(entry));
+    if (!replaced.ok() && Bytes(replaced.error().operation) == confirming_catalogue) return replaced;
+    return replaced.value_or(true); // after an error, the next open() tries again
 }
 
 KVILT_DECL std::string key_advice(const std::string& stored, const std::string& declared) {

@@ -67,6 +67,9 @@ struct EnumConflict {
 // Prefers a conflict in which the number has changed.
 [[KVILT_COLD]] KVILT_DECL EnumConflict find_conflict(const Enumerators& recorded, const codec::EnumType& declared);
 
+// Whether the program's keys or rows have an enumerator that `entry` has not recorded.
+KVILT_DECL bool adds_enumerators(const CatalogueEntry& entry, const Declaration& program);
+
 // Adds a mixed_note to `entry` if it and a concurrent version of it have given an enumerator different meanings.
 [[KVILT_COLD]] KVILT_DECL void note_clashing_enumerators(CatalogueEntry& entry, const CatalogueEntry& other);
 

@@ -227,7 +227,9 @@ private:
 
     // Whether the collection can be used although the store refuses the remaining work. If the entry has to change
     // before the program may write, Collection::writable() tries again.
-    bool opens_despite(const Error& error) const noexcept {
+    bool opens_despite(const Error& error) const {
+        // Absent nodes may have given the same numbers another meaning, which rows do not show.
+        if (Bytes(error.operation) == confirming_catalogue && adds_enumerators(stored_.entry, *program_)) return false;
         if (is_absent())
             return error == Errc::read_only ||
                    (error == Errc::full && (!must_change() || target_.stage() == stored_.entry.stage()));
@@ -458,6 +460,7 @@ private:
                 schema.state = SchemaState::retired;
         CatalogueEntry base = stored_.entry;
         if (exists()) {
+            KVILT_TRY(check_not_mixed());
             KVILT_TRY(check_kind_and_key());
             KVILT_TRY(use(false));
         } else if (creates_) {
@@ -550,14 +553,22 @@ private:
         return {};
     }
 
+    // The rows must remain recoverable, but only by a program that has been told that it may misread them.
+    Result<void> check_not_mixed() const {
+        constexpr auto warned = CollectionsInUse::Mention::mixed;
+        const CatalogueDefault* const mixed = stored_.entry.find_note(mixed_note);
+        if (mixed == nullptr || (!creates_ && catalogue_.in_use()->has_mention(warned, program_->name))) return {};
+        if (creates_) catalogue_.in_use()->note_mention(warned, program_->name);
+        return named({Errc::corruption, 0, "",
+                      "nodes that could not reach each other have defined it with both `" + mixed->shape + "` and `" +
+                          mixed->value +
+                          "`, so its rows may be of either kind: after open() has returned this error, call "
+                          "open_existing() with the first, copy the rows that you recognize to a new collection, and "
+                          "drop this one"});
+    }
+
     Result<void> check_kind_and_key() const {
         const CatalogueEntry& entry = stored_.entry;
-        if (const CatalogueDefault* const mixed = entry.find_note(mixed_note); mixed != nullptr && creates_)
-            return named({Errc::corruption, 0, "",
-                          "nodes that could not reach each other have defined it with both `" + mixed->shape +
-                              "` and `" + mixed->value +
-                              "`, so its rows may be of either kind: call open_existing() with the first, copy the "
-                              "rows that you recognize to a new collection, and drop this one"});
         if (entry.kind != program_->kind)
             return failure(Errc::incompatible, "open",
                            entry.name + " is a " + entry.kind + ", not a " + program_->kind + ": choose another name");
@@ -583,7 +594,9 @@ private:
         if (!were_clean) return false;
         for (Opener& one : all) {
             if (one.drops_indexes_) KVILT_TRY(one.use(true));
-            if (!changes && one.exists() && !record_notes(one.catalogue_, one.stored_, *one.program_)) return false;
+            if (changes || !one.exists()) continue;
+            KVILT_TRY_ASSIGN(is_current, record_notes(one.catalogue_, one.stored_, *one.program_));
+            if (!is_current) return false;
         }
         Opener& first = all.front();
         if (!changes) // sync anyway, because another thread may have just written an entry
