@@ -385,16 +385,17 @@ public:
                 nodes_.template prefetch<declared_reads<typename Ring::Replication>>(shard, key,
                                                                                      engine::LookupPurpose::read);
             KVILT_TRY(nodes_.check_readable(shard, level));
-            ConsistencyLevel asked = level;
+            [[maybe_unused]] std::size_t witnesses = 0;
             constexpr bool reads_hints = purpose == ReadFor::removal && !Ring::has_leader &&
                                          !Ring::Replication::provides.has(Capability::reads_see_writes);
             [[maybe_unused]] std::conditional_t<reads_hints, JoinedCell<C>, Unused> hinted;
             if constexpr (reads_hints) {
                 const auto add_hints = [&](NodeId node) { return nodes_.read_hints(via, node, shard, key, hinted); };
-                KVILT_TRY(nodes_.prepare_removal(shard, asked, add_hints));
+                KVILT_TRY_ASSIGN(needed, nodes_.prepare_removal(shard, level, add_hints));
+                witnesses = needed;
             }
-            typename Ring::Read operation(coordinator, key, asked, shard);
-            if constexpr (purpose == ReadFor::removal && !Ring::has_leader) operation.require_witnesses();
+            typename Ring::Read operation(coordinator, key, level, shard);
+            if constexpr (purpose == ReadFor::removal && !Ring::has_leader) operation.require_witnesses(witnesses);
             if constexpr (reads_hints) operation.include(hinted.cell());
             if (const auto& done = nodes_.run(operation, ClientRequest::Kind::read); !done)
                 return std::unexpected(done.error());

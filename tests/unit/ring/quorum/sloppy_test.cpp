@@ -215,6 +215,25 @@ TEST_CASE("an erase that succeeds removes a write of any two nodes") {
             }
 }
 
+TEST_CASE("an erase removes a write that only a failing replica and an absent fallback node have") {
+    MemoryWorld world;
+    auto store = open(world);
+    const auto replicas = store.cluster().owners("k");
+    const auto fallbacks = non_replicas(store, "k");
+    const std::vector<NodeId> stale{replicas[1], replicas[2], fallbacks[1]};
+    for (const NodeId node : stale) store.cluster().stop(node).value();
+    store.put("k", "v", {.sync = true}).value();
+    store.cluster().stop(fallbacks[0]).value();
+    for (const NodeId node : stale) store.cluster().start(node).value();
+    world.inject({.kind = CallKind::write, .for_ever = true, .path = "node-" + std::to_string(replicas[0].number)});
+    for (int n = 0; n < 20; ++n) store.put(key(n), "v").value(); // the ring notices the failure
+    store.erase("k").value();
+    world.clear_faults();
+    store.resume().value();
+    store.cluster().start(fallbacks[0]).value();
+    CHECK(store.get("k", level::all).value() == std::nullopt);
+}
+
 TEST_CASE("an erase removes a write whose hints are still to be delivered") {
     for (std::uint32_t first = 0; first < 5; ++first)
         for (std::uint32_t second = 0; second < first; ++second) {

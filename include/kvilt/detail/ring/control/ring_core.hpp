@@ -127,16 +127,11 @@ public:
                                       Writes of = Writes::promised) const {
         for (const NodeId replica : placement_.replicas(shard))
             if (is_present(replica) && !placement_.may_lack(shard, replica) && is_current(replica, of)) return {};
-        for (const NodeId node : members()) {
-            if (is_present(node)) continue;
-            const ReplicaState state = slot(node).read_state();
-            const bool may_be_fallback =
-                traits_.write.uses_fallback_nodes && (state.run() == 0 || state.counters().hints != 0);
-            if ((may_be_fallback || placement_.holds(shard, node)) && --acks == 0)
+        for (const NodeId node : members())
+            if (!is_present(node) && may_have_writes(node, shard) && --acks == 0)
                 return failure(Errc::unavailable, operation,
                                name_of(node) +
                                    " may have writes that the available replicas lack: see the ring's health()");
-        }
         return {};
     }
     // Fallback nodes can acknowledge a write by themselves, and then not even all replicas together know of it.
@@ -159,13 +154,14 @@ public:
     }
 
     // A value survives its erase if the preceding read misses it, as a sloppy quorum of stale replicas can. This calls
-    // read_hints() for the nodes that have any, raises the level of the read if the other replicas can tell, and fails
-    // if only absent nodes can. Hints come first, because one that is gone by then has reached its replica.
-    Result<void> prepare_removal(ShardId shard, ConsistencyLevel& level,
-                                 detail::FunctionRef<bool(NodeId)> read_hints) const {
+    // read_hints() for the nodes that have any, and fails if only absent nodes may have a write. Hints come first,
+    // because one that is gone by then has reached its replica. Returns how many replicas must answer the read at
+    // least: if a fallback node is absent, any one of them may have the only other copy, even one with a bad disk.
+    Result<std::size_t> prepare_removal(ShardId shard, ConsistencyLevel level,
+                                        detail::FunctionRef<bool(NodeId)> read_hints) const {
         if (!traits_.write.uses_fallback_nodes || level == ConsistencyLevel::one || promised_copies() < 2 ||
             placement_.nodes() == placement_.copies() || stale_replicas(shard) < traits_.read.needed)
-            return {};
+            return std::size_t{0};
         std::vector<NodeId> absent = members();
         std::erase_if(absent, [&](NodeId node) {
             if (!is_running(node)) return false;
@@ -174,12 +170,15 @@ public:
             return !slot(node).is_congested() && read_hints(node);
         });
         const auto is_up = [&](NodeId node) { return !among(absent, node); };
-        const auto answers = [&](NodeId node) {
-            return is_running(node) && liveness(node) == Liveness::alive && !is_cut_off(node) &&
-                   !placement_.may_lack(shard, node);
+        KVILT_TRY(check_writes_present("erase", shard, promised_copies(), is_up));
+        const auto is_fallback = [&](NodeId node) {
+            return !placement_.is_replica(shard, node) && may_have_writes(node, shard);
         };
-        if (!absent.empty() && std::ranges::all_of(placement_.replicas(shard), answers)) level = ConsistencyLevel::all;
-        return check_writes_present("erase", shard, promised_copies(), is_up);
+        std::size_t witnesses = 0;
+        if (std::ranges::any_of(absent, is_fallback))
+            for (const NodeId node : placement_.replicas(shard))
+                witnesses += known(node) && is_up(node) && !is_cut_off(node) && !placement_.may_lack(shard, node);
+        return witnesses;
     }
 
     [[KVILT_COLD]] std::unexpected<Error> note_failed_write(ShardId shard, const Error& why) const {
@@ -302,6 +301,12 @@ protected:
     ~RingCore() = default;
 
 private:
+    bool may_have_writes(NodeId node, ShardId shard) const {
+        const ReplicaState state = slot(node).read_state();
+        return placement_.holds(shard, node) ||
+               (traits_.write.uses_fallback_nodes && (state.run() == 0 || state.counters().hints != 0));
+    }
+
     void isolate_slot(NodeId node) {
         ReplicaSlot& of = slot(node);
         supervisor_->add(

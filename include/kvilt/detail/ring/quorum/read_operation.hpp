@@ -48,8 +48,11 @@ public:
           fence_epoch_(coordinator.fence_epoch()), plan_(R::read_plan(level, coordinator.replication())),
           needs_witnesses_(level == ConsistencyLevel::all) {}
 
-    // Call before start() if a write will remove the values that this read finds.
-    void require_witnesses() noexcept { needs_witnesses_ = true; }
+    // Call before start() if a write will remove the values that this read finds. Raises the quorum to `count`.
+    void require_witnesses(std::size_t count) noexcept {
+        needs_witnesses_ = true;
+        if (plan_) plan_->needed = std::max(plan_->needed, count);
+    }
     // Call before start() to join a cell into the result. It counts toward no quorum.
     void include(const std::optional<Cell>& hinted) {
         if (hinted) coordinator_.adopt(*hinted), joined_.add(*hinted);
