@@ -245,6 +245,31 @@ TEST_CASE("the clients of a store on etcd agree on a postponed deadline") {
     }
 }
 
+TEST_CASE("not every new client of etcd downloads the keys that share its expiry time") {
+    if (!EtcdServers::installed()) return;
+    const EtcdServers servers({.members = 1});
+    const remote::Etcd::PutOptions at_midnight{.expires_at = SteppedClock().wall_time() + 90min};
+    remote::Etcd shop = open_client(servers);
+    transact(shop, [&](Transaction<remote::Etcd>& t) {
+        for (int n = 0; n < 300; ++n) t.put("ticket" + std::to_string(n), "", at_midnight).value();
+    }).value();
+    std::atomic<bool> has_listed = false;
+    FaultyProxy proxy(servers.address(0));
+    proxy.start();
+    proxy.set_filter([&](bool, std::string& bytes) {
+        if (bytes.contains("ticket")) has_listed = true;
+        return FaultyProxy::Fate::pass;
+    });
+    for (const std::string prefix : {"shop/", "other/"}) {
+        open_client(servers, prefix.c_str()).put("first", "", at_midnight).value();
+        auto late =
+            remote::Etcd::open({.endpoints = {proxy.address().text()}, .prefix = prefix, .request_timeout = patience});
+        late.value().put("second", "", at_midnight).value();
+        CHECK(!has_listed.exchange(false));
+        CHECK(lease_at(servers, prefix + "first") == lease_at(servers, prefix + "second"));
+    }
+}
+
 TEST_CASE("a value that is renewed in time stays visible to a read whose reply is late") {
     if (!EtcdServers::installed()) return;
     const EtcdServers servers({.members = 1});

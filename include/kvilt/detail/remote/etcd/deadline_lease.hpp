@@ -14,6 +14,7 @@
 #include <kvilt/detail/remote/etcd/key_space.hpp>
 #include <kvilt/detail/remote/etcd/transaction_request.hpp>
 
+#include <optional>
 #include <set>
 #include <string>
 #include <utility>
@@ -37,20 +38,36 @@ public:
         return std::unexpected(granted.error());
     }
 
-    enum class Owner : std::uint8_t { this_store, other_store, unknown };
+    struct Usage {
+        std::size_t own_keys = 0;
+        std::size_t foreign_keys = 0;
+    };
 
-    Result<Owner> owner() const {
+    // Downloads the names of all keys in the lease.
+    Result<Usage> usage() const {
         const Result<Listing> listing = list();
-        if (!listing && listing.error().os_code == os::access_denied) return Owner::other_store;
+        if (!listing && listing.error().os_code == os::access_denied) return Usage{.foreign_keys = 1};
         if (!listing) return std::unexpected(listing.error());
-        if (!listing->own.empty() || listing->markers.contains(owner_marker())) return Owner::this_store;
-        return listing->is_shared ? Owner::other_store : Owner::unknown;
+        return Usage{listing->own.size(), listing->foreign_keys};
     }
 
-    // Keeps the lease recognizable after its values have been erased.
-    Result<Slice> mark_owner() const {
-        const auto put = [&](pbf_writer& to) { write_put(to, keys_.stored(owner_marker()), {}, lease_); };
+    // Tells the store's other clients to write `chosen` for this deadline. The record ends with the chosen lease.
+    Result<Slice> record_choice(Deadline chosen) const {
+        const auto put = [&](pbf_writer& to) { write_put(to, keys_.stored(choice_key()), {}, lease_of(chosen)); };
         return keys_.send(Method::put, "grant lease", put, false);
+    }
+
+    Result<std::optional<Deadline>> recorded_choice() const {
+        const std::string key = choice_key();
+        const auto get = [&](pbf_writer& to) { write_get(to, keys_.stored(key), {}); };
+        const Result<Slice> reply = keys_.send(Method::range, "grant lease", get, false);
+        if (!reply && reply.error().os_code == os::access_denied) return std::nullopt;
+        if (!reply) return std::unexpected(reply.error());
+        return parse(reply->bytes(), [&](pbf_reader message) {
+            std::optional<Deadline> chosen;
+            read_get_reply(message, keys_.stored(key), [&](const KeyValue& one) { chosen = deadline_of(one.lease); });
+            return chosen != no_deadline ? chosen : std::nullopt; // a mirror of the cluster has no leases
+        });
     }
 
     // Erases all of the store's entries with this deadline at once, as etcd itself will later.
@@ -64,10 +81,10 @@ private:
     struct Listing {
         std::set<std::string> own{};
         std::set<std::string> markers{};
-        bool is_shared = false;
+        std::size_t foreign_keys = 0;
     };
 
-    std::string owner_marker() const { return std::string(marker_prefix) + "lease" + std::to_string(lease_); }
+    std::string choice_key() const { return std::string(marker_prefix) + "lease" + std::to_string(lease_); }
 
     std::int64_t left_s() const {
         return static_cast<std::int64_t>((deadline_ - std::min(deadline_, keys_.now())) / 1'000'000);
@@ -83,7 +100,7 @@ private:
                 const bool is_too_large = erased.error() == Errc::invalid_argument;
                 const bool is_full = erased.error() == Errc::full;
                 if (listing.own.empty() && (is_full || erased.error().os_code == os::access_denied)) return {};
-                if ((is_too_large || is_full) && !listing.is_shared) return revoke(); // the only atomic way left
+                if ((is_too_large || is_full) && listing.foreign_keys == 0) return revoke(); // still atomic
                 // In parts, which only a client of this store whose clock is behind can notice.
                 keys_max = std::min(keys_max, listing.own.size()) / 2;
                 if (!is_too_large || keys_max == 0) return std::unexpected(erased.error());
@@ -110,7 +127,7 @@ private:
             Listing listing;
             read_lease_reply(message, [&](std::string key) {
                 if (!key.starts_with(keys_.prefix()) || !keys_.owns(key.erase(0, keys_.prefix().size())))
-                    listing.is_shared = true;
+                    ++listing.foreign_keys;
                 else if (key.starts_with(marker_prefix))
                     listing.markers.insert(std::move(key));
                 else

@@ -11,6 +11,8 @@
 //      row thus expires together with its index entries.
 //   3. All clients of a store try the same substitutes in the same order, so they find each other's choice. A copy
 //      needs that, because it writes a row and its index entries in different commits.
+//   4. A choice that was costly to find is recorded in the store. Otherwise, every new client would list a large lease
+//      again, and clients that start together or erase their values would each pass the empty leases of all the others.
 #pragma once
 
 #include <kvilt/core/storage/checksum.hpp>
@@ -54,7 +56,7 @@ public:
         const std::int64_t life_s = life_min_s(begin, fresh.size());
         for (const Deadline wanted : fresh) {
             KVILT_TRY_ASSIGN(acquired, acquire(wanted, life_s));
-            deadlines[wanted] = choose(wanted, acquired);
+            deadlines[wanted] = acquired;
         }
         for (Mutation& write : writes.keys)
             if (const auto found = deadlines.find(write.deadline); found != deadlines.end())
@@ -90,21 +92,29 @@ private:
 
     // The window of the substitutes doubles, because a large batch can occupy a long run of microseconds.
     Result<Deadline> acquire(Deadline wanted, std::int64_t life_s) {
-        bool has_passed_empty = false;
+        constexpr std::size_t cheap_keys_max = 256;
+        const DeadlineLease original(keys_, wanted);
+        bool is_costly = false;
         Deadline next = wanted;
         for (unsigned attempt = 0; lease_of(next) != 0 && find(next) != next; ++attempt) {
             const DeadlineLease lease(keys_, next);
             KVILT_TRY_ASSIGN(is_new, lease.grant(life_s));
-            // Otherwise each client that writes and erases a value would leave one more empty lease to pass.
-            if (is_new && has_passed_empty) static_cast<void>(lease.mark_owner());
             if (is_new) break;
-            KVILT_TRY_ASSIGN(owner, lease.owner());
-            if (owner == DeadlineLease::Owner::this_store) break;
-            has_passed_empty |= owner == DeadlineLease::Owner::unknown;
+            if (const auto of_other_thread = find(wanted)) return *of_other_thread;
+            if (attempt == 0 || is_costly) {
+                KVILT_TRY_ASSIGN(recorded, original.recorded_choice());
+                if (recorded) return choose(wanted, *recorded);
+            }
+            KVILT_TRY_ASSIGN(usage, lease.usage());
+            const std::size_t listed = usage.own_keys + usage.foreign_keys;
+            is_costly |= listed == 0 || listed > cheap_keys_max;
+            if (usage.own_keys != 0) break;
             const Deadline window_us = Deadline{64} << std::min(attempt, 14U);
             next = std::max(wanted, first_deadline) + 1 + checksum64(keys_.prefix(), wanted + attempt) % window_us;
         }
-        return next;
+        const Deadline chosen = choose(wanted, next);
+        if (is_costly && lease_of(chosen) != 0) static_cast<void>(original.record_choice(chosen));
+        return chosen;
     }
 
     std::optional<Deadline> find(Deadline wanted) {
