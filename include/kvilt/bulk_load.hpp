@@ -79,7 +79,7 @@ struct CanBulkLoad {
 /// **Cost.** Entries added in key order are written once and need little memory; unsorted entries are written twice,
 /// or more often if there are too many chunks to merge at once within the memory budget.
 /// With threads::Many, a background thread does part of the writing. Other threads can use the store during the load,
-/// though their writes wait for a few milliseconds during commit().
+/// though their writes wait for a few milliseconds per shard during commit().
 ///
 /// **Errors.** The functions that add entries do not return errors. After the first error they do nothing, and status()
 /// and commit() report it. An exception, such as `std::bad_alloc` or one thrown by a codec, also fails the load.
@@ -146,7 +146,7 @@ public:
             using Access = detail::CollectionAccess;
             static_assert(!Access::has_indexes<Table> || !detail::collections::Has<S, Capability::sharded> ||
                               detail::collections::Has<S, ext::Trait::type_erased>,
-                          "kvilt: a bulk load is not atomic across shards, so rows could end up without index entries. "
+                          "kvilt: a bulk load cannot check indexes across shards. "
                           "Load into a table without indexes, then reopen it with the indexes to build them.");
             load_.add_one([&] {
                 if constexpr (Access::has_indexes<Table>) load_.use_indexed_table(collection_);
@@ -225,9 +225,6 @@ public:
     ///
     /// On success, the entries and all earlier writes are durable against power loss. On failure, the store is
     /// unchanged, except that an AutoIncrement table may skip the loaded ids.
-    ///
-    /// A sharded store is loaded shard by shard. If an error interrupts that, its message asks you to repeat the load.
-    /// After a crash, open() fails with Errc::incompatible until you delete the file that its message names.
     ///
     /// @retval Errc::invalid_argument An entry is too large or has a reserved key, a batch contained an erase, an
     ///     earlier call threw an exception, the load was already committed, or this thread is running a transaction on
@@ -384,7 +381,7 @@ private:
         const auto keep = [&](const Batch& completed, const ext::AllEqual&, Bytes indexed) -> Result<bool> {
             if (!indexed.empty() && runs_->shards() != 1)
                 return failure(Errc::incompatible, "bulk load",
-                               "the table has an index, but a load is not atomic across shards: call drop_index()");
+                               "the table has an index, which a load cannot check across shards: call drop_index()");
             if (!indexed.empty()) use_indexed(indexed);
             completed.for_each([&](const ext::LogRecord& record) {
                 if (record.kind() == RecordKind::put) pairs_.add(record.record()); // an indexed table must be empty
@@ -453,7 +450,7 @@ private:
         absent_.emplace_back(row_prefix);
         if (runs_->shards() == 1) return keep_error(runs_->require_absent(row_prefix));
         keep_error(failure(Errc::incompatible, "bulk load",
-                           "a load is not atomic across shards, so rows could end up without index entries: load into "
+                           "a load cannot check indexes across shards: load into "
                            "a table without indexes, then reopen it with the indexes to build them"));
     }
 

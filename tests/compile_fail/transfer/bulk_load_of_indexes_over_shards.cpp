@@ -1,4 +1,4 @@
-// expect: kvilt: a bulk load is not atomic across shards
+// expect: kvilt: a bulk load cannot check indexes across shards
 #include <kvilt/bulk_load.hpp>
 #include <kvilt/log/mapped.hpp>
 #include <kvilt/partition/hash_mod.hpp>

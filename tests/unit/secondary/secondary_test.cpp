@@ -452,11 +452,11 @@ TEST_CASE("a secondary notices a manifest edit whose first bytes it has read too
     }
 }
 
-TEST_CASE("a secondary opens while the writer commits a bulk load") {
+TEST_CASE("a secondary opens while kvilt 0.37 commits a bulk load") {
     const commits::Shards::Options options{.partition = {.shards = 3}};
     MemoryWorld world;
     const auto store = commits::Shards::open("store", options, world.environment()).value();
-    detail::shards::LoadMarker(world.files(), "store").create().value();
+    world.files().open("store/KVILT-LOADING", OpenMode::create).value();
     CHECK(open_secondary<commits::Shards, Database>("store", options, world.environment()).has_value());
 }
 

@@ -3,6 +3,8 @@
 #include <kvilt/destroy.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/map.hpp>
+#include <kvilt/salvage.hpp>
+#include <kvilt/secondary.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/testing/detail/sim/crash_tester.hpp>
 #include <kvilt/testing/detail/sim/random.hpp>
@@ -56,6 +58,28 @@ std::string key_of(std::uint64_t number) {
     const std::string digits = std::to_string(number);
     return "key" + std::string(4 - digits.size(), '0') + digits;
 }
+
+// A load that overwrites keys in three shards, and is ready to commit.
+struct ShardedLoad {
+    using Shards = test_stores::MergedShards<test_stores::SharedFeedTree>;
+
+    static Shards::Options options(bool read_only = false) {
+        auto chosen = small<Shards>();
+        chosen.partition.shards = 3;
+        chosen.read_only = read_only;
+        return chosen;
+    }
+    ShardedLoad() {
+        for (std::uint64_t n = 0; n < 20; n += 2) store.put(key_of(n), old[key_of(n)] = "old").value();
+        store.sync().value();
+        for (std::uint64_t n = 0; n < 20; ++n) load.put(key_of(n), loaded[key_of(n)] = "new");
+    }
+
+    MemoryWorld world{{.file_bytes_max = 1_MiB}};
+    Shards store = Shards::open("store", options(), world.environment()).value();
+    BulkLoad<Shards> load{store};
+    Content old{}, loaded{};
+};
 
 } // namespace
 
@@ -267,40 +291,82 @@ TEST_CASE("a bulk load is atomic across a crash") {
     CHECK(crashes.points() > 50);
 }
 
-TEST_CASE("a crash never leaves a load in some shards without open() saying so") {
-    using Shards = test_stores::MergedShards<test_stores::SharedFeedTree>;
-    auto options = small<Shards>();
-    options.partition.shards = 2;
+TEST_CASE_FIXTURE(ShardedLoad, "a crash leaves a load in all shards or in none") {
     bool committed = false;
-    int partial = 0; // few crash points lie between the two shards, so none may be skipped
+    // Few crash points lie between two shards, so none may be skipped.
     sim::detail::CrashTester crashes({.every = 1}, [&](const sim::detail::CrashState& crash) -> std::string {
-        const auto world = crash.world();
-        auto store = Shards::open("store", options, world->environment());
-        if (store) {
-            const std::size_t found = content_of(*store).size();
-            return found == 20 || (found == 0 && !committed) ? "" : "entries are missing";
-        }
-        if (committed || !store.error().subject.contains("KVILT-LOADING")) return store.error().message();
-        world->files().remove("store/KVILT-LOADING").value();
-        partial += content_of(Shards::open("store", options, world->environment()).value()).size() % 20 != 0;
-        return "";
+        const auto after = crash.world();
+        const Environment environment = after->environment();
+        const Content found = content_of(Shards::open("store", options(true), environment).value());
+        if (found != loaded && (committed || found != old)) return "entries are missing";
+        if (!after->files().exists("store/KVILT-LOADING").value()) return "";
+        CHECK(content_of(open_secondary<Shards>("store", options(), environment).value()) == found);
+        salvage<Shards>("store", "salvaged", options(), {.environment = environment}).value();
+        for (const char* directory : {"salvaged", "store", "store"})
+            CHECK(content_of(Shards::open(directory, options(), environment).value()) == found);
+        return after->files().exists("store/KVILT-LOADING").value() ? "the marker is left over" : "";
     });
-    MemoryWorld world({.file_bytes_max = 1_MiB});
-    auto store = Shards::open("store", options, world.environment()).value();
-    BulkLoad load(store);
-    for (std::uint64_t n = 0; n < 20; ++n) load.put(key_of(n), "new");
     crashes.watch(world);
     load.commit().value();
     committed = true;
     crashes.point(world, "after the commit");
     sim::detail::CrashTester::unwatch(world);
     CHECK(crashes.violation() == "");
-    CHECK(partial > 0);
 
     store.close().value();
-    detail::shards::LoadMarker(world.files(), "store").create().value();
+    world.files().open("store/KVILT-LOADING", OpenMode::create).value(); // as kvilt 0.37 left it
+    CHECK(Shards::open("store", options(), world.environment()).error() == Errc::incompatible);
     destroy("store", {.environment = world.environment()}).value();
-    CHECK(Shards::open("store", options, world.environment()));
+    CHECK(Shards::open("store", options(), world.environment()));
+}
+
+TEST_CASE("an I/O fault leaves a load in all shards or in none") {
+    const auto hits = [](CallKind kind, std::uint64_t call, bool for_ever, bool resumes) {
+        ShardedLoad test;
+        const std::uint64_t calls = test.world.calls(kind);
+        test.world.inject({.kind = kind, .call = call, .os_code = call % 2 == 0 ? ENOSPC : EIO, .for_ever = for_ever});
+        const Result<void> done = test.load.commit();
+        const bool hit = test.world.calls(kind) >= calls + call;
+        test.world.clear_faults();
+        INFO("call ", call, " of kind ", name_of(kind), ": ", why(done));
+        Content expected = done ? test.loaded : test.old;
+        REQUIRE(content_of(test.store) == expected);
+        if (resumes) {
+            REQUIRE(why(test.store.resume()) == "");
+            CHECK((done || !test.world.files().exists("store/KVILT-LOADING").value()));
+            for (std::uint64_t n = 0; n < 9; ++n) test.store.put(key_of(n), expected[key_of(n)] = "later").value();
+        }
+        (void)test.store.close();
+        const Content found =
+            content_of(ShardedLoad::Shards::open("store", test.options(), test.world.environment()).value());
+        CHECK((found == expected || (!resumes && found == test.loaded))); // a failed edit may have reached the file
+        return hit;
+    };
+    for (std::size_t kind = 0; kind < call_kind_count; ++kind)
+        for (const auto& [for_ever, resumes] : {std::pair(false, true), {true, true}, {true, false}})
+            for (std::uint64_t call = 1; hits(static_cast<CallKind>(kind), call, for_ever, resumes);) ++call;
+}
+
+TEST_CASE("snapshots see a load in all shards or in none while writers continue") {
+    MemoryWorld world({.file_bytes_max = 1_MiB});
+    ThreadExecutor executor;
+    Environment environment = world.environment();
+    environment.executor = &executor;
+    auto store = ShardedLoad::Shards::open("store", ShardedLoad::options(), environment).value();
+    const std::jthread writer([&](const std::stop_token& stop) {
+        for (std::uint64_t n = 0; !stop.stop_requested(); ++n) store.put(key_of(100 + n % 900), "other").value();
+    });
+    const std::jthread reader([&](const std::stop_token& stop) {
+        while (!stop.stop_requested()) {
+            const auto view = store.snapshot();
+            for (std::uint64_t n = 1; n < 9; ++n) CHECK(view.get(key_of(n)).value() == view.get(key_of(0)).value());
+        }
+    });
+    for (int round = 0; round < 30; ++round) {
+        BulkLoad load(store);
+        for (std::uint64_t n = 0; n < 9; ++n) load.put(key_of(n), std::to_string(round));
+        load.commit().value();
+    }
 }
 
 TEST_CASE("a bulk load is atomic under any I/O fault") {

@@ -95,8 +95,8 @@ public:
     // Writes `state` to a new manifest, makes it durable, points CURRENT at it, and deletes the old manifest.
     KVILT_DECL Result<void> rewrite(ManifestState state);
 
-    // Adopts `state` in memory only, because recovery had no room to write it. This is an exception to invariant 5, so
-    // append() fails until rewrite() has succeeded.
+    // Adopts `state` in memory only, because recovery had no room to write it, or to undo a bulk load. This is an
+    // exception to invariant 5, so append() fails until rewrite() has succeeded.
     void defer(ManifestState state) noexcept {
         state_ = std::move(state);
         deferred_ = broken_ = true;

@@ -65,6 +65,13 @@ public:
     // Discards the log from `position` onwards.
     void truncate(LogPosition position) { scan_.truncate(position); }
 
+    const ManifestState& manifest_state() const noexcept { return state_->disk.manifest->state(); }
+
+    // Continues with `rest`, a copy of manifest_state() that may have fewer SSTables. The others become leftovers.
+    void drop_tables(ManifestState rest) noexcept {
+        if (rest.tables.size() != manifest_state().tables.size()) disk().manifest->defer(std::move(rest));
+    }
+
     // Returns an upper bound on the sequences that have been flushed to SSTables.
     Sequence flushed() const noexcept { return state_->disk.manifest->state().sequence; }
 

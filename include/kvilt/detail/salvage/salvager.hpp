@@ -65,6 +65,10 @@ private:
     // Locks the original and checks everything that can be checked before the new directory is created.
     KVILT_DECL Result<std::vector<Inventory>> inspect(const std::string& from, const std::string& to);
 
+    // Leaves out an uncommitted bulk load. If damage hides its outcome, open() will report it in the new store.
+    KVILT_DECL Result<void> drop_incomplete_load(const std::string& from, const std::string& to,
+                                                 std::vector<Inventory>& originals) const;
+
     // With the wrong composition, salvage would silently skip files or write a store that cannot be opened.
     KVILT_DECL Result<void> check_composition(const Inventory& found, bool root) const;
 

@@ -38,6 +38,7 @@ KVILT_DECL Result<SalvageReport> Salvager::run(const std::string& given_from, co
         prepared.error().operation = "salvage";
         return std::unexpected(std::move(prepared).error());
     }
+    if (sharded()) KVILT_TRY(drop_incomplete_load(from, to, originals));
     for (const Inventory& original : originals)
         KVILT_TRY(copy_shard(original, sharded() ? shards::shard_directory(to, writers_.size()) : to));
     report_partial_commits();
@@ -50,10 +51,21 @@ KVILT_DECL Result<SalvageReport> Salvager::run(const std::string& given_from, co
         }
         KVILT_TRY(writers_[shard].finish(std::move(formats), highest_[shard], expires_));
     }
-    if (sharded() && shards::LoadMarker(*files_, from).exists().value_or(false))
-        KVILT_TRY(shards::LoadMarker(*files_, to).create());
     if (sharded()) KVILT_TRY(engine::Manifest::create(options_.environment, to, {.formats = layout_.formats}));
     return std::move(report_);
+}
+
+KVILT_DECL Result<void> Salvager::drop_incomplete_load(const std::string& from, const std::string& to,
+                                                       std::vector<Inventory>& originals) const {
+    const shards::LoadMarker marker(*files_, from);
+    if (!marker.exists().value_or(false)) return {};
+    std::vector<engine::ManifestState> states;
+    for (const Inventory& original : originals)
+        if (original.lists_all_files) states.push_back(original.manifest);
+    if (states.size() != originals.size() || !marker.roll_back(states))
+        return shards::LoadMarker(*files_, to).create({});
+    for (std::size_t n = 0; n < states.size(); ++n) originals[n].manifest = std::move(states[n]);
+    return {};
 }
 
 KVILT_DECL Result<std::vector<Inventory>> Salvager::inspect(const std::string& from, const std::string& to) {

@@ -45,6 +45,9 @@ public:
     KVILT_DECL Result<void> read_manifest();
     // Skips a missing SSTable. If the manifest turns out to be unchanged, recovery reports the file as lost.
     KVILT_DECL Result<void> open_tables();
+
+    // If the shards' manifests, read before and unchanged afterwards, list part of a bulk load, this finds its marker.
+    KVILT_DECL Result<void> read_load_marker();
     Result<NewFrames> copy_log() { return read_log(segments_); }
 
     // Looks for frames after those that copy_log() found, without adding them to the copy.
@@ -99,7 +102,8 @@ private:
     engine::ManifestState state_{};
     std::map<std::uint64_t, std::shared_ptr<File>> tables_{};
     std::vector<Segment> segments_{};
-    std::string clock_{}; // the contents of CLOCK
+    std::string load_marker_{}; // empty if kvilt 0.37 or earlier wrote it, and then ignored
+    std::string clock_{};       // the contents of CLOCK
     bool is_finished_ = false;
     std::vector<std::shared_ptr<FileCopy>> followed_{}; // the memory of the frames from follow_log()
 };

@@ -128,6 +128,12 @@ KVILT_DECL Result<void> DirectoryCopy::open_tables() {
     return {};
 }
 
+KVILT_DECL Result<void> DirectoryCopy::read_load_marker() {
+    KVILT_TRY_ASSIGN(contents, read_file("KVILT-LOADING"));
+    load_marker_ = std::move(contents);
+    return {};
+}
+
 template <class Visit>
 Result<void> DirectoryCopy::visit_log_files(Visit visit) const {
     KVILT_TRY_ASSIGN(names, files_->list(path_));
@@ -260,6 +266,7 @@ KVILT_DECL Result<void> DirectoryCopy::finish(std::map<std::string, CapturedFile
         to[detail::join_path(path_, name)] = std::move(file);
     };
     add("CURRENT", capture(current_));
+    if (!load_marker_.empty()) add("KVILT-LOADING", capture(load_marker_));
     add(engine::manifest_name(engine::parse_current(current_).value_or(0)), capture(manifest_));
     for (auto& [number, file] : tables_) add(sstable::table_name(number), {.table = std::move(file)});
     for (Segment& segment : segments_) {

@@ -87,6 +87,7 @@ KVILT_DECL Result<bool> FrozenFiles::attempt() {
         catalogue_changed |= copied.change_catalogue;
     }
     if (directories.size() == 1) return true;
+    KVILT_TRY(directories.front().read_load_marker());
     for (const DirectoryCopy& directory : directories) {
         if (catalogue_changed) break;
         KVILT_TRY_ASSIGN(later, directory.probe_log());
@@ -132,7 +133,6 @@ KVILT_DECL Result<FrozenFiles::Progress> FrozenFiles::catch_up(detail::FunctionR
 KVILT_DECL bool FrozenFiles::is_frozen(const std::string& path) const {
     const auto holds_it = [&](const DirectoryCopy& one) { return one.path() == detail::directory_of(path); };
     if (std::none_of(shared_->directories.begin(), shared_->directories.end(), holds_it)) return false;
-    // KVILT-LOADING is never copied, so that a bulk load in the writer does not make a refresh fail.
     for (const char* start :
          {"CURRENT", "KVILT-LOADING", "CLOCK", "HISTORY", "history-", "log-", "manifest-", "table-"})
         if (detail::file_name_of(path).starts_with(start)) return true;

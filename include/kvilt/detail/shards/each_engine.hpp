@@ -40,6 +40,7 @@ template <class B>
 class LoadOf final : public engine::AnyLoad {
     using P = typename B::Policies;
     using Run = table::detail::BulkRun<typename engine::TablesOf<P>::type, typename P::Threads>;
+    using Installer = engine::RunInstaller<P, Run>;
 
 public:
     LoadOf(B& backend, bool direct_io) : backend_(backend), memory_(*backend.engine_at(0).work_memory()) {
@@ -124,9 +125,6 @@ public:
         if constexpr (Provides<B, Capability::sharded, Capability::syncs>) {
             // Sync explicitly, because a shard that received no entries is not flushed by the load.
             KVILT_TRY(backend_.sync());
-            std::size_t loaded_shards = 0;
-            for (const auto& run : runs_) loaded_shards += !run->empty();
-            if (loaded_shards > 1) return install_marked(schema_checks);
         } else if constexpr (Provides<B, Capability::syncs>) {
             if (runs_[0]->empty()) return backend_.sync();
         }
@@ -140,26 +138,42 @@ private:
             backend_.engine_at(shard).state().fit_history(runs_[shard]->grouped_bytes());
     }
 
-    // The marker is also removed after an error, because the caller then learns of the partial load.
-    Result<void> install_marked(const Batch& schema_checks) {
-        const shards::LoadMarker marker(*backend_.disk().environment.files, backend_.disk().directory);
-        Result<void> done = marker.create();
-        if (done) done = install_runs(schema_checks);
-        if (auto removed = marker.remove(); done) done = std::move(removed);
-        if (!done) done.error().subject += "; some shards may hold their part of the load: repeat it";
-        return done;
+    Result<void> install_runs(const Batch& schema_checks) {
+        for (;;) {
+            typename Installer::Group all;
+            std::vector<shards::LoadMarker::Part> parts(runs_.size());
+            for (std::size_t shard = 0; shard < runs_.size(); ++shard) {
+                Run& run = *runs_[shard];
+                if (run.empty()) continue;
+                KVILT_TRY(run.finish(published(shard)));
+                parts[shard] = {run.sequence_lowest(), run.sequence_highest()};
+                all.push_back(std::make_unique<Installer>(backend_.engine_at(shard), run, absent_));
+            }
+            if (all.empty()) return {};
+            KVILT_TRY(schema_checks.check_schemas());
+            KVILT_TRY_ASSIGN(installed, Installer::install(all, [&] { return record(all, parts); }));
+            if (installed) return {};
+        }
     }
 
-    Result<void> install_runs(const Batch& schema_checks) {
-        for (std::size_t shard = 0; shard < runs_.size(); ++shard)
-            for (bool installed = runs_[shard]->empty(); !installed;) {
-                KVILT_TRY(runs_[shard]->finish(published(shard)));
-                KVILT_TRY(schema_checks.check_schemas());
-                KVILT_TRY_ASSIGN(done,
-                                 engine::RunInstaller(backend_.engine_at(shard), *runs_[shard], absent_).install());
-                installed = done;
-            }
-        return {};
+    // Edits all manifests or none: see LoadMarker. Installer::install() holds the locks.
+    Result<void> record(const typename Installer::Group& all,
+                        [[maybe_unused]] std::span<const shards::LoadMarker::Part> parts) KVILT_UNCHECKED {
+        if constexpr (!Provides<B, Capability::sharded>) {
+            return all.front()->record();
+        } else {
+            const shards::LoadMarker marker(*backend_.disk().environment.files, backend_.disk().directory);
+            Result<void> done = engine::without_bad_alloc([&] { return marker.create(parts); });
+            for (const auto& one : all)
+                if (done) done = one->record();
+            Result<void> settled;
+            for (std::size_t n = all.size(); !done && n-- > 0;) // the last ones free space without needing any
+                if (auto undone = all[n]->undo(); settled) settled = std::move(undone);
+            if (settled) settled = engine::without_bad_alloc([&] { return marker.remove(); });
+            for (std::size_t shard = 0; !done && !settled && shard < shards(); ++shard)
+                backend_.engine_at(shard).state().health.reject_writes_after(settled.error());
+            return done;
+        }
     }
 
     Sequence published(std::size_t shard) const { return backend_.engine_at(shard).last_sequence(); }

@@ -425,6 +425,9 @@ private:
             KVILT_TRY(shard.state().check_present());
             KVILT_TRY(engine::rewrite_log(shard.state(), shard.writer()));
         }
+        if constexpr (P::tables) // invariant 3 of LoadMarker
+            if (failed.size() == shards_.size())
+                KVILT_TRY(LoadMarker(*disk_.environment.files, disk_.directory).remove());
         for (const std::size_t number : failed) shards_[number]->state().health.clear_failure();
         return {};
     }

@@ -1,4 +1,4 @@
-// Opens all shards of a store together, and discards incomplete cross-shard batches.
+// Opens all shards of a store together, and discards incomplete cross-shard batches and bulk loads.
 #pragma once
 
 #include <kvilt/core/node_id.hpp>
@@ -36,7 +36,6 @@ public:
 
     Result<std::vector<std::unique_ptr<Engine>>> open(const NodeList& nodes) {
         KVILT_TRY_ASSIGN(known, engine::open_store_directory(disk_, options_, options_.formats));
-        if constexpr (P::tables) KVILT_TRY(LoadMarker(*disk_.environment.files, disk_.directory).check_absent());
         engine::EngineOptions<P> each = engine::options_per_shard(options_, nodes.size());
         each.shards = nodes.size();
         each.create = !known;
@@ -48,6 +47,7 @@ public:
             if (!recovery) return std::unexpected(std::move(recovery).error());
             shards_.push_back(Shard{std::move(*recovery), {}, 0, {}});
         }
+        if constexpr (P::tables) KVILT_TRY(drop_incomplete_load());
         if constexpr (P::durable) KVILT_TRY(drop_incomplete_batches());
         for (const Shard& shard : shards_) // the top-level manifest may have been lost
             if (options_.error_if_exists && (shard.highest != 0 || shard.recovery.flushed() != 0))
@@ -65,6 +65,8 @@ public:
         for (const auto& state : states)
             if (state->health.failed_for_space())
                 for (const auto& other : states) other->health.reject_writes(state->health.check_no_failure().error());
+        if constexpr (P::tables)
+            if (states.front()->health.healthy()) KVILT_TRY(load_marker().remove());
         std::vector<std::unique_ptr<Engine>> engines;
         for (auto& state : states) engines.push_back(std::make_unique<Engine>(std::move(state)));
         if (!known) KVILT_TRY(create_manifest());
@@ -130,6 +132,18 @@ private:
                                               disk_.environment);
         options.formats.emplace_back(engine::node_format, std::to_string(shards_.size()));
         return engine::Recovery<P>::begin(std::move(options), node.directory, disk_.environment);
+    }
+
+    LoadMarker load_marker() const { return {*disk_.environment.files, disk_.directory}; }
+
+    Result<void> drop_incomplete_load() {
+        KVILT_TRY_ASSIGN(is_marked, load_marker().exists());
+        if (!is_marked) return {};
+        std::vector<engine::ManifestState> states;
+        for (const Shard& shard : shards_) states.push_back(shard.recovery.manifest_state());
+        KVILT_TRY(load_marker().roll_back(states));
+        for (std::size_t n = 0; n < states.size(); ++n) shards_[n].recovery.drop_tables(std::move(states[n]));
+        return {};
     }
 
     // Truncates each log at its first incomplete batch. That can remove parts of later batches and so make them

@@ -15,6 +15,7 @@
 #include <span>
 #include <string>
 #include <utility>
+#include <vector>
 
 namespace kvilt::inline KVILT_ABI::detail::engine {
 
@@ -33,6 +34,14 @@ Result<void> check_absent(const Engine<P>& engine, std::span<const std::string> 
     return {};
 }
 
+// For steps that may have changed a file by the time that they run out of memory.
+template <class Step>
+Result<void> without_bad_alloc(Step step) {
+    KVILT_TRY_BLOCK { return step(); }
+    KVILT_CATCH(const std::bad_alloc&) {}
+    return failure(Errc::full, "bulk load", {}, detail::os::no_memory);
+}
+
 // Installs one run (see detail/table/bulk_run.hpp). Its records become visible atomically and are newer than all
 // earlier writes. Reads check memtables before SSTables, so the memtables must be flushed first. Most of their data is
 // flushed while writes continue; writers stall only for the small remainder and for the manifest edit.
@@ -44,40 +53,102 @@ public:
     RunInstaller(Engine<P>& engine, Run& run, std::span<const std::string> absent)
         : state_(engine.state()), engine_(engine), run_(run), absent_(absent) {}
 
-    // Returns false if the caller must retry, because concurrent writers have reached the run's sequence numbers or
+    using Group = std::vector<std::unique_ptr<RunInstaller>>; // in shard order
+
+    // Installs the runs of several engines at one point in time. `record_all` runs with the locks of all of them, and
+    // must call record() for each. If it fails, it must undo() those that have succeeded.
+    //
+    // Returns false if the caller must retry, because concurrent writers have reached a run's sequence numbers or
     // written a key that must be absent. Returns Errc::exists if such a key already exists. An error leaves the store
-    // unchanged.
-    Result<bool> install() KVILT_EXCLUDES(maintainer_lock, writer_lock) {
-        KVILT_TRY(state_.health.check_writable());
-        {
-            const detail::MutexLock maintaining(state_.maintainer);
-            KVILT_TRY(flush_most());
-            CommitCursor seen = CommitCursor::at(state_.log->end());
-            seen.seen = state_.published.load();
-            KVILT_TRY(check_absent(engine_, absent_));
-            detail::UniqueLock writing(state_.writer);
-            while (state_.current_view().frozen != 0) {
-                writing.unlock();
-                [[maybe_unused]] std::uint64_t turn = 0;
-                // Without the gate, writers that outpace the flushes would keep this loop running forever.
-                if constexpr (P::Threads::many) turn = state_.gate.close(std::chrono::seconds(5));
-                auto flushed = engine_.maintenance().maintainer().flush_all();
-                writing.lock();
-                if constexpr (P::Threads::many) state_.gate.open(turn);
-                KVILT_TRY(std::move(flushed));
-            }
-            if (state_.published.load() >= run_.sequence_lowest()) return false;
-            if (!absent_.empty() && !still_absent(seen)) return false;
-            KVILT_TRY(install_alone());
-            writing.unlock();
-            retire();
+    // unchanged. The analysis cannot follow the containers of locks.
+    template <class RecordAll>
+    static Result<bool> install(const Group& all, RecordAll record_all) KVILT_UNCHECKED {
+        std::vector<std::unique_lock<decltype(State<P>::maintainer)>> maintaining;
+        for (const auto& one : all) {
+            KVILT_TRY(one->state_.health.check_writable());
+            maintaining.emplace_back(one->state_.maintainer);
+            KVILT_TRY(one->flush_most());
+            one->seen_ = CommitCursor::at(one->state_.log->end());
+            one->seen_.seen = one->state_.published.load();
+            KVILT_TRY(check_absent(one->engine_, one->absent_));
         }
-        compact();
+        KVILT_TRY_ASSIGN(writing, stop_writers(all));
+        for (const auto& one : all) {
+            KVILT_TRY(one->state_.health.check_writable());
+            if (one->state_.published.load() >= one->run_.sequence_lowest()) return false;
+            if (!one->absent_.empty() && !one->still_absent(one->seen_)) return false;
+        }
+        KVILT_TRY(commit(all, record_all));
+        writing.clear();
+        for (const auto& one : all) one->retire();
+        maintaining.clear();
+        for (const auto& one : all) one->compact();
         return true;
+    }
+
+    Result<void> record() KVILT_REQUIRES(maintainer_lock, writer_lock) {
+        auto recorded = engine::without_bad_alloc(
+            [&manifest = state_.manifest(), this] { return manifest.append(std::move(change_)); });
+        may_be_listed_ = recorded || state_.manifest().broken();
+        // If the edit may be on disk, later writes would get lower sequences.
+        if (!recorded && may_be_listed_) state_.health.reject_writes_after(recorded.error());
+        return recorded;
+    }
+
+    // Restores the manifest and deletes the new files. After an error, the caller must make the engine read-only, and
+    // resume() restores the manifest.
+    Result<void> undo() KVILT_REQUIRES(maintainer_lock, writer_lock) {
+        if (may_be_listed_) {
+            Manifest& manifest = state_.manifest();
+            manifest.defer(std::move(before_));
+            KVILT_TRY(engine::without_bad_alloc([&] { return manifest.rewrite(manifest.state()); }));
+            may_be_listed_ = false;
+        }
+        discard();
+        return {};
     }
 
 private:
     using Tables = typename TablesOf<P>::type;
+    using WriterLocks = std::vector<std::unique_lock<typename State<P>::WriterMutex>>;
+
+    // Returns all writer locks at a time when no memtable is frozen. Unchecked for the same reason as install().
+    static Result<WriterLocks> stop_writers(const Group& all) KVILT_UNCHECKED {
+        WriterLocks writing;
+        for (const auto& one : all) writing.emplace_back(one->state_.writer);
+        for (;;) {
+            std::size_t frozen = 0;
+            for (const auto& one : all) frozen += one->state_.current_view().frozen;
+            if (frozen == 0) return writing;
+            writing.clear();
+            // Without the gates, writers that outpace the flushes would keep this loop running forever.
+            if constexpr (P::Threads::many)
+                for (const auto& one : all) one->turn_ = one->state_.gate.close(std::chrono::seconds(5 * all.size()));
+            Result<void> flushed;
+            for (const auto& one : all)
+                if (flushed) flushed = one->engine_.maintenance().maintainer().flush_all();
+            for (const auto& one : all) {
+                writing.emplace_back(one->state_.writer);
+                if constexpr (P::Threads::many) one->state_.gate.open(one->turn_);
+            }
+            KVILT_TRY(std::move(flushed));
+        }
+    }
+
+    template <class RecordAll>
+    static Result<void> commit(const Group& all, RecordAll record_all) KVILT_REQUIRES(maintainer_lock, writer_lock) {
+        [[maybe_unused]] TaskTimer<P> timer(all.front()->state_, BackgroundTask::load); // measures the write stall
+        std::uint64_t bytes = 0;
+        Result<void> done;
+        for (const auto& one : all) {
+            if (done) done = one->prepare();
+            bytes += one->change_.tables.bytes_written();
+        }
+        if (done) done = record_all();
+        for (const auto& one : all) done ? one->publish() : one->discard();
+        if (done) timer.finish([&] { return bytes; });
+        return done;
+    }
 
     // Whether no commit after `seen` has written a key with one of the `absent` prefixes.
     bool still_absent(CommitCursor& seen) const KVILT_REQUIRES(writer_lock) {
@@ -101,8 +172,8 @@ private:
     // Requires that no memtable is frozen. A single manifest edit adds both the run and the flushed active memtable,
     // and a single SuperVersion publishes them together with a new memtable. If the old memtable accepted later writes,
     // a scan that started earlier could see those writes but not the run.
-    Result<void> install_alone() KVILT_REQUIRES(maintainer_lock, writer_lock) {
-        [[maybe_unused]] TaskTimer<P> timer(state_, BackgroundTask::load); // measures the write stall
+    Result<void> prepare() KVILT_REQUIRES(maintainer_lock, writer_lock) {
+        before_ = state_.manifest().state();
         memtable_ = state_.active;
         KVILT_TRY(state_.log->end_segment());
         TableEdit edit;
@@ -113,36 +184,32 @@ private:
             edit = std::move(*flushed);
         }
         run_.release_to(edit);
-        const std::uint64_t bytes = edit.bytes_written();
-        auto prepared = state_.tables->prepare(edit);
-        auto next = std::make_unique<SuperVersion<P>>(state_.current_view());
+        prepared_ = state_.tables->prepare(edit);
+        next_ = std::make_unique<SuperVersion<P>>(state_.current_view());
         state_.prepare_to_free(memtable_->segments, 3);
-        std::unique_ptr<MemTableInstance<P>> fresh(state_.new_memtable());
-        ManifestEdit change{.sequence = run_.sequence_highest(), .tables = std::move(edit)};
-        change.range_tombstones = ErasedRanges<P>(state_).committed_until(memtable_->highest);
-        if constexpr (P::durable) change.freed = memtable_->segments;
-        Result<void> recorded;
-        KVILT_TRY_BLOCK { recorded = state_.manifest().append(std::move(change)); }
-        KVILT_CATCH(const std::bad_alloc&) { // the edit may be on disk, and later writes would get lower sequences
-            recorded = failure(Errc::full, "bulk load", {}, detail::os::no_memory);
-        }
-        if (!recorded) {
-            if (state_.manifest().broken()) return state_.health.enter_read_only(std::move(recorded).error());
-            state_.tables->discard(prepared);
-            return recorded;
-        }
+        fresh_.reset(state_.new_memtable());
+        change_ = {.sequence = run_.sequence_highest(), .tables = std::move(edit)};
+        change_.range_tombstones = ErasedRanges<P>(state_).committed_until(memtable_->highest);
+        if constexpr (P::durable) change_.freed = memtable_->segments;
+        return {};
+    }
+
+    void discard() KVILT_REQUIRES(maintainer_lock) {
+        if (prepared_ && !may_be_listed_) state_.tables->discard(*prepared_);
+        prepared_.reset();
+    }
+
+    void publish() KVILT_REQUIRES(maintainer_lock, writer_lock) {
         state_.empty_ranges.note_load();
         tables_ = state_.tables->current();
-        tables_birth_epoch_ = next->tables_birth_epoch;
-        next->tables = state_.tables->install(std::move(prepared));
-        next->tables_birth_epoch = state_.epochs.now();
-        next->active = next->oldest = state_.active = fresh.release();
-        state_.publish_view(std::move(next));
+        tables_birth_epoch_ = next_->tables_birth_epoch;
+        next_->tables = state_.tables->install(std::move(*prepared_));
+        next_->tables_birth_epoch = state_.epochs.now();
+        next_->active = next_->oldest = state_.active = fresh_.release();
+        state_.publish_view(std::move(next_));
         // Publish the sequence number last, so that any reader that uses it also finds the run. Older readers skip the
         // run.
         state_.published.store(run_.sequence_highest(), std::memory_order_seq_cst);
-        timer.finish([&] { return bytes; });
-        return {};
     }
 
     // Compacts on the calling thread if there are too many runs. A series of small loads can add runs faster than the
@@ -174,6 +241,14 @@ private:
     Engine<P>& engine_;
     Run& run_;
     std::span<const std::string> absent_;
+    CommitCursor seen_{};    // the commits that check_absent() has covered
+    std::uint64_t turn_ = 0; // at the write gate
+    ManifestState before_{};
+    ManifestEdit change_{};
+    bool may_be_listed_ = false; // the manifest's file may hold `change_`
+    std::optional<typename Tables::Prepared> prepared_{};
+    std::unique_ptr<SuperVersion<P>> next_{};
+    std::unique_ptr<MemTableInstance<P>> fresh_{};
     MemTableInstance<P>* memtable_ = nullptr; // the memtable that was active before the run was installed
     const typename Tables::Version* tables_ = nullptr;
     ReclaimEpoch tables_birth_epoch_ = 0;
