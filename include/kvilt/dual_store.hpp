@@ -51,6 +51,9 @@ public:
     /// After an error, call it again; entries that already match are not rewritten. You must also call it again after a
     /// restart, because the process may have died after writing a key to the first store but not to the second.
     ///
+    /// The progress counts only entries that the second store lacked, and `on_progress` is called less and less often
+    /// for the others. A callback that sleeps therefore throttles the backfill, but does not make it trail new keys.
+    ///
     /// @retval Errc::exists The move is finished.
     /// @retval Errc::incompatible The second store does not support a feature that the data uses, such as TTLs or
     ///     indexes.

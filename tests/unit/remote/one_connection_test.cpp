@@ -1,5 +1,6 @@
 // Behind a pooler, clients deadlock if each holds one connection and waits for a second one.
 #include <kvilt/copy.hpp>
+#include <kvilt/dual_store.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
 #include <kvilt/transaction.hpp>
@@ -86,5 +87,26 @@ TEST_CASE("a copy and a comparison need only one connection to each store") {
     CHECK(copy(from.store, to.store));
     to.store.erase_range(all()).value();
     CHECK(compare(from.store, to.store).value().count == 4'200);
+    CHECK(from.second_connections + to.second_connections == 0);
+}
+
+TEST_CASE("a backfill between servers ends although on_progress holds it below the rate of new keys") {
+    PooledClient<PooledStore> from, to;
+    int keys = 0;
+    const auto add = [&](int count, auto&... stores) {
+        Batch batch;
+        for (; count > 0; --count) batch.put(std::to_string(1'000'000 + keys++), "");
+        (stores.apply(batch).value(), ...);
+    };
+    add(4'200, from.store);
+    from.store.put("last", "").value();
+    auto both = write_to_both(from.store, to.store).value();
+    int calls = 0;
+    const auto outpace = [&](const CopyProgress&) { // like dual writes, but cheaper
+        REQUIRE(++calls < 100);
+        add(300, from.store, to.store);
+    };
+    CHECK(both.copy({.on_progress = outpace}).value().entries == 4'201);
+    CHECK(compare(from.store, to.store).value().count == 0);
     CHECK(from.second_connections + to.second_connections == 0);
 }

@@ -174,11 +174,11 @@ public:
             copied_.reset();
             progress_ = {};
             KVILT_TRY(collections::prepare_source(from_));
-            KVILT_TRY(for_each_chunk(from_, options, [this](auto& keys) { propagate_batch(keys); }));
+            KVILT_TRY(for_each_chunk(from_, options, [this](auto& keys) { return propagate_batch(keys); }));
             KVILT_TRY(collections::verify_copied(from_));
             // An earlier attempt may have copied keys that the first store no longer has.
             KVILT_TRY(CopyTarget<To>(to_).read_barrier());
-            KVILT_TRY(for_each_chunk(to_, options, [this](auto& keys) { erase_absent(keys); }));
+            KVILT_TRY(for_each_chunk(to_, options, [this](auto& keys) { return erase_absent(keys); }));
             copied_ = lost;
         }
         resumes_ = true;
@@ -264,42 +264,61 @@ private:
         }
     }
 
-    // The batched form of propagate_or_record().
-    void propagate_batch(const std::vector<std::string>& keys) {
+    // The batched form of propagate_or_record(). Returns the size of the entries, and adds those that the second store
+    // lacked to the progress. A replicated store gets the others too, because only one replica may have them.
+    std::uint64_t propagate_batch(const std::vector<std::string>& keys) {
         const auto values = collections::read_current(from_, keys);
+        const auto copies = collections::read_current(to_, keys);
+        const bool rewrites =
+            detail::actual_capabilities(detail::BackendAccess::backend(to_)).has(Capability::replicated);
         Result<void> written;
         Batch batch;
         OtherSiblings others;
-        for (std::size_t n = 0; values && n < keys.size(); ++n) {
-            (*values)[n].add_to(batch, others, keys[n]);
-            progress_.bytes += keys[n].size() + ((*values)[n].value ? (*values)[n].value->size() : 0);
+        std::uint64_t all_bytes = 0;
+        for (std::size_t n = 0; n < keys.size(); ++n) {
+            const std::size_t bytes = keys[n].size() + (values && (*values)[n].value ? (*values)[n].value->size() : 0);
+            const bool is_there = values && copies && (*copies)[n].value == (*values)[n].value;
+            all_bytes += bytes;
+            progress_.entries += !is_there;
+            progress_.bytes += is_there ? 0 : bytes;
+            if (is_there && !rewrites && !is_catalogue_key(keys[n]) && (*copies)[n].equals((*values)[n])) continue;
+            if (values) (*values)[n].add_to(batch, others, keys[n]);
         }
-        progress_.entries += keys.size();
-        if (values) written = CopyTarget<To>(to_).write(batch, others);
+        if (!batch.empty()) written = CopyTarget<To>(to_).write(batch, others);
         const bool unsure = !written && written.error() == Errc::outcome_unknown;
         const auto now = collections::read_current(from_, keys);
         for (std::size_t n = 0; n < keys.size(); ++n)
             if (!values || !written || !now || !(*now)[n].equals((*values)[n])) propagate_or_record(keys[n], unsure);
+        return all_bytes;
     }
-    void erase_absent(const std::vector<std::string>& keys) {
+    std::uint64_t erase_absent(const std::vector<std::string>& keys) {
         const auto values = collections::read_current(from_, keys);
         for (std::size_t n = 0; n < keys.size(); ++n)
             if (!values || !(*values)[n].value) propagate_or_record(keys[n]);
+        return 0;
     }
 
     // Calls act(keys) for all keys of a store, in chunks whose values total about options.memory_bytes_max bytes.
+    //
+    // Without a snapshot, the pass also meets the keys that writers have since added to both stores. It must overtake
+    // them even if on_progress sleeps, so chunks with little to copy are reported at geometrically growing intervals.
     template <class S, class Act>
     Result<void> for_each_chunk(S& store, const CopyOptions& options, Act act) {
+        std::uint64_t chunks = 0;
+        std::uint64_t due = 0;
+        std::uint64_t reported = progress_.entries;
         const auto act_on_keys = [&](const std::vector<std::string>& keys) -> Result<std::uint64_t> {
             KVILT_TRY(refuse_if_finished());
             if (monotonic_us() < paused_until_us_.load()) { // a second failure ends the pass
                 KVILT_TRY(CopyTarget<To>(to_).check_unfinished());
                 paused_until_us_.store(0);
             }
-            const std::uint64_t before = progress_.bytes;
-            act(keys);
+            const std::uint64_t bytes = act(keys);
+            if (++chunks < due && progress_.entries - reported < keys.size()) return bytes;
+            due = chunks + chunks / 8;
+            reported = progress_.entries;
             if (options.on_progress) options.on_progress(progress_);
-            return progress_.bytes - before;
+            return bytes;
         };
         return collections::for_each_chunk(store, options.memory_bytes_max, act_on_keys);
     }
