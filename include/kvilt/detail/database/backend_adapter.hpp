@@ -27,9 +27,10 @@ namespace kvilt::inline KVILT_ABI::detail {
 // behavior.
 template <class Interface, class B, class Erased>
 class BackendAdapter : public Interface {
-    // A handle that can hold maps must also be able to migrate and drop them.
+    // A handle that can hold maps must also be able to migrate and drop them. On a server, that takes snapshots.
     static constexpr Capabilities wanted =
-        Erased::provides | row_work_capabilities.when(Provides<Erased, Capability::conditional_writes>);
+        Erased::provides | row_work_capabilities.when(Provides<Erased, Capability::conditional_writes>) |
+        Capabilities{Capability::snapshots}.when(Provides<B, Trait::remote>);
     template <auto... needed>
     static constexpr bool forwards = Provides<B, needed...> && wanted.has(Capabilities{needed...});
 

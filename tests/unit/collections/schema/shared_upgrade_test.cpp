@@ -282,13 +282,36 @@ TEST_CASE("an index build on a server ends although another client keeps appendi
     };
     bool finds_the_end = true;
     SUBCASE("by finding the last row") {}
-    SUBCASE("with the writer, if that fails") { finds_the_end = false; }
+    SUBCASE("by skipping the new rows, if that fails") { finds_the_end = false; }
     Database newer = remote::DriverStore<HookedDriver>::open({server, append}).value();
     HookedDriver::fails_in_reverse = !finds_the_end;
     auto indexed = IndexedItems::open(newer, "items");
     HookedDriver::fails_in_reverse = false;
-    CHECK((rows < rows_max) == finds_the_end);
+    CHECK(rows < rows_max);
     CHECK(indexed.value().verify().value() == static_cast<std::uint64_t>(rows));
+}
+
+TEST_CASE("an index build on a server overtakes a faster writer in the middle of the key range") {
+    const World world;
+    Database older = world.connect();
+    auto items = Items::open(older, "items").value();
+    constexpr int gap = 1'000;
+    for (const int n : {0, gap, 2 * gap, 2 * gap + 1}) items.put({n, n}).value();
+    int added = 0;
+    bool is_building = false;
+    const auto insert = [&](Moment moment) -> Result<void> {
+        for (int n = 0; is_building && moment == Moment::after_commit && n < 3 && added < 300; ++n) {
+            ++added;
+            for (const int id : {added, gap + added}) KVILT_TRY(items.put({id, id}));
+        }
+        return {};
+    };
+    auto newer = remote::DriverStore<HookedDriver>::open({world.server, insert}).value();
+    detail::collections::catalogue_of(newer)->in_use()->pace() = {world.lease_us, 2};
+    is_building = true;
+    const auto indexed = IndexedItems::open(newer, "items").value();
+    CHECK(added < 300);
+    CHECK(indexed.verify().value() == static_cast<std::uint64_t>(4 + 2 * added));
 }
 
 // For a reverse page, etcd loads and sorts the whole range.

@@ -26,12 +26,13 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 template <class Backend>
 class PrefixScan {
 public:
-    PrefixScan(const Backend& backend, const std::string& first, Bytes from) : skipped_(first.size()) {
+    PrefixScan(const Backend& backend, const std::string& first, Bytes from, ReadAtOf<Backend> at = {})
+        : skipped_(first.size()) {
         Range rest = prefix(first);
         rest.from.append(from);
         for (std::size_t shard = 0; shard < backend.shard_count(); ++shard) {
             at_ = shards_.size();
-            shards_.push_back(backend.shard_cursor(shard, rest, {}));
+            shards_.push_back(backend.shard_cursor(shard, rest, at));
             next();
         }
     }

@@ -29,6 +29,8 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 //      join an upgrade without regard to the lease, and commit each staged row together with its entries.
 //   4. A duplicate is reported only once a commit has confirmed that the row and the other row's entry coexist.
 //   5. A row beyond the one that was last at some time during the build is newer, so it has its entries.
+//   6. Likewise, a range is done if all rows that one snapshot shows in it have their entries. Skipping such ranges
+//      takes the build past a writer that adds rows faster than it commits batches.
 template <class Backend>
 class SharedBuild {
 public:
@@ -50,9 +52,16 @@ public:
         std::optional<Result<std::string>> last; // without it, the build merely ends later
         detail::engine::WorkMemory::Loan memory(detail::work_memory_of(backend_));
         while (!last || !last->ok() || lease_.position <= **last) {
+            if (idle_rows_ >= idle_rows_max_) {
+                const Result<bool> is_done = skip_indexed_rows();
+                if (is_done.value_or(false)) return {};
+                if (!is_done.ok()) idle_rows_max_ *= 4; // the program may hold all snapshots
+                idle_rows_ = 0;
+            }
+            const std::string from = std::max(lease_.position, skipped_to_);
             // After a conflict, read only one batch ahead, because writers would make the other rows stale.
-            KVILT_TRY_ASSIGN(chunk, is_contended_ ? scan_chunk(backend_, memory, rows_, lease_.position, size_.rows())
-                                                  : scan_chunk(backend_, memory, rows_, lease_.position));
+            KVILT_TRY_ASSIGN(chunk, is_contended_ ? scan_chunk(backend_, memory, rows_, from, size_.rows())
+                                                  : scan_chunk(backend_, memory, rows_, from));
             if (chunk.empty()) return {};
             for (std::span<const ScannedRow> rest(chunk); !rest.empty();) {
                 const std::uint64_t start = monotonic_us();
@@ -90,6 +99,38 @@ private:
             KVILT_TRY(rows.status());
         }
         return last;
+    }
+
+    // Advances `skipped_to_` to the first row that lacks an entry, or returns true if there is none. Stops in time to
+    // renew the lease, because a commit during the snapshot would need a second connection.
+    Result<bool> skip_indexed_rows() {
+        if (!backend_.any().actual.has({Trait::remote, Capability::snapshots})) return false;
+        const std::uint64_t end_us = monotonic_us() + lease_.duration_us / 2;
+        struct Pin {
+            const Backend& backend;
+            typename Backend::ReadPoint point;
+            ~Pin() { backend.release_snapshot(point); }
+        } const pin{backend_, backend_.take_snapshot()};
+        std::optional<detail::BriefScan> brief(std::in_place); // so that the scan notes its SkippedDeadlines
+        PrefixScan<Backend> rows(backend_, rows_, std::max(lease_.position, skipped_to_), {&pin.point});
+        brief.reset();
+        for (std::size_t count = 16; rows.valid(); count = std::min<std::size_t>(2 * count, 4'096)) {
+            std::vector<RowPuts> planned;
+            for (std::size_t bytes = 0; rows.valid() && planned.size() < count && bytes < 1_MiB; rows.next()) {
+                if (monotonic_us() >= end_us) return false;
+                KVILT_TRY_ASSIGN(one, plan_row({std::string(rows.key()), {std::string(rows.value())}}));
+                for (const Put& put : one.puts) bytes += put.key.size() + put.value.size();
+                planned.push_back({nullptr, std::string(rows.key()), std::move(one.puts)});
+            }
+            KVILT_TRY_ASSIGN(known, look_up(planned, {&pin.point}));
+            for (const RowPuts& one : planned) {
+                skipped_to_ = one.key;
+                for (const Put& put : one.puts)
+                    if (!known.contains(put.key) || known[put.key] != put.value) return false;
+            }
+        }
+        KVILT_TRY(rows.status());
+        return true;
     }
 
     // ---- the lease
@@ -150,7 +191,8 @@ private:
             if (!is_staged) add(one, known, batch, expected);
             ++count;
         }
-        may_trail_writer_ |= batch.empty() && table_.entry.staging == 0;
+        idle_rows_ = batch.empty() && table_.entry.staging == 0 ? idle_rows_ + count : 0;
+        may_trail_writer_ |= idle_rows_ != 0;
         const Result<bool> committed = commit(std::move(batch), std::move(expected), rows[count - 1].key + '\0');
         if (!size_.adapt(count, committed)) KVILT_TRY(committed);
         is_contended_ |= !committed.value_or(false);
@@ -195,14 +237,14 @@ private:
     }
 
     // Returns the current values of the keys that the batch would require to be absent.
-    Result<Values> look_up(const std::vector<RowPuts>& planned) const {
+    Result<Values> look_up(const std::vector<RowPuts>& planned, ReadAtOf<Backend> at = {}) const {
         std::vector<Bytes> keys;
         for (const RowPuts& one : planned)
             for (const Put& put : one.puts)
                 if (must_be_absent(put)) keys.push_back(put.key);
         Values found;
         const auto keep = [&](std::size_t n, const Record& record) { found.emplace(keys[n], record.cell.value); };
-        KVILT_TRY(detail::read_many(backend_, keys, {}, keep));
+        KVILT_TRY(detail::read_many(backend_, keys, at, keep));
         return found;
     }
 
@@ -250,6 +292,9 @@ private:
     BatchSize size_;
     bool is_contended_ = false;     // a commit has failed, so batches no longer assume that their keys are absent
     bool may_trail_writer_ = false; // a whole batch has needed no entries
+    std::size_t idle_rows_ = 0;     // the rows of the latest such batches in a row
+    std::size_t idle_rows_max_ = 32;
+    std::string skipped_to_{}; // valid whoever holds the lease; the next batch saves it
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::collections
