@@ -17,6 +17,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -205,9 +206,9 @@ private:
 
     KVILT_DECL Backup describe(const Place& one) const;
 
-    // Returns the numbers of all backups that share this file.
-    KVILT_DECL static std::vector<std::uint64_t> sharing(const std::vector<Place>& places,
-                                                         const detail::engine::BackupFile& file);
+    // The numbers of all backups that share a file, by its origin and path. Refers to the paths in `places`.
+    using Sharing = std::map<std::pair<std::uint64_t, Bytes>, std::vector<std::uint64_t>>;
+    KVILT_DECL static Sharing sharing(const std::vector<Place>& places);
 
     KVILT_DECL std::unexpected<Error> damaged(const std::string& directory, const std::string& path,
                                               const std::vector<std::uint64_t>& concerned) const;

@@ -123,6 +123,7 @@ KVILT_DECL Result<std::uint64_t> Backups::verify() {
     std::uint64_t bytes = 0;
     for (const Place& one : places) bytes += describe(one).written_bytes;
     progress_.begin(std::exchange(bytes, 0));
+    Sharing shared = sharing(places);
     std::string damage;
     const auto report = [&](const std::string& directory, const std::string& path,
                             const std::vector<std::uint64_t>& concerned) {
@@ -132,7 +133,7 @@ KVILT_DECL Result<std::uint64_t> Backups::verify() {
         KVILT_TRY(check_accessible(one));
         if (one.list.files.empty()) report(one.directory, BackupList::name, {one.number});
         for (const detail::engine::BackupFile& file : one.list.files) {
-            const std::vector<std::uint64_t> all = sharing(places, file);
+            const std::vector<std::uint64_t>& all = shared[{file.origin, file.path}];
             if (all.front() != one.number) continue; // already checked with an earlier backup
             KVILT_TRY_ASSIGN(lost, find_lost(all, file));
             bytes += file.bytes;
@@ -226,14 +227,14 @@ KVILT_DECL Backup Backups::describe(const Place& one) const {
     return backup;
 }
 
-KVILT_DECL std::vector<std::uint64_t> Backups::sharing(const std::vector<Place>& places,
-                                                       const detail::engine::BackupFile& file) {
-    // The result must include the backup that `file` comes from, even if its list repeats the path.
-    const auto is_same = [&](const auto& other) { return other.origin == file.origin && other.path == file.path; };
-    std::vector<std::uint64_t> numbers;
+KVILT_DECL Backups::Sharing Backups::sharing(const std::vector<Place>& places) {
+    Sharing shared;
     for (const Place& one : places)
-        if (std::any_of(one.list.files.begin(), one.list.files.end(), is_same)) numbers.push_back(one.number);
-    return numbers;
+        for (const detail::engine::BackupFile& file : one.list.files) {
+            std::vector<std::uint64_t>& numbers = shared[{file.origin, file.path}];
+            if (numbers.empty() || numbers.back() != one.number) numbers.push_back(one.number); // a path may repeat
+        }
+    return shared;
 }
 
 KVILT_DECL std::unexpected<Error> Backups::damaged(const std::string& directory, const std::string& path,
@@ -250,10 +251,11 @@ KVILT_DECL Result<void> Backups::copy_all(const std::vector<Place>& places, cons
     KVILT_TRY(detail::engine::prepare_checkpoint(environment_, target, {*environment_.files, one.directory}));
     const detail::engine::StorePermissions permissions(*environment_.files, target);
     std::vector<std::string> directories{target};
+    Sharing shared = sharing(places);
     for (const detail::engine::BackupFile& file : one.list.files) {
         const NodeId node = detail::ring::node_of(file.path);
         if (node != no_node && std::find(lost.begin(), lost.end(), node) != lost.end()) continue;
-        std::vector<std::uint64_t> all = sharing(places, file);
+        std::vector<std::uint64_t> all = shared[{file.origin, file.path}];
         const std::string from = find_file(one, file, all);
         const std::vector<std::string> paths = detail::ring::restored_paths(one.list, file.path);
         std::string directory;
@@ -485,6 +487,7 @@ KVILT_DECL std::vector<std::string> Backups::paths_in(const std::string& directo
     for (const detail::engine::BackupFile& file : list.files)
         for (const std::string& path : detail::ring::restored_paths(list, file.path))
             detail::engine::take_offset(paths.emplace_back(detail::join_path(directory, path)));
+    std::sort(paths.begin(), paths.end());
     return paths;
 }
 

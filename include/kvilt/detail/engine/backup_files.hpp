@@ -12,6 +12,7 @@
 #include <algorithm>
 #include <charconv>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -87,8 +88,6 @@ struct BackupList {
     std::vector<BackupFile> files{};
     std::vector<MirrorReplica> replicas{}; // the backup has the files of the first, which also stand for the others
 
-    KVILT_DECL const BackupFile* find(Bytes path) const noexcept;
-
     KVILT_DECL std::string encode() const;
 
     // Returns nullopt unless `text` is a valid result of encode().
@@ -127,7 +126,10 @@ public:
     };
 
     BackupWriter(const Environment& environment, Place to, const Place* earlier, CopyProgress& progress)
-        : environment_(environment), to_(std::move(to)), earlier_(earlier), progress_(progress) {}
+        : environment_(environment), to_(std::move(to)), earlier_(earlier), progress_(progress) {
+        if (earlier != nullptr)
+            for (const BackupFile& file : earlier->list.files) earlier_files_.emplace(file.path, &file);
+    }
 
     const Environment& environment() const noexcept override { return environment_; }
     const std::string& directory() const noexcept override { return to_.directory; }
@@ -147,6 +149,8 @@ public:
 private:
     std::string place_of(const std::string& path) const { return detail::join_path(to_.directory, path); }
 
+    KVILT_DECL const BackupFile* find_earlier(Bytes path) const noexcept;
+
     KVILT_DECL Result<void> check_same_identity(std::uint64_t identity) const;
 
     // Hard-links to the previous backup's file. Returns false if that file is damaged, is unreadable or has too many
@@ -158,6 +162,7 @@ private:
     Environment environment_;
     Place to_;
     const Place* earlier_;
+    std::map<Bytes, const BackupFile*> earlier_files_{}; // by path
     CopyProgress& progress_;
 };
 

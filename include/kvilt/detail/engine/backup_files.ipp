@@ -50,11 +50,6 @@ KVILT_DECL std::uint64_t take_offset(std::string& path) {
     return offset;
 }
 
-KVILT_DECL const BackupFile* BackupList::find(Bytes path) const noexcept {
-    const auto found = std::find_if(files.begin(), files.end(), [&](const auto& file) { return file.path == path; });
-    return found == files.end() ? nullptr : &*found;
-}
-
 KVILT_DECL std::string BackupList::encode() const {
     std::string text = replicas.empty() ? "kvilt backup 1\n" : "kvilt backup 2\n";
     text += "made " + std::to_string(made_s) + "\n";
@@ -167,13 +162,18 @@ KVILT_DECL Result<void> BackupWriter::check_same_store(std::uint64_t identity, c
                        source.directory + ", or move the other copy away if this one replaces it");
 }
 
+KVILT_DECL const BackupFile* BackupWriter::find_earlier(Bytes path) const noexcept {
+    const auto found = earlier_files_.find(path);
+    return found == earlier_files_.end() ? nullptr : found->second;
+}
+
 KVILT_DECL std::uint64_t BackupWriter::earlier_bytes(const std::string& path) const noexcept {
-    const BackupFile* const file = earlier_ == nullptr ? nullptr : earlier_->list.find(path);
+    const BackupFile* const file = find_earlier(path);
     return file == nullptr ? 0 : file->bytes;
 }
 
 KVILT_DECL Result<void> BackupWriter::add(const std::string& path, std::uint64_t bytes, Read read) {
-    const BackupFile* const same = earlier_ == nullptr ? nullptr : earlier_->list.find(path);
+    const BackupFile* const same = find_earlier(path);
     if (same != nullptr && same->bytes == bytes) {
         ContentHash hash;
         KVILT_TRY(read([&](Bytes part) {

@@ -36,7 +36,7 @@ KVILT_DECL Result<void> prepare_checkpoint(const Environment& environment, const
                                            StorePermissions permissions);
 
 // Removes the files of a backup or an unfinished copy, including its shards or nodes, but not the directory itself.
-// `written` holds the paths of files that are known to belong to the copy, even if they are damaged. CURRENT goes last.
+// `written` holds the sorted paths of files that belong to the copy even if they are damaged. CURRENT goes last.
 KVILT_DECL Result<void> remove_copy(FileSystem& files, const std::string& directory,
                                     const std::vector<std::string>& written = {});
 

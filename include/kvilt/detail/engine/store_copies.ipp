@@ -5,6 +5,8 @@
 #include <kvilt/detail/engine/store_copies.hpp>
 #include <kvilt/detail/env/os/error_codes.hpp>
 
+#include <algorithm>
+
 namespace kvilt::inline KVILT_ABI::detail::engine {
 
 KVILT_DECL StorePermissions::StorePermissions(const FileSystem& files, const std::string& store)
@@ -69,8 +71,7 @@ KVILT_DECL Result<void> remove_copy(FileSystem& files, const std::string& direct
     for (const std::string& name : names) {
         const std::string path = detail::join_path(directory, name);
         if (name == "CURRENT" || files.status(path).value_or(FileStatus()).is_special) continue;
-        bool is_known = is_backup_file(name);
-        for (const std::string& one : written) is_known = is_known || one == path;
+        const bool is_known = is_backup_file(name) || std::binary_search(written.begin(), written.end(), path);
         if (detail::is_numbered(name, "shard-", 1) || detail::is_numbered(name, "node-", 1)) {
             const auto emptied = remove_copy(files, path, written);
             if (!emptied && emptied.error().os_code != detail::os::not_directory) return emptied;
