@@ -1,6 +1,7 @@
 #include "stores.hpp"
 
 #include <kvilt/backup.hpp>
+#include <kvilt/bulk_load.hpp>
 #include <kvilt/change_feed.hpp>
 #include <kvilt/kvilt.hpp>
 #include <kvilt/salvage.hpp>
@@ -123,11 +124,14 @@ void fill(S& store) {
 }
 
 template <class S>
-Files valid_files() {
-    MemoryWorld world(small_world);
-    S store = open<S>(world).value();
-    fill(store);
-    return {world, "store"};
+const Files& valid_files() {
+    static const Files valid = [] {
+        MemoryWorld world(small_world);
+        S store = open<S>(world).value();
+        fill(store);
+        return Files(world, "store");
+    }();
+    return valid;
 }
 
 // Returns whether every read succeeded.
@@ -151,6 +155,8 @@ bool read_everything(S& store) {
 template <class S>
 bool salvage_and_read(MemoryWorld& world) {
     if (!salvage<S>("store", "salvaged", options_of<S>(), {.environment = world.environment()})) return false;
+    // The user must acknowledge a bulk load whose outcome the damage hides.
+    static_cast<void>(world.files().remove("salvaged/KVILT-LOADING"));
     S store = open<S>(world, "salvaged").value();
     require(read_everything(store));
     return true;
@@ -183,9 +189,8 @@ void edit_and_sign(Input& input, const std::vector<std::string*>& files) {
 }
 
 template <class S>
-void fuzz_files_of(Input& input, std::initializer_list<std::string_view> prefixes, bool salvages) {
-    static const Files valid = valid_files<S>();
-    Files files = valid;
+void fuzz_files_of(Input& input, std::initializer_list<std::string_view> prefixes, bool salvages,
+                   Files files = valid_files<S>()) {
     const auto targets = files.named(prefixes);
     if (targets.empty()) return;
     const bool intact = input.empty();
@@ -220,6 +225,22 @@ void store_files(Input input, std::initializer_list<std::string_view> prefixes) 
     default:
         return fuzz_files_of<Bitcask>(input, prefixes, salvages);
     }
+}
+
+void load_marker(Input input) {
+    static const Files valid = [] {
+        MemoryWorld world(small_world);
+        Sharded store = open<Sharded>(world).value();
+        fill(store);
+        BulkLoad load(store);
+        for (int i = 0; i < keys; ++i) load.put(key(i), "loaded");
+        world.inject({.kind = CallKind::remove, .for_ever = true, .path = "KVILT-LOADING"});
+        load.commit().value();
+        require(world.files().exists("store/KVILT-LOADING").value());
+        return Files(world, "store");
+    }();
+    const bool salvages = input.number(1) % 3 == 2;
+    fuzz_files_of<Sharded>(input, {"KVILT-LOADING"}, salvages, valid);
 }
 
 void history(Input input) {

@@ -10,6 +10,9 @@ namespace fuzz {
 // salvages, or opens, reads, writes, compacts and reopens.
 void store_files(Input input, std::initializer_list<std::string_view> prefixes);
 
+// Like store_files(), for the marker that a bulk load has left in a sharded store.
+void load_marker(Input input);
+
 // Edits the history files of a sharded store and a subscriber's position, then reads the change feed.
 void history(Input input);
 
