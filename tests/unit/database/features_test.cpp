@@ -36,7 +36,7 @@ using Keys = std::vector<std::string>;
 
 // Stands in for LZ4 in a build without it. Encodes runs as pairs of a length and a byte.
 struct RunLengths {
-    static constexpr Algorithm kind = Algorithm::lz4;
+    [[maybe_unused]] static constexpr Algorithm kind = Algorithm::lz4;
 
     static bool compress(Bytes from, std::string& to) {
         to.clear();
