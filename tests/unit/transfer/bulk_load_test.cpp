@@ -347,6 +347,33 @@ TEST_CASE("an I/O fault leaves a load in all shards or in none") {
             for (std::uint64_t call = 1; hits(static_cast<CallKind>(kind), call, for_ever, resumes);) ++call;
 }
 
+TEST_CASE_FIXTURE(ShardedLoad, "a power loss after resume() does not bring back the marker of a failed load") {
+    world.on_call([&](const Call& call) {
+        if (!call.done || !call.path.contains("KVILT-LOADING")) return;
+        if (call.kind == CallKind::rename) world.inject({.kind = CallKind::write, .call = 1, .os_code = EIO});
+        if (call.kind == CallKind::remove) world.inject({.kind = CallKind::sync_directory, .call = 1, .os_code = EIO});
+    });
+    REQUIRE(!load.commit());
+    world.on_call({});
+    store.resume().value();
+    const auto after = world.crash(CrashChoice::nothing_unsynced());
+    CHECK(!after->files().exists("store/KVILT-LOADING").value());
+}
+
+TEST_CASE_FIXTURE(ShardedLoad, "a lack of memory in one shard deletes the loaded files of the others") {
+    int files = 0; // in shard 2: the load, the flush before the commit, and the flush within it
+    world.on_call([&](const Call& call) {
+        if (call.done || call.kind != CallKind::create || !call.path.contains("shard-2/table-")) return;
+        if (++files == 3) throw std::bad_alloc();
+        for (std::uint64_t n = 0; files == 2 && n < 20; n += 2) store.put(key_of(n), "old").value();
+    });
+    CHECK(load.commit().error() == Errc::full);
+    world.on_call({});
+    CHECK(content_of(store) == old);
+    const std::vector<std::string> names = world.files().list("store/shard-0").value();
+    for (const std::string& name : names) CHECK(!(name.starts_with("table-") && name.ends_with(".new")));
+}
+
 TEST_CASE("snapshots see a load in all shards or in none while writers continue") {
     MemoryWorld world({.file_bytes_max = 1_MiB});
     ThreadExecutor executor;

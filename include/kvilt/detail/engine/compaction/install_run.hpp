@@ -34,7 +34,7 @@ Result<void> check_absent(const Engine<P>& engine, std::span<const std::string> 
     return {};
 }
 
-// For steps that may have changed a file by the time that they run out of memory.
+// For steps that leave something to clean up if they run out of memory.
 template <class Step>
 Result<void> without_bad_alloc(Step step) {
     KVILT_TRY_BLOCK { return step(); }
@@ -124,9 +124,10 @@ private:
             // Without the gates, writers that outpace the flushes would keep this loop running forever.
             if constexpr (P::Threads::many)
                 for (const auto& one : all) one->turn_ = one->state_.gate.close(std::chrono::seconds(5 * all.size()));
-            Result<void> flushed;
-            for (const auto& one : all)
-                if (flushed) flushed = one->engine_.maintenance().maintainer().flush_all();
+            Result<void> flushed = engine::without_bad_alloc([&]() KVILT_UNCHECKED -> Result<void> {
+                for (const auto& one : all) KVILT_TRY(one->engine_.maintenance().maintainer().flush_all());
+                return {};
+            });
             for (const auto& one : all) {
                 writing.emplace_back(one->state_.writer);
                 if constexpr (P::Threads::many) one->state_.gate.open(one->turn_);
@@ -141,7 +142,7 @@ private:
         std::uint64_t bytes = 0;
         Result<void> done;
         for (const auto& one : all) {
-            if (done) done = one->prepare();
+            if (done) done = engine::without_bad_alloc([&]() KVILT_UNCHECKED { return one->prepare(); });
             bytes += one->change_.tables.bytes_written();
         }
         if (done) done = record_all();
