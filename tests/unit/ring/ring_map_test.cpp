@@ -271,6 +271,24 @@ TEST_CASE("a sloppy ring does not create a map that absent nodes may have define
     }
 }
 
+TEST_CASE("creating a map while a node is down does not reconcile the ring's other keys") {
+    MemoryWorld world;
+    auto options = small<Sloppy>(5);
+    options.replication.hint_bytes_max = 0;
+    auto store = Sloppy::open("ring", options, world.environment()).value();
+    store.cluster().stop(NodeId{0}).value();
+    for (int n = 0; n < 100; ++n) store.put(key(n), "v").value();
+    store.close().value();
+
+    store = Sloppy::open("ring", options, world.environment()).value();
+    const std::uint64_t differences = store.cluster().differences().value();
+    REQUIRE(differences > 0);
+    store.cluster().stop(NodeId{1}).value();
+    Carts::open(store, "carts").value();
+    store.cluster().start(NodeId{1}).value();
+    CHECK(store.cluster().differences().value() >= differences);
+}
+
 TEST_CASE("a merge function merges the values of a map and never the catalogue") {
     auto store = InMemory::open(small<InMemory>(3)).value();
     auto other = InMemory::open(small<InMemory>(3)).value();

@@ -248,7 +248,7 @@ TEST_CASE("a site does not use an enum number that was given away while it was d
     CHECK_THROWS_WITH((Map<Blue, Light>::open(store, "lights").value()), message);
     CHECK_THROWS_WITH((Map<Light, Blue>::open(store, "lights").value()), message);
     Map<Light, Light>::open(store, "lights").value().put(Light::red, Light::red).value();
-    for (const NodeId node : bern) store.cluster().start(node).value();
+    for (const NodeId node : {bern[0], bern[1], bern[2]}) store.cluster().start(node).value();
     CHECK(Map<Light, Blue>::open(store, "lights").error() == Errc::incompatible);
     CHECK(Map<Amber, Amber>::open(store, "lights"));
 }

@@ -64,7 +64,8 @@ private:
             survey(includes_suspects);
             for (NodeState& node : nodes_) node.is_present = node.is_present && !node.slot->is_congested();
             if (!covers_all(true)) return false;
-            const Result<void> spread = cluster_.control().reconcile([this](NodeId node) { return is_present(node); });
+            const Result<void> spread =
+                cluster_.control().reconcile([this](NodeId node) { return is_present(node); }, key_);
             if (spread) return true;
             obstacle_ = "some writes may be on too few replicas, and cannot be copied to the others (" +
                         spread.error().message() + "): fix the problems that health() reports, and try again";

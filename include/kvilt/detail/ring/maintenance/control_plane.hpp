@@ -38,8 +38,9 @@ public:
     KVILT_DECL bool prune();
     // For an erase that has found no room. Purges a batch of tombstones, and returns whether there were any.
     KVILT_DECL bool purge_for_room();
-    // Gives each chosen node all writes for it that the other chosen nodes hold. Requires operator_mutex().
-    KVILT_DECL Result<void> reconcile(detail::FunctionRef<bool(NodeId)> is_chosen);
+    // Gives each chosen node all writes for it that the other chosen nodes hold, or at least those to `key`.
+    // Requires operator_mutex().
+    KVILT_DECL Result<void> reconcile(detail::FunctionRef<bool(NodeId)> is_chosen, std::optional<Bytes> key);
     // Calls act() for each running node, and returns the first error. A node with a quarantined disk counts as down.
     KVILT_DECL Result<void> each_engine(detail::FunctionRef<Result<void>(NodeEngine&)> act) const;
     // Also brings back nodes that missed a membership change because they could not write.

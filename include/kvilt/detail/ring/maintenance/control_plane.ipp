@@ -246,7 +246,7 @@ KVILT_DECL bool ControlPlane::prune() {
     return purged.ok() && (*purged != 0 || parts_->repairer.purge(bytes).ok()); // see invariant 2 of ReclaimEntries
 }
 
-KVILT_DECL Result<void> ControlPlane::reconcile(detail::FunctionRef<bool(NodeId)> is_chosen) {
+KVILT_DECL Result<void> ControlPlane::reconcile(detail::FunctionRef<bool(NodeId)> is_chosen, std::optional<Bytes> key) {
     RepairWork work;
     const std::vector<NodeId> members = ring_->members(), chosen = nodes_where(members, is_chosen);
     for (const NodeId to : chosen)
@@ -255,6 +255,8 @@ KVILT_DECL Result<void> ControlPlane::reconcile(detail::FunctionRef<bool(NodeId)
             if (from != to && (!ring_->can_communicate(from, to) || ring_->slot(from).is_congested()))
                 return failure(Errc::unavailable, "repair", name_of(from) + " cannot reach " + name_of(to));
         }
+    // A round without all members proves nothing, so each call would repeat it.
+    if (key && chosen != members) return parts_->repairer.reconcile_key(*key, chosen);
     AntiEntropyRound round(*ring_, /*is_full=*/true);
     KVILT_TRY(parts_->repairer.reconcile_all([&](NodeId a, NodeId b) { return is_chosen(a) && is_chosen(b); }, work,
                                              Exchange::both_ways, /*uses_logs=*/true));

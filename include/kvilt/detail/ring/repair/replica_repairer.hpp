@@ -135,6 +135,21 @@ public:
             KVILT_TRY(*result);
         return {};
     }
+    // Reconciles one key among those of the running `nodes` that hold its shard.
+    Result<void> reconcile_key(Bytes key, const std::vector<NodeId>& nodes) const {
+        const ShardId shard = ring_.placement().shard_of(key);
+        const std::vector<RepairKey> keys{{shard, std::string(key)}};
+        const auto holders = nodes_where(nodes, [&](NodeId node) { return ring_.placement().holds(shard, node); });
+        RepairWork work;
+        for (const NodeId a : holders)
+            for (const NodeId b : holders) {
+                const auto exchange = [&] {
+                    return advance(*ring_.slot(a).replica()->exchange_with(b, keys, keys), work);
+                };
+                if (a < b) KVILT_TRY(retry_after_fence(exchange));
+            }
+        return {};
+    }
     // Puts every write on all of its replicas. Errc::unavailable: a node is down.
     Result<void> reconcile_members() const {
         RepairWork work;
