@@ -48,8 +48,8 @@ public:
 
     /// Backfills the second store so that it matches the first, even while writes continue.
     ///
-    /// After an error, call it again; entries that already match are not rewritten. You must also call it again after a
-    /// restart, because the process may have died after writing a key to the first store but not to the second.
+    /// After an error, call it again; only in a ring does that rewrite matching entries. You must also call it again
+    /// after a restart, because the process may have died after writing a key to the first store but not to the second.
     ///
     /// The progress counts only entries that the second store lacked, and `on_progress` is called less and less often
     /// for the others. A callback that sleeps therefore throttles the backfill, but does not make it trail new keys.
