@@ -57,7 +57,7 @@ if(KVILT_TESTS_TOGETHER AND is_linux_host)
     set_target_properties(kvilt_compiled PROPERTIES UNITY_BUILD ON UNITY_BUILD_BATCH_SIZE 0 KVILT_SMALL_HEAP ON)
     target_compile_definitions(kvilt_compiled PRIVATE KVILT_INSTANTIATE_TEMPLATES=) # must precede every #include
     set_source_files_properties(${PROJECT_SOURCE_DIR}/include/kvilt/src/database_in_memory.cpp
-        ${PROJECT_SOURCE_DIR}/include/kvilt/src/ring_control.cpp
+        ${PROJECT_SOURCE_DIR}/include/kvilt/src/collections.cpp ${PROJECT_SOURCE_DIR}/include/kvilt/src/ring_control.cpp
         TARGET_DIRECTORY kvilt_compiled PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON) # that unit is near its memory limit
 endif()
 
