@@ -180,3 +180,21 @@ TEST_CASE("Redis stores with similar prefixes do not see each other's keys") {
     const RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
     PrefixChecks<Sessions>(servers.endpoints()).run();
 }
+
+TEST_CASE("a Redis user who may not list keys cannot create an overlapping store") {
+    if (!RedisServers::installed()) return;
+    const RedisServers servers({.masters = 1, .replicas = 0, .cluster = false});
+    REQUIRE(servers.ask(0, "ACL SETUSER shop on >word ~* +@all -scan").starts_with("OK"));
+    const auto open = [&](const char* prefix, remote::KeyLayout layout = remote::KeyLayout::automatic) {
+        remote::Redis::Options options{.endpoints = servers.endpoints(), .prefix = prefix, .request_timeout = patience};
+        options.credentials = {"shop", "word"};
+        options.key_layout = layout;
+        return remote::Redis::open(options);
+    };
+    CHECK(open("app/eu/"));
+    CHECK(open("app/us/"));
+    for (const char* prefix : {"app/", "app/eu/fr/"}) {
+        CHECK_THROWS_WITH(open(prefix).value(), doctest::Contains("would mix"));
+        CHECK(open(prefix, remote::KeyLayout::plain));
+    }
+}

@@ -34,7 +34,8 @@ inline constexpr Bytes prefix_terminator("#kvilt:keys/");
 // The layout record is stored at `Options::prefix` plus this key. It cannot collide with a row key, in which the second
 // 0xFF would have to be followed by an eight-byte collection number.
 inline constexpr Bytes layout_key("\xffkvilt:m\xfflayout");
-// On Redis, kvilt 0.35 to 0.37 look for the stores within a new prefix only if they find this key under it.
+// On Redis, a plain store leaves this key under each shorter prefix that would contain it. Clients that cannot list
+// keys depend on it, and so do kvilt 0.35 to 0.37.
 inline constexpr Bytes nesting_key("#kvilt:nested");
 inline constexpr Bytes plain_layout("plain");
 inline constexpr Bytes terminated_layout("terminated");
@@ -167,7 +168,7 @@ private:
         return found;
     }
 
-    // Enforces invariant 4 for a store that has no record. One that has keys already must still open.
+    // Enforces invariant 4 for a store that has no record. One that is seen to have keys must still open.
     Result<void> check_no_overlap(const std::string& prefix) {
         std::set<std::string, std::less<>> others;
         for (std::size_t size = 1; size < prefix.size(); ++size)
@@ -180,16 +181,24 @@ private:
         });
         // The server may refuse for good: to this user, behind a proxy without SCAN, or for an overfull hash slot.
         if (!listed && listed.error() != Errc::io && listed.error() != Errc::full) return listed;
+        const auto overlap = [&](const std::string& other) {
+            return failure(Errc::incompatible, "open store",
+                           "the keys of \"" + prefix + "\" would mix with those of " + other +
+                               ": set .key_layout = KeyLayout::terminated, or choose another prefix" +
+                               (listed ? "" : "; if this store has keys already, set KeyLayout::plain"));
+        };
+        if (!listed) {
+            KVILT_TRY_ASSIGN(mark, unless_denied(read(nesting_key), {}));
+            if (mark) return overlap("a store with a longer prefix");
+        }
         for (const std::string& other : others) {
             move_(KeyPrefix{other});
             KVILT_TRY_ASSIGN(layout, unless_denied(read(layout_key), {}));
             move_(KeyPrefix{prefix});
             if (layout != plain_layout) continue;
-            KVILT_TRY_ASSIGN(detected, unless_denied(detect(prefix), plain_layout));
+            KVILT_TRY_ASSIGN(detected, listed ? unless_denied(detect(prefix), plain_layout) : Result<Bytes>());
             if (detected == plain_layout) return {};
-            return failure(Errc::incompatible, "open store",
-                           "the keys of \"" + prefix + "\" would mix with those of the store \"" + other +
-                               "\": set .key_layout = KeyLayout::terminated, or choose another prefix");
+            return overlap("the store \"" + other + "\"");
         }
         if (Provides<Backend, Capability::ordered_keys>) return {};
         for (const std::string& other : shorter) {
