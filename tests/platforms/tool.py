@@ -12,9 +12,9 @@ from pathlib import Path
 golden = Path(sys.argv[1]).resolve()
 
 
-def tool(*words, given=b""):
+def tool(*words, given=b"", status=0):
     done = subprocess.run([*sys.argv[2:], *map(str, words)], input=given, capture_output=True, check=False)
-    if done.returncode != 0:
+    if done.returncode != status:
         sys.exit(f"tool.py: {words} ends with {done.returncode}: {done.stderr.decode()}")
     return done.stdout
 
@@ -25,7 +25,7 @@ def need(holds, what):
 
 
 for current in sorted(golden.glob("*/*/CURRENT")):
-    tool("verify", current.parent)
+    tool("verify", current.parent, status=1 if current.parts[-3] == "v6" else 0)  # the catalogue of 0.6 is refused
 
 with tempfile.TemporaryDirectory() as place:
     store = Path(place, "größe 中文")
