@@ -184,7 +184,7 @@ public:
         detail::collections::NeedsOneStore<S>();
         const std::optional<RowKey> row = row_of(key);
         if (!row) return this->abort_on_error(Result<bool>(key_out_of_range()));
-        return this->write([&](const Definition& current) {
+        return this->write(RecordKind::put, [&](const Definition& current) {
             return detail::collections::swap_value(*backend_, current, *row, std::nullopt, Bytes(current.encode(value)),
                                                    options);
         });
@@ -210,7 +210,7 @@ public:
     template <class K = BracedKey, class Change>
     [[nodiscard]] Result<bool> update(const K& key, Change&& change, const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
-        return change_row(row_of(key), options, [&](std::optional<Value>& value) -> Result<bool> {
+        return change_row(RecordKind::put, row_of(key), options, [&](std::optional<Value>& value) -> Result<bool> {
             const bool present = value.has_value();
             const bool writes = detail::run_change(change, value);
             KVILT_TRY(backend_.check()); // `change` may have closed the store
@@ -313,7 +313,7 @@ public:
             return this->clear_ring(options);
         } else {
             KVILT_TRY_ASSIGN(plain, detail::collections::without_level(options));
-            return this->write([&](const Definition& current) {
+            return this->write(RecordKind::tombstone, [&](const Definition& current) {
                 return detail::collections::erase_rows<S>(*backend_, all_rows(), current.schema_check, plain);
             });
         }
@@ -594,7 +594,7 @@ private:
         KVILT_TRY(this->check_write());
         const std::optional<RowKey> row = row_of(key);
         if (!row) return this->abort_on_error(WriteResult(key_out_of_range()));
-        return this->write([&](const Definition& current) {
+        return this->write(RecordKind::put, [&](const Definition& current) {
             return detail::collections::put_value<S>(*backend_, *collection_, current, *row, value, options);
         });
     }
@@ -607,25 +607,25 @@ private:
             KVILT_TRY(this->honor_sync(options));
             return {};
         }
-        return this->write([&](const Definition& current) {
+        return this->write(RecordKind::tombstone, [&](const Definition& current) {
             return detail::collections::erase_value(*backend_, current, *row, options);
         });
     }
 
     // `change` is type-erased, so that all calls of update() share one copy of the retry loop.
     template <class Options>
-    Result<bool> change_row(const std::optional<RowKey>& row, const Options& options,
+    Result<bool> change_row(RecordKind kind, const std::optional<RowKey>& row, const Options& options,
                             detail::FunctionRef<Result<bool>(std::optional<Value>&)> change) {
         detail::collections::NeedsOneStore<S>();
         const auto attempt = [&](const Definition& current) {
             return detail::collections::change_value<Value>(*backend_, *collection_, current, *row, options, change);
         };
-        return this->honor_sync(options, row ? this->write(attempt) : Result<bool>(false));
+        return this->honor_sync(options, row ? this->write(kind, attempt) : Result<bool>(false));
     }
 
     Result<std::optional<Value>> take_row(const std::optional<RowKey>& row, const EraseOptions& options) {
         std::optional<Value> taken;
-        KVILT_TRY(change_row(row, options, [&](std::optional<Value>& value) {
+        KVILT_TRY(change_row(RecordKind::tombstone, row, options, [&](std::optional<Value>& value) {
             taken = std::exchange(value, std::nullopt);
             return taken.has_value();
         }));
@@ -641,7 +641,7 @@ private:
             if (key.ok() && value.ok()) taken.emplace(std::move(*key), std::move(*value));
             return key.ok() && value.ok();
         };
-        KVILT_TRY_ASSIGN(is_taken, this->write([&](const Definition& current) {
+        KVILT_TRY_ASSIGN(is_taken, this->write(RecordKind::tombstone, [&](const Definition& current) {
             return backend_->take_first(all_rows(), current.schema_check, detail::AcceptRecord(decode));
         }));
         if (!is_taken) taken.reset();

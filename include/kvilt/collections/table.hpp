@@ -198,7 +198,7 @@ public:
         KVILT_TRY(this->check_write());
         if constexpr (has_sequence) {
             KVILT_TRY(this->write_conditionally(
-                [&](const Definition& current) { return insert_row(current, row, options); }));
+                RecordKind::put, [&](const Definition& current) { return insert_row(current, row, options); }));
             return row.*partition;
         } else {
             KVILT_TRY_ASSIGN(is_new, put_if_absent(row, options));
@@ -254,7 +254,7 @@ public:
             return detail::collections::swap_value(*backend_, current, key, std::nullopt, Bytes(current.encode(row)),
                                                    options);
         };
-        return this->honor_sync(options, this->write_conditionally(attempt));
+        return this->honor_sync(options, this->write_conditionally(RecordKind::put, attempt));
     }
 
     /// Atomically reads, modifies and writes back a row, and updates the indexes. A ring needs leaders for this.
@@ -274,7 +274,7 @@ public:
     [[nodiscard]] Result<bool> update(Argument<partition> first, Argument<sort>... rest, Change&& change,
                                       const PutOptions& options = {}) {
         KVILT_TRY(this->check_write());
-        return update_row(find_key(first, rest...), options, change);
+        return update_row(RecordKind::put, find_key(first, rest...), options, change);
     }
 
     /// Reads, modifies and writes back a row on a ring with `conflict::VectorClock`.
@@ -372,13 +372,14 @@ public:
         } else {
             if constexpr (detail::collections::Has<S, Capability::replicated> &&
                           !detail::collections::Has<S, Capability::range_erase>) {
-                KVILT_TRY_ASSIGN(current, collection_->writable());
+                KVILT_TRY_ASSIGN(current, collection_->writable(RecordKind::tombstone));
                 if (!IndexSet::has_entries(*current)) return this->clear_ring(options);
             }
             KVILT_TRY_ASSIGN(plain, detail::collections::without_level(options));
             KVILT_TRY(catch_up_sequence());
-            KVILT_TRY(this->write(
-                [&](const Definition& current) { return indexes().template clear<S>(*backend_, current, plain); }));
+            KVILT_TRY(this->write(RecordKind::tombstone, [&](const Definition& current) {
+                return indexes().template clear<S>(*backend_, current, plain);
+            }));
             return this->honor_sync(options);
         }
     }
@@ -397,7 +398,7 @@ public:
         KVILT_TRY(this->check_write());
         std::optional<Row> taken;
         const auto take_row = [&](std::optional<Row>& row) { taken = std::exchange(row, std::nullopt); };
-        KVILT_TRY(update_row(find_key(first, rest...), options, take_row));
+        KVILT_TRY(update_row(RecordKind::tombstone, find_key(first, rest...), options, take_row));
         return taken;
     }
 
@@ -811,7 +812,7 @@ private:
         KVILT_TRY(this->check_write());
         if constexpr (has_sequence) KVILT_TRY(check_has_id(row));
         const std::string key = key_of(row);
-        return this->write([&](const Definition& current) -> WriteResult {
+        return this->write(RecordKind::put, [&](const Definition& current) -> WriteResult {
             if constexpr (detail::collections::CommitsRows<Backend>)
                 if (IndexSet::has_entries(current)) {
                     const auto replace = [&](std::optional<Row>& old) {
@@ -866,7 +867,7 @@ private:
         if constexpr (has_sequence ||
                       (sizeof...(sort) == 0 && std::integral<Id> && detail::collections::CommitsRows<Backend> &&
                        ext::Provides<Backend, Capability::ordered_keys>))
-            return this->write([&](const Definition& current) -> Result<void> {
+            return this->write(RecordKind::tombstone, [&](const Definition& current) -> Result<void> {
                 if (!has_sequence && !current.has_unknown_sequence) return {};
                 return detail::collections::IdSequence<Backend>(*backend_, *collection_, current).catch_up(row_key);
             });
@@ -879,7 +880,7 @@ private:
             KVILT_TRY(this->honor_sync(options));
             return {};
         }
-        return this->write([&](const Definition& current) -> WriteResult {
+        return this->write(RecordKind::tombstone, [&](const Definition& current) -> WriteResult {
             if constexpr (detail::collections::CommitsRows<Backend>)
                 if (IndexSet::has_entries(current)) {
                     const auto remove = [](std::optional<Row>& row) {
@@ -900,7 +901,8 @@ private:
     }
 
     template <class Options, class Change>
-    Result<bool> update_row(const std::optional<std::string>& key, const Options& options, Change& change) {
+    Result<bool> update_row(RecordKind kind, const std::optional<std::string>& key, const Options& options,
+                            Change& change) {
         detail::collections::NeedsOneStore<S>();
         if (!key) return this->honor_sync(options, false);
         const auto checked = [&](std::optional<Row>& row) -> Result<bool> {
@@ -920,7 +922,7 @@ private:
             else
                 return detail::collections::change_value<Row>(*backend_, *collection_, current, *key, options, checked);
         };
-        return this->honor_sync(options, this->write_conditionally(attempt));
+        return this->honor_sync(options, this->write_conditionally(kind, attempt));
     }
 
     // Adds a row and its index entries to `batch`. If the table has indexes, no row with the same key may exist yet.

@@ -93,6 +93,7 @@ struct Definition {
     detail::LeanVector<UnknownIndex> unknown_indexes{};
     bool has_unknown_sequence = false;  // only other programs declare AutoIncrement
     bool has_unknown_entries = false;   // there are unknown indexes or an unknown sequence
+    bool lacks_notes = false;           // open() could not record what the program's rows mean
     std::optional<Error> write_error{}; // set if the program may not write
     detail::RequiredFlags required{};
     std::uint32_t tag = 0;
@@ -108,6 +109,9 @@ struct Definition {
 
     KVILT_DECL static std::shared_ptr<Definition> of(const Catalogue& catalogue, const StoredEntry& stored,
                                                      std::shared_ptr<const SchemaHistory> schemas, CollectionUse user);
+
+    // Erases go ahead without the notes, because they may be what makes room for them.
+    bool needs_notes(RecordKind kind) const noexcept { return kind == RecordKind::put && lacks_notes; }
 
     KVILT_DECL void set_history(std::shared_ptr<const SchemaHistory> schemas);
 
@@ -241,13 +245,13 @@ public:
     // ---- writing
 
     // Calls attempt(const Definition&), and retries with a fresh definition if the schema check was broken (invariant
-    // 3).
+    // 3). `kind` is RecordKind::put if the attempt may store a row.
     template <class Attempt>
-    std::invoke_result_t<Attempt&, const Definition&> write(Attempt attempt) const {
+    std::invoke_result_t<Attempt&, const Definition&> write(RecordKind kind, Attempt attempt) const {
         for (;;) {
             const Definition* current = &definition();
-            if (current->write_error || !current->schema_check.holds()) [[unlikely]] {
-                KVILT_TRY_ASSIGN(fresh, writable());
+            if (current->write_error || current->needs_notes(kind) || !current->schema_check.holds()) [[unlikely]] {
+                KVILT_TRY_ASSIGN(fresh, writable(kind));
                 current = fresh;
             }
             auto written = attempt(*current);
@@ -264,7 +268,7 @@ public:
     // Rereads the catalogue entry. Fails with Errc::not_found if the collection was dropped.
     [[KVILT_COLD]] KVILT_DECL Result<const Definition*> reload() const;
 
-    [[KVILT_COLD]] KVILT_DECL Result<const Definition*> writable() const;
+    [[KVILT_COLD]] KVILT_DECL Result<const Definition*> writable(RecordKind kind) const;
 
 private:
     KVILT_DECL Result<void> check_index(const CatalogueEntry& entry, std::size_t position) const;

@@ -219,7 +219,7 @@ KVILT_DECL Result<void> Collection::check_index(std::size_t position) const {
 
 KVILT_DECL Result<const Definition*> Collection::for_batch(Batch& batch, RecordKind kind,
                                                            detail::BatchCompletion complete_rows) const {
-    return write([&](const Definition& current) -> Result<const Definition*> {
+    return write(kind, [&](const Definition& current) -> Result<const Definition*> {
         if (current.has_unknown_entries || (kind == RecordKind::put && current.has_unknown_fields)) {
             if (current.has_unknown_sequence)
                 return failure(Errc::incompatible, "write",
@@ -247,9 +247,14 @@ KVILT_DECL Result<const Definition*> Collection::reload() const {
     return install(stored, nullptr);
 }
 
-KVILT_DECL Result<const Definition*> Collection::writable() const {
+KVILT_DECL Result<const Definition*> Collection::writable(RecordKind kind) const {
     for (;;) {
         KVILT_TRY_ASSIGN(fresh, reload());
+        if (fresh->needs_notes(kind)) {
+            StoredEntry stored = fresh->stored();
+            KVILT_TRY_ASSIGN(was_current, record_notes(catalogue_, stored, *program_));
+            if (!was_current || stored.entry != fresh->entry) continue;
+        }
         if (!fresh->write_error) return fresh;
         KVILT_TRY_ASSIGN(has_changed, finish_open(*fresh));
         if (!has_changed) return std::unexpected(*fresh->write_error);
@@ -353,6 +358,8 @@ KVILT_DECL Result<void> Collection::complete(Definition& next, bool needs_histor
     next.has_unknown_sequence = !program_->has_sequence && program_->maintains_indexes &&
                                 !program_->has_local_indexes && has_sequence_note(entry);
     next.has_unknown_entries = next.has_unknown_sequence || !next.unknown_indexes.empty();
+    next.lacks_notes = !program_->is_draft && takes_notes(entry) &&
+                       (adds_enumerators(entry, *program_) || (program_->has_sequence && !has_sequence_note(entry)));
     return {};
 }
 

@@ -89,11 +89,13 @@ private:
         if constexpr (!Provides<Backend, Capability::syncs>)
             if (options.sync) KVILT_TRY(detail::sync_unwritten(backend_, collection_.rows()));
         if constexpr (!indexed && !Provides<Backend, Trait::partition_commits>) {
-            KVILT_TRY_ASSIGN(erased, collection_.write([&](const Definition& current) -> Result<bool> {
-                if (query.rows_max_ != query.no_limit || !current.unknown_indexes.empty()) return false;
-                KVILT_TRY(erase_range(query, selected, current.schema_check, options));
-                return true;
-            }));
+            KVILT_TRY_ASSIGN(erased,
+                             collection_.write(RecordKind::tombstone, [&](const Definition& current) -> Result<bool> {
+                                 if (query.rows_max_ != query.no_limit || !current.unknown_indexes.empty())
+                                     return false;
+                                 KVILT_TRY(erase_range(query, selected, current.schema_check, options));
+                                 return true;
+                             }));
             if (erased) return {};
         }
         if constexpr (decltype(query.source_)::is_map && !ordered<S>)
@@ -101,8 +103,9 @@ private:
                            "the shards of this store are unordered, so the query cannot have a limit");
         else
             return visit(query, selected, row_key, [&](const std::vector<std::string>& keys) {
-                return collection_.write(
-                    [&](const Definition& current) { return erase_some(current, selected, keys); });
+                return collection_.write(RecordKind::tombstone, [&](const Definition& current) {
+                    return erase_some(current, selected, keys);
+                });
             });
     }
 

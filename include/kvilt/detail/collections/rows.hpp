@@ -179,9 +179,9 @@ protected:
 
     // Calls attempt(const Definition&): see Collection::write().
     template <class Attempt>
-    auto write(Attempt attempt) {
+    auto write(RecordKind kind, Attempt attempt) {
         prepare_write();
-        auto written = collection_->write(attempt);
+        auto written = collection_->write(kind, attempt);
         if constexpr (may_be_in_transaction)
             if (!written.ok()) abort_with(written.error());
         return written;
@@ -190,9 +190,9 @@ protected:
     // Like write(), for calls whose result is [[nodiscard]] even in a transaction. A unique index violation writes
     // nothing, so it does not abort the transaction: the caller may handle it and continue.
     template <class Attempt>
-    Result<bool> write_conditionally(Attempt attempt) {
+    Result<bool> write_conditionally(RecordKind kind, Attempt attempt) {
         prepare_write();
-        Result<bool> written = collection_->write(attempt);
+        Result<bool> written = collection_->write(kind, attempt);
         if constexpr (may_be_in_transaction)
             if (!written.ok() && written.error() != Errc::exists) abort_with(written.error());
         return written;
@@ -239,7 +239,7 @@ protected:
                 typename Traits::WriteResult {
                     KVILT_TRY(backend_.check());
                     if (row) KVILT_TRY(check_row(*row));
-                    return this->write([&](const Definition& current) {
+                    return this->write(row ? RecordKind::put : RecordKind::tombstone, [&](const Definition& current) {
                         return row ? collections::put_value<S>(*backend_, *collection_, current, key, *row, replacing)
                                    : collections::erase_value(*backend_, current, key, replacing);
                     });
@@ -258,8 +258,9 @@ protected:
         if (!options.context.empty())
             return failure(Errc::invalid_argument, "clear", "a context belongs to a single key: omit it");
         if (options.sync && !Provides<BackendOf<S>, Capability::syncs>) return detail::no_log_to_sync();
-        KVILT_TRY(
-            write([&](const Definition&) { return backend_->bulk().clear(prefix(row_prefix()), options.level); }));
+        KVILT_TRY(write(RecordKind::tombstone, [&](const Definition&) {
+            return backend_->bulk().clear(prefix(row_prefix()), options.level);
+        }));
         return honor_sync(options);
     }
 

@@ -2,6 +2,7 @@
 #include <kvilt/codec/descending.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/table.hpp>
+#include <kvilt/transaction.hpp>
 
 #include <doctest/doctest.h>
 
@@ -319,6 +320,45 @@ TEST_CASE_ON(disk, "a store of an earlier release records its enumerators at the
         Database reader = site.open("store", {.read_only = true});
         CHECK(load<Role>(reader));
     }
+}
+
+TEST_CASE_ON(unreplicated, "an enumerator that open() had no room to record is recorded before a row has it") {
+    enum class First : std::uint8_t { guest };
+    MemoryWorld& world = site.simulate();
+    {
+        Database store = site.open();
+        auto map = Map<int, First>::open(store, "m").value();
+        for (int n = 1; n <= 5; ++n) map.put(n, First::guest).value();
+    }
+    world.set_capacity(4096);
+    Database store = site.open();
+    {
+        const auto entry = [&] { return detail::collections::catalogue_of(store)->find("m")->bytes; };
+        const auto before = entry();
+        auto map = Map<int, Role>::open(store, "m").value();
+        CHECK(map.put(1, Role::banned).error() == Errc::full);
+        world.set_capacity(1_GiB);
+        world.clock().advance(std::chrono::seconds(10));
+        CHECK(map.erase(2));
+        CHECK(map.take(3).value() == Role::guest);
+        REQUIRE(entry() == before);
+        SUBCASE("put") { map.put(1, Role::banned).value(); }
+        SUBCASE("update") {
+            map.update(1, [](Role& role) { role = Role::banned; }).value();
+        }
+        SUBCASE("a transaction that erases first") {
+            transact(store, [&](auto& t) {
+                t.in(map).erase(4);
+                t.in(map).put(1, Role::banned);
+            }).value();
+        }
+        SUBCASE("a batch") {
+            Batch batch;
+            batch.in(map).put(1, Role::banned).value();
+            store.apply(batch).value();
+        }
+    }
+    CHECK(advises(load<Replaced>(store), "`admin`"));
 }
 
 TEST_CASE_ON(every_store, "times are read with the ticks of either standard library") {

@@ -600,13 +600,12 @@ KVILT_DECL Result<void> check_history(const CatalogueEntry& stored, const Catalo
 
 KVILT_DECL Result<bool> record_notes(const Catalogue& catalogue, StoredEntry& stored, const Declaration& program) {
     CatalogueEntry entry = stored.entry;
-    if (entry.find_schema(program.type.text, program.migration) == entry.schemas.size() || !entry.upgrader.empty() ||
-        entry.staging != 0 || !add_notes(entry, program) || entry == stored.entry ||
-        catalogue.is_replica().value_or(true))
+    if (entry.find_schema(program.type.text, program.migration) == entry.schemas.size() || !takes_notes(entry) ||
+        !add_notes(entry, program) || entry == stored.entry)
         return true;
-    Result<bool> replaced = catalogue.replace(stored, std::move(entry));
-    if (!replaced.ok() && Bytes(replaced.error().operation) == confirming_catalogue) return replaced;
-    return replaced.value_or(true); // after an error, the next open() tries again
+    KVILT_TRY_ASSIGN(is_replica, catalogue.is_replica());
+    if (is_replica) return true;
+    return catalogue.replace(stored, std::move(entry));
 }
 
 KVILT_DECL std::string key_advice(const std::string& stored, const std::string& declared) {

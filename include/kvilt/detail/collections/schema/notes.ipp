@@ -134,18 +134,19 @@ KVILT_DECL EnumConflict find_conflict(const Enumerators& recorded, const codec::
 }
 
 KVILT_DECL bool adds_enumerators(const CatalogueEntry& entry, const Declaration& program) {
-    auto own = Outline::of(program.type.text, &program.type.enums);
-    if (!own) return true;
-    own->recall_enumerators(entry, entry.stage());
     bool adds = false;
     const auto compare = [&](const Enumerators& recorded, const codec::EnumType& declared) {
         for (const codec::Enumerator& one : declared.enumerators) adds |= !has_enumerator(recorded, one);
     };
-    for (const Place& place : own->places)
-        if (place.declared != nullptr) compare(place.recorded, *place.declared);
     for (const KeyEnums& key : program.key_enums)
         for (std::size_t n = 0; n < key.enums.size(); ++n)
             compare(noted_enumerators(entry, note_for(key), n), key.enums[n]);
+    if (program.type.enums.empty()) return adds;
+    auto own = Outline::of(program.type.text, &program.type.enums);
+    if (!own) return true;
+    own->recall_enumerators(entry, entry.stage());
+    for (const Place& place : own->places)
+        if (place.declared != nullptr) compare(place.recorded, *place.declared);
     return adds;
 }
 

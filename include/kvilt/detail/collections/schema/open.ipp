@@ -595,8 +595,9 @@ private:
         for (Opener& one : all) {
             if (one.drops_indexes_) KVILT_TRY(one.use(true));
             if (changes || !one.exists()) continue;
-            KVILT_TRY_ASSIGN(is_current, record_notes(one.catalogue_, one.stored_, *one.program_));
-            if (!is_current) return false;
+            const Result<bool> is_current = record_notes(one.catalogue_, one.stored_, *one.program_);
+            if (!is_current.ok() && Bytes(is_current.error().operation) == confirming_catalogue) return is_current;
+            if (!is_current.value_or(true)) return false; // after another error, the first put tries again
         }
         Opener& first = all.front();
         if (!changes) // sync anyway, because another thread may have just written an entry

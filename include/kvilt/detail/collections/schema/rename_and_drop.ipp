@@ -256,7 +256,7 @@ KVILT_DECL Result<bool> drop_index(const Collection& table, const std::vector<st
         return index.state != IndexState::building && is_named(index);
     };
     for (;;) {
-        KVILT_TRY_ASSIGN(current, table.writable());
+        KVILT_TRY_ASSIGN(current, table.writable(RecordKind::tombstone));
         StoredEntry stored = current->stored();
         CatalogueEntry entry = stored.entry;
         const bool meets_upgrade = table.program().is_shared && !entry.upgrader.empty() &&
