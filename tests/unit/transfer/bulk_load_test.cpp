@@ -360,6 +360,35 @@ TEST_CASE_FIXTURE(ShardedLoad, "a power loss after resume() does not bring back 
     CHECK(!after->files().exists("store/KVILT-LOADING").value());
 }
 
+TEST_CASE_FIXTURE(ShardedLoad, "a power loss after a kill does not bring back the marker of a failed load") {
+    std::unique_ptr<MemoryWorld> killed;
+    world.on_call([&](const Call& call) {
+        if (!call.done || !call.path.contains("KVILT-LOADING")) return;
+        if (call.kind == CallKind::rename) world.inject({.kind = CallKind::write, .call = 1, .os_code = EIO});
+        if (call.kind == CallKind::remove) killed = world.kill();
+    });
+    REQUIRE(!load.commit());
+    world.on_call({});
+    REQUIRE(killed != nullptr);
+    const auto reopened = Shards::open("store", options(), killed->environment()).value();
+    CHECK(!killed->crash(CrashChoice::nothing_unsynced())->files().exists("store/KVILT-LOADING").value());
+}
+
+TEST_CASE_FIXTURE(ShardedLoad, "an exception between the manifest edits leaves a load in no shard") {
+    bool is_marked = false;
+    world.on_call([&](const Call& call) {
+        is_marked |= call.kind == CallKind::rename && call.path.contains("KVILT-LOADING");
+        if (call.kind == CallKind::write && call.path.contains("shard-2/manifest") && std::exchange(is_marked, false))
+            throw std::runtime_error("from a custom file system");
+    });
+    CHECK(load.commit().error() == Errc::io);
+    world.on_call({});
+    store.resume().value();
+    for (std::uint64_t n = 0; n < 9; ++n) store.put(key_of(n), old[key_of(n)] = "later").value();
+    store.close().value();
+    CHECK(content_of(Shards::open("store", options(), world.environment()).value()) == old);
+}
+
 TEST_CASE_FIXTURE(ShardedLoad, "a lack of memory in one shard deletes the loaded files of the others") {
     int files = 0; // in shard 2: the load, the flush before the commit, and the flush within it
     world.on_call([&](const Call& call) {

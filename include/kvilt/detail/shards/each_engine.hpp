@@ -163,13 +163,13 @@ private:
             return all.front()->record();
         } else {
             const shards::LoadMarker marker(*backend_.disk().environment.files, backend_.disk().directory);
-            Result<void> done = engine::without_bad_alloc([&] { return marker.create(parts); });
+            Result<void> done = engine::without_exceptions([&] { return marker.create(parts); });
             for (const auto& one : all)
                 if (done) done = one->record();
             Result<void> settled;
             for (std::size_t n = all.size(); !done && n-- > 0;) // the last ones free space without needing any
                 if (auto undone = all[n]->undo(); settled) settled = std::move(undone);
-            if (settled) settled = engine::without_bad_alloc([&] { return marker.remove(); });
+            if (settled) settled = engine::without_exceptions([&] { return marker.remove(); });
             for (std::size_t shard = 0; !done && !settled && shard < shards(); ++shard)
                 backend_.engine_at(shard).state().health.reject_writes_after(settled.error());
             return done;

@@ -45,9 +45,8 @@ public:
 
     Result<void> remove() const {
         KVILT_TRY_ASSIGN(found, exists());
-        if (!found) return {};
-        KVILT_TRY(files_.remove(path_));
-        return files_.sync_directory(directory_);
+        if (found) KVILT_TRY(files_.remove(path_));
+        return files_.sync_directory(directory_); // an earlier call may have failed or been killed just before this
     }
 
     Result<bool> exists() const { return files_.exists(path_); }

@@ -426,10 +426,8 @@ private:
             KVILT_TRY(engine::rewrite_log(shard.state(), shard.writer()));
         }
         if constexpr (P::tables) // invariant 3 of LoadMarker
-            if (failed.size() == shards_.size()) {
+            if (failed.size() == shards_.size())
                 KVILT_TRY(LoadMarker(*disk_.environment.files, disk_.directory).remove());
-                KVILT_TRY(disk_.environment.files->sync_directory(disk_.directory)); // an earlier remove() may not have
-            }
         for (const std::size_t number : failed) shards_[number]->state().health.clear_failure();
         return {};
     }

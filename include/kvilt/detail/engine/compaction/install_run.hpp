@@ -34,12 +34,16 @@ Result<void> check_absent(const Engine<P>& engine, std::span<const std::string> 
     return {};
 }
 
-// For steps that leave something to clean up if they run out of memory.
+// For steps that leave something to clean up if they run out of memory, or if a user's FileSystem throws.
 template <class Step>
-Result<void> without_bad_alloc(Step step) {
-    KVILT_TRY_BLOCK { return step(); }
-    KVILT_CATCH(const std::bad_alloc&) {}
-    return failure(Errc::full, "bulk load", {}, detail::os::no_memory);
+Result<void> without_exceptions(Step step) {
+    KVILT_TRY_BLOCK {
+        KVILT_TRY_BLOCK { return step(); }
+        KVILT_CATCH(const std::bad_alloc&) {}
+        return failure(Errc::full, "bulk load", {}, detail::os::no_memory);
+    }
+    KVILT_CATCH(...) {}
+    return failure(Errc::io, "bulk load", "the environment has thrown an exception: return an error instead");
 }
 
 // Installs one run (see detail/table/bulk_run.hpp). Its records become visible atomically and are newer than all
@@ -87,7 +91,7 @@ public:
     }
 
     Result<void> record() KVILT_REQUIRES(maintainer_lock, writer_lock) {
-        auto recorded = engine::without_bad_alloc(
+        auto recorded = engine::without_exceptions(
             [&manifest = state_.manifest(), this] { return manifest.append(std::move(change_)); });
         may_be_listed_ = recorded || state_.manifest().broken();
         // If the edit may be on disk, later writes would get lower sequences.
@@ -101,7 +105,7 @@ public:
         if (may_be_listed_) {
             Manifest& manifest = state_.manifest();
             manifest.defer(std::move(before_));
-            KVILT_TRY(engine::without_bad_alloc([&] { return manifest.rewrite(manifest.state()); }));
+            KVILT_TRY(engine::without_exceptions([&] { return manifest.rewrite(manifest.state()); }));
             may_be_listed_ = false;
         }
         discard();
@@ -124,7 +128,7 @@ private:
             // Without the gates, writers that outpace the flushes would keep this loop running forever.
             if constexpr (P::Threads::many)
                 for (const auto& one : all) one->turn_ = one->state_.gate.close(std::chrono::seconds(5 * all.size()));
-            Result<void> flushed = engine::without_bad_alloc([&]() KVILT_UNCHECKED -> Result<void> {
+            Result<void> flushed = engine::without_exceptions([&]() KVILT_UNCHECKED -> Result<void> {
                 for (const auto& one : all) KVILT_TRY(one->engine_.maintenance().maintainer().flush_all());
                 return {};
             });
@@ -142,7 +146,7 @@ private:
         std::uint64_t bytes = 0;
         Result<void> done;
         for (const auto& one : all) {
-            if (done) done = engine::without_bad_alloc([&]() KVILT_UNCHECKED { return one->prepare(); });
+            if (done) done = engine::without_exceptions([&]() KVILT_UNCHECKED { return one->prepare(); });
             bytes += one->change_.tables.bytes_written();
         }
         if (done) done = record_all();
