@@ -79,6 +79,23 @@ TEST_CASE_TEMPLATE("a transaction writes after a schema change with one connecti
     CHECK(newer.verify().value() == 1);
 }
 
+TEST_CASE_TEMPLATE("a transaction records an enumerator with one connection", S, PooledStore, Database) {
+    enum class Side : std::uint8_t { left };
+    const MemoryDriver::Options server;
+    PooledClient<S> client(server);
+    auto sides = Map<int, Side>::open(client.store, "sides").value();
+    const auto catalogue = detail::collections::catalogue_of(client.store).value();
+    auto stored = catalogue.find("sides").value();
+    auto without_notes = stored.entry;
+    without_notes.defaults.clear();
+    REQUIRE(catalogue.replace(stored, without_notes).value());
+    transact(client.store, [&](Transaction<S>& t) {
+        if (!t.in(sides).contains(1).value()) t.in(sides).put(1, Side::left);
+    }).value();
+    CHECK(client.second_connections == 0);
+    CHECK(!catalogue.find("sides")->entry.defaults.empty());
+}
+
 TEST_CASE("a copy and a comparison need only one connection to each store") {
     PooledClient<Database> from, to;
     Batch batch;

@@ -110,9 +110,6 @@ struct Definition {
     KVILT_DECL static std::shared_ptr<Definition> of(const Catalogue& catalogue, const StoredEntry& stored,
                                                      std::shared_ptr<const SchemaHistory> schemas, CollectionUse user);
 
-    // Erases go ahead without the notes, because they may be what makes room for them.
-    bool needs_notes(RecordKind kind) const noexcept { return kind == RecordKind::put && lacks_notes; }
-
     KVILT_DECL void set_history(std::shared_ptr<const SchemaHistory> schemas);
 
     KVILT_DECL StoredEntry stored() const;
@@ -250,7 +247,7 @@ public:
     std::invoke_result_t<Attempt&, const Definition&> write(RecordKind kind, Attempt attempt) const {
         for (;;) {
             const Definition* current = &definition();
-            if (current->write_error || current->needs_notes(kind) || !current->schema_check.holds()) [[unlikely]] {
+            if (current->write_error || current->lacks_notes || !current->schema_check.holds()) [[unlikely]] {
                 KVILT_TRY_ASSIGN(fresh, writable(kind));
                 current = fresh;
             }
@@ -282,6 +279,9 @@ private:
     // Makes the changes to the entry that open() could not make in a full or read-only store, or that only a writer
     // needs. Returns whether to reload.
     KVILT_DECL Result<bool> finish_open(const Definition& current) const;
+
+    // See Definition::lacks_notes. Returns whether to reload.
+    KVILT_DECL Result<bool> record_missing_notes(const Definition& current) const;
 
     // Whether `index` needs code that the program lacks, and may be disabled so that the program can write. The next
     // program that declares it rebuilds it. That could fail for a unique index, and would disrupt other processes.

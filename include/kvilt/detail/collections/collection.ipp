@@ -250,15 +250,29 @@ KVILT_DECL Result<const Definition*> Collection::reload() const {
 KVILT_DECL Result<const Definition*> Collection::writable(RecordKind kind) const {
     for (;;) {
         KVILT_TRY_ASSIGN(fresh, reload());
-        if (fresh->needs_notes(kind)) {
-            StoredEntry stored = fresh->stored();
-            KVILT_TRY_ASSIGN(was_current, record_notes(catalogue_, stored, *program_));
-            if (!was_current || stored.entry != fresh->entry) continue;
+        if (fresh->lacks_notes) {
+            // An erase tries too, or a later put of its batch would outdate it. But it may have to make the room.
+            const Result<bool> reloads = record_missing_notes(*fresh);
+            if (!reloads.ok() && kind == RecordKind::put) return std::unexpected(reloads.error());
+            if (reloads.value_or(false)) continue;
         }
         if (!fresh->write_error) return fresh;
         KVILT_TRY_ASSIGN(has_changed, finish_open(*fresh));
         if (!has_changed) return std::unexpected(*fresh->write_error);
     }
+}
+
+KVILT_DECL Result<bool> Collection::record_missing_notes(const Definition& current) const {
+    if (!current.entry.upgrader.empty()) {
+        KVILT_TRY_ASSIGN(has_ended, program_->is_shared ? cancel_lapsed_upgrade(current) : Result<bool>(false));
+        if (has_ended) return true;
+        return failure(Errc::locked, "use collection",
+                       current.entry.name + ": another version of the program is upgrading it, and this version has to "
+                                            "change it too: try again later");
+    }
+    StoredEntry stored = current.stored();
+    KVILT_TRY_ASSIGN(was_current, record_notes(catalogue_, stored, *program_));
+    return !was_current || stored.entry != current.entry;
 }
 
 KVILT_DECL bool Collection::may_disable(const CatalogueIndex& index) const {
@@ -358,8 +372,9 @@ KVILT_DECL Result<void> Collection::complete(Definition& next, bool needs_histor
     next.has_unknown_sequence = !program_->has_sequence && program_->maintains_indexes &&
                                 !program_->has_local_indexes && has_sequence_note(entry);
     next.has_unknown_entries = next.has_unknown_sequence || !next.unknown_indexes.empty();
-    next.lacks_notes = !program_->is_draft && takes_notes(entry) &&
-                       (adds_enumerators(entry, *program_) || (program_->has_sequence && !has_sequence_note(entry)));
+    if (!program_->is_draft &&
+        (adds_enumerators(entry, *program_) || (program_->has_sequence && !has_sequence_note(entry))))
+        next.lacks_notes = add_notes(declared, *program_) && declared != entry;
     return {};
 }
 

@@ -24,9 +24,10 @@ namespace kvilt::inline KVILT_ABI::detail::collections {
 // Errors are left to the write that follows.
 template <class Backend>
 [[KVILT_NOINLINE]] void reload_outside(Backend& transaction, const Collection& collection) {
-    if (collection.definition().schema_check.holds()) return;
+    if (collection.definition().schema_check.holds() && !collection.definition().lacks_notes) return;
     static_cast<void>(transaction.run_outside([&]() -> Result<void> {
-        KVILT_TRY(collection.reload());
+        KVILT_TRY_ASSIGN(fresh, collection.reload());
+        if (fresh->lacks_notes) KVILT_TRY(collection.writable(RecordKind::put));
         return {};
     }));
 }

@@ -337,10 +337,9 @@ TEST_CASE_ON(unreplicated, "an enumerator that open() had no room to record is r
         const auto before = entry();
         auto map = Map<int, Role>::open(store, "m").value();
         CHECK(map.put(1, Role::banned).error() == Errc::full);
+        CHECK(map.migrate().value() == 0);
         world.set_capacity(1_GiB);
         world.clock().advance(std::chrono::seconds(10));
-        CHECK(map.erase(2));
-        CHECK(map.take(3).value() == Role::guest);
         REQUIRE(entry() == before);
         SUBCASE("put") { map.put(1, Role::banned).value(); }
         SUBCASE("update") {
@@ -352,8 +351,9 @@ TEST_CASE_ON(unreplicated, "an enumerator that open() had no room to record is r
                 t.in(map).put(1, Role::banned);
             }).value();
         }
-        SUBCASE("a batch") {
+        SUBCASE("a batch that erases first") {
             Batch batch;
+            batch.in(map).erase(4);
             batch.in(map).put(1, Role::banned).value();
             store.apply(batch).value();
         }

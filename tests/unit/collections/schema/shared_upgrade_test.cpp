@@ -112,6 +112,18 @@ void at_each_moment(const std::function<bool(World&, bool is_first)>& disturb) {
     }
 }
 
+enum class First : std::uint8_t { guest };
+enum class Added : std::uint8_t { guest, banned };
+enum class Reused : std::uint8_t { guest, admin };
+template <class Role>
+struct Member {
+    int id = 0;
+    Role role{};
+    int age = 0;
+};
+template <class Role, class... Indexes>
+using Members = Table<Member<Role>, PrimaryKey<&Member<Role>::id>, Indexes...>;
+
 } // namespace
 
 TEST_CASE("either release starts after a shared upgrade has died at any request") {
@@ -289,6 +301,25 @@ TEST_CASE("an index build on a server ends although another client keeps appendi
     HookedDriver::fails_in_reverse = false;
     CHECK(rows < rows_max);
     CHECK(indexed.value().verify().value() == static_cast<std::uint64_t>(rows));
+}
+
+TEST_CASE("a new enumerator is not stored until it can be recorded after another client's index build") {
+    const MemoryDriver::Options server;
+    Database db = remote::DriverStore<HookedDriver>::open({server}).value();
+    for (int id = 1; id <= 3; ++id) Members<First>::open(db, "members").value().put({id}).value();
+    std::optional<Members<Added>> members;
+    const auto meanwhile = [&](Moment) -> Result<void> {
+        if (members || detail::collections::catalogue_of(db)->find("members")->entry.upgrader.empty()) return {};
+        members.emplace(Members<Added>::open(db, "members").value());
+        CHECK(members->put({1, Added::banned}).error() == Errc::locked);
+        CHECK(members->take(2).value().has_value());
+        return members->erase(3);
+    };
+    Database builder = remote::DriverStore<HookedDriver>::open({server, meanwhile}).value();
+    auto indexed = Members<First, Index<&Member<First>::age>>::open(builder, "members").value();
+    members.value().put({1, Added::banned}).value();
+    CHECK(indexed.verify().value() == 1);
+    CHECK(Members<Reused>::open(db, "members").error() == Errc::incompatible);
 }
 
 TEST_CASE("an index build on a server overtakes a faster writer in the middle of the key range") {

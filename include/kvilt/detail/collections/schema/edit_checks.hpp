@@ -41,8 +41,6 @@ KVILT_DECL bool discard_dropped_indexes(const CatalogueEntry& stored, CatalogueE
 [[KVILT_COLD]] KVILT_DECL Result<void> check_unique_indexes(const CatalogueEntry& stored,
                                                             const CatalogueEntry& declared, const Declaration& program);
 
-inline bool takes_notes(const CatalogueEntry& entry) noexcept { return entry.upgrader.empty() && entry.staging == 0; }
-
 // Adds the missing notes to an entry that needs no other change, unless an upgrade or a primary store is in charge of
 // it. Returns false if the entry has changed since it was read.
 [[KVILT_COLD]] KVILT_DECL Result<bool> record_notes(const Catalogue& catalogue, StoredEntry& stored,

@@ -600,7 +600,7 @@ KVILT_DECL Result<void> check_history(const CatalogueEntry& stored, const Catalo
 
 KVILT_DECL Result<bool> record_notes(const Catalogue& catalogue, StoredEntry& stored, const Declaration& program) {
     CatalogueEntry entry = stored.entry;
-    if (entry.find_schema(program.type.text, program.migration) == entry.schemas.size() || !takes_notes(entry) ||
+    if (entry.find_schema(program.type.text, program.migration) == entry.schemas.size() || !entry.upgrader.empty() ||
         !add_notes(entry, program) || entry == stored.entry)
         return true;
     KVILT_TRY_ASSIGN(is_replica, catalogue.is_replica());

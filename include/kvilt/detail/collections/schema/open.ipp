@@ -594,7 +594,7 @@ private:
         if (!were_clean) return false;
         for (Opener& one : all) {
             if (one.drops_indexes_) KVILT_TRY(one.use(true));
-            if (changes || !one.exists()) continue;
+            if (changes || !one.exists() || one.stored_.entry.staging != 0) continue;
             const Result<bool> is_current = record_notes(one.catalogue_, one.stored_, *one.program_);
             if (!is_current.ok() && Bytes(is_current.error().operation) == confirming_catalogue) return is_current;
             if (!is_current.value_or(true)) return false; // after another error, the first put tries again

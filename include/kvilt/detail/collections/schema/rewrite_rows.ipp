@@ -98,7 +98,7 @@ public:
 
     Result<std::uint64_t> run() {
         for (;;) {
-            KVILT_TRY_ASSIGN(current, collection_.writable(RecordKind::put));
+            KVILT_TRY_ASSIGN(current, collection_.writable(RecordKind::tombstone)); // rows keep their meaning
             // Three phases: stop new rows with these schemas, rewrite the existing rows, then retire the schemas.
             const CatalogueEntry draining = with_state(*current, SchemaState::draining);
             const CatalogueEntry retired = with_state(*current, SchemaState::retired);
