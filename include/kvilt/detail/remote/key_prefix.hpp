@@ -189,7 +189,9 @@ private:
         };
         if (!listed) {
             KVILT_TRY_ASSIGN(mark, unless_denied(read(nesting_key), {}));
-            if (mark) return overlap("a store with a longer prefix");
+            if (mark)
+                return overlap("a store with a longer prefix, which has left the key " + prefix +
+                               std::string(nesting_key));
         }
         for (const std::string& other : others) {
             move_(KeyPrefix{other});
