@@ -347,31 +347,25 @@ TEST_CASE("an I/O fault leaves a load in all shards or in none") {
             for (std::uint64_t call = 1; hits(static_cast<CallKind>(kind), call, for_ever, resumes);) ++call;
 }
 
-TEST_CASE_FIXTURE(ShardedLoad, "a power loss after resume() does not bring back the marker of a failed load") {
+TEST_CASE_FIXTURE(ShardedLoad, "a power loss does not bring back the marker of a failed load") {
+    std::unique_ptr<MemoryWorld> killed; // just after the marker has disappeared
+    bool was_marked = false;
     world.on_call([&](const Call& call) {
-        if (!call.done || !call.path.contains("KVILT-LOADING")) return;
-        if (call.kind == CallKind::rename) world.inject({.kind = CallKind::write, .call = 1, .os_code = EIO});
-        if (call.kind == CallKind::remove) world.inject({.kind = CallKind::sync_directory, .call = 1, .os_code = EIO});
-    });
-    REQUIRE(!load.commit());
-    world.on_call({});
-    store.resume().value();
-    const auto after = world.crash(CrashChoice::nothing_unsynced());
-    CHECK(!after->files().exists("store/KVILT-LOADING").value());
-}
-
-TEST_CASE_FIXTURE(ShardedLoad, "a power loss after a kill does not bring back the marker of a failed load") {
-    std::unique_ptr<MemoryWorld> killed;
-    world.on_call([&](const Call& call) {
-        if (!call.done || !call.path.contains("KVILT-LOADING")) return;
-        if (call.kind == CallKind::rename) world.inject({.kind = CallKind::write, .call = 1, .os_code = EIO});
-        if (call.kind == CallKind::remove) killed = world.kill();
+        if (!call.done || !call.path.contains("KVILT-LOADING") || killed != nullptr) return;
+        if (call.kind == CallKind::rename && !std::exchange(was_marked, true)) {
+            world.inject({.kind = CallKind::write, .call = 1, .os_code = EIO});
+        } else if (was_marked && (call.kind == CallKind::rename || call.kind == CallKind::remove)) {
+            killed = world.kill();
+            world.inject({.kind = CallKind::sync_directory, .call = 1, .os_code = EIO});
+        }
     });
     REQUIRE(!load.commit());
     world.on_call({});
     REQUIRE(killed != nullptr);
+    store.resume().value();
     const auto reopened = Shards::open("store", options(), killed->environment()).value();
-    CHECK(!killed->crash(CrashChoice::nothing_unsynced())->files().exists("store/KVILT-LOADING").value());
+    for (const MemoryWorld* one : {&world, killed.get()})
+        CHECK(!one->crash(CrashChoice::nothing_unsynced())->files().exists("store/KVILT-LOADING").value());
 }
 
 TEST_CASE_FIXTURE(ShardedLoad, "an exception between the manifest edits leaves a load in no shard") {

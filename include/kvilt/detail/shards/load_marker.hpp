@@ -43,10 +43,16 @@ public:
         return detail::replace_durably(files_, directory_, name, text);
     }
 
+    // The second name tells a later call that the removal may not be durable yet, so that open() need not always sync.
     Result<void> remove() const {
+        const std::string removed = path_ + ".new";
         KVILT_TRY_ASSIGN(found, exists());
-        if (found) KVILT_TRY(files_.remove(path_));
-        return files_.sync_directory(directory_); // an earlier call may have failed or been killed just before this
+        if (found) KVILT_TRY(files_.rename(path_, removed));
+        KVILT_TRY_ASSIGN(is_pending, files_.exists(removed));
+        if (!is_pending) return {};
+        KVILT_TRY(files_.sync_directory(directory_));
+        detail::remove_if_possible(files_, removed);
+        return {};
     }
 
     Result<bool> exists() const { return files_.exists(path_); }

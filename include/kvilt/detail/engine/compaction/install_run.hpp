@@ -2,10 +2,9 @@
 // docs/decisions/0035-bulk-load-by-writing-sstables-with-reserved-sequence-numbers.md
 #pragma once
 
-#include <kvilt/detail/core/exceptions.hpp>
+#include <kvilt/detail/core/call_policy.hpp>
 #include <kvilt/detail/engine/engine.hpp>
 #include <kvilt/detail/engine/read/commits_since.hpp>
-#include <kvilt/detail/env/os/error_codes.hpp>
 
 #include <algorithm>
 #include <memory>
@@ -37,13 +36,8 @@ Result<void> check_absent(const Engine<P>& engine, std::span<const std::string> 
 // For steps that leave something to clean up if they run out of memory, or if a user's FileSystem throws.
 template <class Step>
 Result<void> without_exceptions(Step step) {
-    KVILT_TRY_BLOCK {
-        KVILT_TRY_BLOCK { return step(); }
-        KVILT_CATCH(const std::bad_alloc&) {}
-        return failure(Errc::full, "bulk load", {}, detail::os::no_memory);
-    }
-    KVILT_CATCH(...) {}
-    return failure(Errc::io, "bulk load", "the environment has thrown an exception: return an error instead");
+    KVILT_TRY_BLOCK { return step(); }
+    KVILT_CATCH(...) { return detail::caught_error("bulk load", Errc::full); }
 }
 
 // Installs one run (see detail/table/bulk_run.hpp). Its records become visible atomically and are newer than all
