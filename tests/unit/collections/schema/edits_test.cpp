@@ -361,6 +361,15 @@ TEST_CASE_ON(unreplicated, "an enumerator that open() had no room to record is r
     CHECK(advises(load<Replaced>(store), "`admin`"));
 }
 
+TEST_CASE_ON(disk, "a reader is told which table has an index to build") {
+    Database store = site.open();
+    Keyed<Cents>::open(store, "accounts").value().put({1, "ann", 120}).value();
+    store.close().value();
+    Database reader = site.open("store", {.read_only = true});
+    const auto opened = Keyed<Cents, Index<&Cents::cents>>::open(reader, "accounts");
+    CHECK(opened.error().subject.contains("accounts has an index to build"));
+}
+
 TEST_CASE_ON(every_store, "times are read with the ticks of either standard library") {
     using namespace std::chrono;
     using Gnu = std::pair<sys_time<nanoseconds>, std::vector<duration<std::int64_t, days::period>>>;

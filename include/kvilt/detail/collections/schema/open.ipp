@@ -125,8 +125,10 @@ public:
             const Result<bool> done = advance_all(all);
             if (!done.value_or(true)) continue;
             if (done.ok()) return {};
-            for (Opener& one : all)
-                if (!one.load(all) || !one.opens_despite(done.error())) return std::unexpected(done.error());
+            for (Opener& one : all) {
+                if (!one.load(all)) return std::unexpected(done.error());
+                if (!one.opens_despite(done.error())) return one.explained(done.error());
+            }
             return {};
         }
         return all.front().named({Errc::locked, 0, "", "other programs keep changing its definition: try again later"});
@@ -249,6 +251,13 @@ private:
                 : "";
         return failure(error.code, operation(),
                        program_->name + ": " + error.subject + codec_advice(error.subject) + history);
+    }
+
+    // A program that only reads does not expect open() to write.
+    std::unexpected<Error> explained(Error error) const {
+        if (error == Errc::read_only && exists() && !has_indexes_)
+            error.subject += "; " + program_->name + " has an index to build, so a writer must open it first";
+        return std::unexpected(std::move(error));
     }
 
     Result<void> check_declaration(std::set<std::string>& names) const {
