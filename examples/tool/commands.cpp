@@ -170,6 +170,9 @@ Result<std::uint64_t> verify_rows(const StoreReader& store, const Collection& co
     for (std::size_t n = 0; n < expected.size(); ++n)
         if (expected[n] && collection.indexes[n].is_complete())
             KVILT_TRY(verify_index(store, collection, collection.indexes[n], *expected[n]));
+        else
+            std::cerr << "kvilt: only your program can verify the index " << collection.indexes[n].members << " of "
+                      << collection.entry.name << '\n';
     return rows;
 }
 

@@ -211,7 +211,7 @@ Result<void> import_rows(const std::string& directory, const std::string& name, 
     KVILT_TRY(writer.store->handle().close());
     if (!written)
         return refuse_edit("input row " + std::to_string(rows + 1) + ": " + written.error().reason() +
-                               "; all earlier rows were imported",
+                               (rows == 0 ? "" : "; all earlier rows were imported"),
                            written.error().code);
     if (std::cin.bad() || std::ferror(stdin) != 0)
         return refuse_edit("cannot read standard input; stopped after importing " + std::to_string(rows) + " rows",

@@ -189,8 +189,8 @@ Result<std::unique_ptr<Store>> Store::open_files(const std::string& directory, A
     if (const std::string replication = format_of(formats, "replication"); !replication.empty())
         return refuse(Errc::incompatible,
                       directory + " belongs to a replicated store (" + replication +
-                          "), which this command does not support: use kvilt export, or "
-                          "kvilt::Backups and kvilt::copy() in your program, which alone can change its rows");
+                          "), which this command does not support: only your program can change its rows; "
+                          "to copy it, use kvilt export, kvilt::Backups or kvilt::copy()");
     KVILT_TRY_ASSIGN(shards, find_shards(*kvilt::Environment::system().files, directory, formats));
     const StoredPartition::Options partition{format_of(formats, "partition layout"), shards};
     if (access != Access::read) KVILT_TRY(check_writable(files, directory, formats, partition, access));

@@ -134,6 +134,7 @@ def check_computed_index():
     need(sum("32472144000000001" in line for line in stored()) == 2, "a computed entry must expire with its row")
     change("erase notes --by length 3")
     tool("set notes 1 text=xx --rebuild-indexes", "will rebuild")
+    tool("verify", "} of notes")
     tool("get notes --by length 2", "is not built", 1)
     run([PROGRAM], "length", 1)
     change("set notes 1 text=long")
