@@ -162,6 +162,7 @@ public:
 
     // Allows the batch to commit only while `schema_check` holds. Keeps the schema check alive until clear().
     KVILT_DECL void require(const detail::SchemaCheck& schema_check);
+    KVILT_DECL bool has_required(const detail::SchemaCheck& schema_check) const noexcept;
     const detail::LeanVector<std::shared_ptr<const detail::SchemaCheck>>& schema_checks() const noexcept {
         return schema_checks_;
     }

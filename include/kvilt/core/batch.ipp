@@ -22,9 +22,13 @@ KVILT_DECL std::unexpected<Error> too_large(std::size_t key_bytes, std::size_t v
 } // namespace detail
 
 KVILT_DECL void Batch::require(const detail::SchemaCheck& schema_check) {
+    if (!has_required(schema_check)) schema_checks_.push_back(schema_check.share());
+}
+
+KVILT_DECL bool Batch::has_required(const detail::SchemaCheck& schema_check) const noexcept {
     for (const auto& known : schema_checks_)
-        if (known.get() == &schema_check) return;
-    schema_checks_.push_back(schema_check.share());
+        if (known.get() == &schema_check) return true;
+    return false;
 }
 
 KVILT_DECL void Batch::use_up(char* to) const noexcept {

@@ -13,6 +13,17 @@ using namespace kvilt;
 
 namespace {
 
+enum class OneSide : std::uint8_t { left };
+enum class TwoSides : std::uint8_t { left, right };
+template <class Side>
+struct Box {
+    int id = 0;
+    Side side{};
+    int row = 0;
+};
+template <class Side, class... Indexes>
+using Boxes = Table<Box<Side>, PrimaryKey<&Box<Side>::id>, Indexes...>;
+
 struct Seat {
     int id = 0;
     int guest = 0;
@@ -94,6 +105,39 @@ TEST_CASE_TEMPLATE("a transaction records an enumerator with one connection", S,
     }).value();
     CHECK(client.second_connections == 0);
     CHECK(!catalogue.find("sides")->entry.defaults.empty());
+}
+
+TEST_CASE_TEMPLATE("a transaction that cannot record an enumerator needs one connection", S, PooledStore, Database) {
+    const MemoryDriver::Options server;
+    PooledClient<Database> builder(server);
+    PooledClient<S> client(server);
+    Boxes<OneSide>::open(builder.store, "boxes").value().put({1}).value();
+    bool has_run = false;
+    const std::function<void()> during_index_build = [&] {
+        if (detail::collections::catalogue_of(client.store)->find("boxes")->entry.upgrader.empty()) {
+            builder.before_commit = during_index_build;
+            return;
+        }
+        auto boxes = Boxes<TwoSides>::open(client.store, "boxes").value();
+        const auto after_a_read = [&](auto write) {
+            return transact(client.store, [&](Transaction<S>& t) {
+                if (t.in(boxes).contains(1).value()) write(t.in(boxes));
+            });
+        };
+        CHECK(after_a_read([](auto rows) { rows.put({1, TwoSides::right}); }).error() == Errc::locked);
+        CHECK(after_a_read([](auto rows) { rows.erase(1); }));
+        CHECK(client.second_connections == 0);
+
+        Batch batch;
+        batch.in(boxes).erase(2);
+        const int requests = client.requests;
+        for (int id = 3; id < 10; ++id) batch.in(boxes).erase(id);
+        CHECK(client.requests == requests);
+        has_run = true;
+    };
+    builder.before_commit = during_index_build;
+    Boxes<OneSide, Index<&Box<OneSide>::row>>::open(builder.store, "boxes").value();
+    CHECK(has_run);
 }
 
 TEST_CASE("a copy and a comparison need only one connection to each store") {

@@ -114,6 +114,9 @@ struct Definition {
 
     KVILT_DECL StoredEntry stored() const;
 
+    // An erase does without the notes, because it may have to make the room for them.
+    bool needs_notes_for(RecordKind kind) const noexcept { return kind == RecordKind::put && lacks_notes; }
+
     // Must be called before the id sequence under `key` is raised to `id`, so that the id is not reused after a
     // salvage.
     KVILT_DECL void reserve_id(Bytes key, Bytes id) const;
@@ -247,7 +250,7 @@ public:
     std::invoke_result_t<Attempt&, const Definition&> write(RecordKind kind, Attempt attempt) const {
         for (;;) {
             const Definition* current = &definition();
-            if (current->write_error || current->lacks_notes || !current->schema_check.holds()) [[unlikely]] {
+            if (current->write_error || current->needs_notes_for(kind) || !current->schema_check.holds()) [[unlikely]] {
                 KVILT_TRY_ASSIGN(fresh, writable(kind));
                 current = fresh;
             }

@@ -219,6 +219,9 @@ KVILT_DECL Result<void> Collection::check_index(std::size_t position) const {
 
 KVILT_DECL Result<const Definition*> Collection::for_batch(Batch& batch, RecordKind kind,
                                                            detail::BatchCompletion complete_rows) const {
+    // A batch's first erase tries to record missing notes, or a later put would outdate the batch by doing so.
+    if (kind != RecordKind::put && definition().lacks_notes && !batch.has_required(definition().schema_check))
+        static_cast<void>(writable(RecordKind::put));
     return write(kind, [&](const Definition& current) -> Result<const Definition*> {
         if (current.has_unknown_entries || (kind == RecordKind::put && current.has_unknown_fields)) {
             if (current.has_unknown_sequence)
@@ -250,11 +253,9 @@ KVILT_DECL Result<const Definition*> Collection::reload() const {
 KVILT_DECL Result<const Definition*> Collection::writable(RecordKind kind) const {
     for (;;) {
         KVILT_TRY_ASSIGN(fresh, reload());
-        if (fresh->lacks_notes) {
-            // An erase tries too, or a later put of its batch would outdate it. But it may have to make the room.
-            const Result<bool> reloads = record_missing_notes(*fresh);
-            if (!reloads.ok() && kind == RecordKind::put) return std::unexpected(reloads.error());
-            if (reloads.value_or(false)) continue;
+        if (fresh->needs_notes_for(kind)) {
+            KVILT_TRY_ASSIGN(reloads, record_missing_notes(*fresh));
+            if (reloads) continue;
         }
         if (!fresh->write_error) return fresh;
         KVILT_TRY_ASSIGN(has_changed, finish_open(*fresh));

@@ -21,15 +21,19 @@
 namespace kvilt::inline KVILT_ABI::detail::collections {
 
 // Reloads an outdated definition without a second connection. After a schema change, all writers need that at once.
-// Errors are left to the write that follows.
+// Fails if a put cannot record its notes, because it would try again on a second connection. Other errors are left to
+// the write that follows.
 template <class Backend>
-[[KVILT_NOINLINE]] void reload_outside(Backend& transaction, const Collection& collection) {
-    if (collection.definition().schema_check.holds() && !collection.definition().lacks_notes) return;
+[[KVILT_NOINLINE]] Result<void> reload_outside(Backend& transaction, const Collection& collection, RecordKind kind) {
+    if (collection.definition().schema_check.holds() && !collection.definition().needs_notes_for(kind)) return {};
+    Result<void> recorded;
     static_cast<void>(transaction.run_outside([&]() -> Result<void> {
         KVILT_TRY_ASSIGN(fresh, collection.reload());
-        if (fresh->lacks_notes) KVILT_TRY(collection.writable(RecordKind::put));
-        return {};
+        if (!fresh->needs_notes_for(kind)) return {};
+        if (const auto writable = collection.writable(kind); !writable) recorded = std::unexpected(writable.error());
+        return recorded;
     }));
+    return recorded;
 }
 
 // Every operation must call check() or check_write() before encoding a key, because a moved-from object has no
@@ -180,8 +184,8 @@ protected:
 
     // Calls attempt(const Definition&): see Collection::write().
     template <class Attempt>
-    auto write(RecordKind kind, Attempt attempt) {
-        prepare_write();
+    std::invoke_result_t<Attempt&, const Definition&> write(RecordKind kind, Attempt attempt) {
+        KVILT_TRY(prepare_write(kind));
         auto written = collection_->write(kind, attempt);
         if constexpr (may_be_in_transaction)
             if (!written.ok()) abort_with(written.error());
@@ -192,7 +196,7 @@ protected:
     // nothing, so it does not abort the transaction: the caller may handle it and continue.
     template <class Attempt>
     Result<bool> write_conditionally(RecordKind kind, Attempt attempt) {
-        prepare_write();
+        KVILT_TRY(prepare_write(kind));
         Result<bool> written = collection_->write(kind, attempt);
         if constexpr (may_be_in_transaction)
             if (!written.ok() && written.error() != Errc::exists) abort_with(written.error());
@@ -376,10 +380,11 @@ protected:
     [[KVILT_NO_UNIQUE_ADDRESS]] typename Traits::At at_;
 
 private:
-    [[KVILT_ALWAYS_INLINE]] void prepare_write() {
+    [[KVILT_ALWAYS_INLINE]] Result<void> prepare_write([[maybe_unused]] RecordKind kind) {
         if constexpr (may_be_in_transaction && MayBeRemote<BackendOf<S>>)
             if (first_error_ != nullptr && collection_->program().is_shared) [[unlikely]]
-                collections::reload_outside(*backend_, *collection_);
+                return abort_on_error(collections::reload_outside(*backend_, *collection_, kind));
+        return {};
     }
 
     [[KVILT_COLD, KVILT_NOINLINE]] void abort_with(const Error& error) const {
