@@ -368,19 +368,29 @@ TEST_CASE_FIXTURE(ShardedLoad, "a power loss does not bring back the marker of a
         CHECK(!one->crash(CrashChoice::nothing_unsynced())->files().exists("store/KVILT-LOADING").value());
 }
 
-TEST_CASE_FIXTURE(ShardedLoad, "an exception between the manifest edits leaves a load in no shard") {
-    bool is_marked = false;
-    world.on_call([&](const Call& call) {
-        is_marked |= call.kind == CallKind::rename && call.path.contains("KVILT-LOADING");
-        if (call.kind == CallKind::write && call.path.contains("shard-2/manifest") && std::exchange(is_marked, false))
-            throw std::runtime_error("from a custom file system");
-    });
-    CHECK(load.commit().error() == Errc::io);
-    world.on_call({});
-    store.resume().value();
-    for (std::uint64_t n = 0; n < 9; ++n) store.put(key_of(n), old[key_of(n)] = "later").value();
-    store.close().value();
-    CHECK(content_of(Shards::open("store", options(), world.environment()).value()) == old);
+TEST_CASE("exceptions from the file system leave a load in all shards or in none") {
+    const auto hits = [](int first, int last) {
+        CAPTURE(first);
+        CAPTURE(last);
+        ShardedLoad one;
+        int calls = 0; // since the marker was first mentioned
+        one.world.on_call([&, loader = std::this_thread::get_id()](const Call& call) {
+            if (std::this_thread::get_id() != loader || call.done) return;
+            if (calls != 0 || call.path.contains("KVILT-LOADING")) ++calls;
+            if (first <= calls && calls <= last) throw std::runtime_error("from a custom file system");
+        });
+        Content expected = one.load.commit() ? one.loaded : one.old;
+        one.world.on_call({});
+        CHECK(content_of(one.store) == expected);
+        one.store.resume().value();
+        for (std::uint64_t n = 0; n < 9; ++n) one.store.put(key_of(n), expected[key_of(n)] = "later").value();
+        one.store.close().value();
+        const auto reopened = ShardedLoad::Shards::open("store", one.options(), one.world.environment());
+        CHECK(content_of(reopened.value()) == expected);
+        return first <= calls;
+    };
+    for (const int more : {0, 1}) // the second exception hits the rollback
+        for (int call = 1; hits(call, call + more);) ++call;
 }
 
 TEST_CASE_FIXTURE(ShardedLoad, "a lack of memory in one shard deletes the loaded files of the others") {

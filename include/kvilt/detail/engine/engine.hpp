@@ -1009,7 +1009,7 @@ private:
         KVILT_TRY_BLOCK {
             if (maintenance_.maintainer().measure_space() / 2 > bytes) static_cast<void>(flush_under_lock());
         }
-        KVILT_CATCH(const std::bad_alloc&) {}
+        KVILT_CATCH(...) {}
     }
 
     // A closed store keeps enough of its reserve to open and erase keys after other programs have filled the disk. The

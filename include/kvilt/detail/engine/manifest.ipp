@@ -231,7 +231,7 @@ KVILT_DECL void Manifest::remove_old_manifests() noexcept {
         while (oldest_ > 1 && files_->exists(path_of(oldest_ - 1)).value_or(false)) --oldest_;
         for (; oldest_ < number_; ++oldest_) (void)detail::remove_own(*files_, path_of(oldest_), state_.identity);
     }
-    KVILT_CATCH(const std::bad_alloc&) {}
+    KVILT_CATCH(...) {}
 }
 
 KVILT_DECL Result<std::uint32_t> Manifest::read_current() {

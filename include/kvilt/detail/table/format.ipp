@@ -26,7 +26,7 @@ KVILT_DECL void remove_table(const TableContext& context, std::uint64_t number) 
         else
             remove_leftover_table(context, number); // one of the names may be the user's
     }
-    KVILT_CATCH(const std::bad_alloc&) { // the next open cleans up the file
+    KVILT_CATCH(...) { // the next open cleans up the file
     }
 }
 

@@ -97,7 +97,7 @@ public:
             if (files().exists(named).value_or(false)) return; // one of the two files is the user's
             static_cast<void>(files().rename(named + sstable::new_table_suffix, named));
         }
-        KVILT_CATCH(const std::bad_alloc&) {}
+        KVILT_CATCH(...) {}
     }
 
     const Environment& environment() const noexcept { return context_.environment; }

@@ -224,7 +224,7 @@ private:
                 more = maintainer.compact_slice(Maintainer<P>::slice_bytes);
             }
         }
-        KVILT_CATCH(const std::bad_alloc&) {} // retried later, like any other failure
+        KVILT_CATCH(...) {} // retried later, like any other failure
         engine_.maintenance().wake();
     }
 
