@@ -193,7 +193,8 @@ TEST_CASE("a Redis user who may not list keys cannot create an overlapping store
     };
     CHECK(open("app/eu/"));
     CHECK(open("app/us/"));
-    for (const char* prefix : {"app/", "app/eu/fr/"}) {
+    CHECK(open("shop/eu/", remote::KeyLayout::plain));
+    for (const char* prefix : {"app/", "app/eu/fr/", "shop/"}) {
         CHECK_THROWS_WITH(open(prefix).value(), doctest::Contains("would mix"));
         CHECK(open(prefix, remote::KeyLayout::plain));
     }

@@ -136,6 +136,7 @@ private:
         KVILT_TRY_ASSIGN(recorded, unless_denied(read(layout_key), {std::string(layout)}));
         if (!recorded) {
             if (automatic) KVILT_TRY(check_no_overlap(prefix));
+            if (layout == plain_layout) mark_as_nested(prefix);
             if (record(layout).value_or(true)) return {}; // a store that takes no writes must still be readable
             KVILT_TRY_ASSIGN(meanwhile, read(layout_key));
             recorded = std::move(meanwhile);
@@ -170,10 +171,7 @@ private:
 
     // Enforces invariant 4 for a store that has no record. One that is seen to have keys must still open.
     Result<void> check_no_overlap(const std::string& prefix) {
-        std::set<std::string, std::less<>> others;
-        for (std::size_t size = 1; size < prefix.size(); ++size)
-            if (prefix[size - 1] == '/' || prefix[size - 1] == ':') others.emplace(prefix, 0, size);
-        const auto shorter = others;
+        auto others = shorter_prefixes(prefix);
         const Result<void> listed = list_([&](Bytes key) {
             if (KeyPrefix::is_nested_record(key))
                 others.insert(prefix + std::string(key.substr(0, key.size() - layout_key.size())));
@@ -202,13 +200,24 @@ private:
             if (detected == plain_layout) return {};
             return overlap("the store \"" + other + "\"");
         }
-        if (Provides<Backend, Capability::ordered_keys>) return {};
-        for (const std::string& other : shorter) {
+        return {};
+    }
+
+    static std::set<std::string, std::less<>> shorter_prefixes(const std::string& prefix) {
+        std::set<std::string, std::less<>> shorter;
+        for (std::size_t size = 1; size < prefix.size(); ++size)
+            if (prefix[size - 1] == '/' || prefix[size - 1] == ':') shorter.emplace(prefix, 0, size);
+        return shorter;
+    }
+
+    // Shows a new plain store to the users who cannot list keys.
+    void mark_as_nested(const std::string& prefix) {
+        if (Provides<Backend, Capability::ordered_keys>) return;
+        for (const std::string& other : shorter_prefixes(prefix)) {
             move_(KeyPrefix{other});
             static_cast<void>(backend_.write(nesting_key, Bytes(), Equals(), WriteOptions())); // may not be permitted
         }
         move_(KeyPrefix{prefix});
-        return {};
     }
 
     Result<std::string> find_or_record(const std::string& prefix) {
