@@ -240,7 +240,9 @@ public:
         FileSystem& files = *context().environment.files;
         const detail::MutexLock replacing(replacing_);
         for (const SegmentNumber number : segments_to_rewrite()) {
-            Segment& segment = *find(number);
+            Segment* const found = find(number);
+            if (found == nullptr) continue; // without this, g++ 12 warns at -O3
+            Segment& segment = *found;
             const std::uint32_t end = segment.end.load();
             KVILT_TRY(
                 segment.rewrite_to_new_file(files, context().identity, end, [this] { return store_.unused_path(); }));
