@@ -35,7 +35,7 @@ endif()
 find_package(Python3 COMPONENTS Interpreter QUIET)
 if(Python3_Interpreter_FOUND)
     set(scripts ${CMAKE_SOURCE_DIR}/tests/tool)
-    foreach(name edits features indexes upgrades)
+    foreach(name edits features indexes mirrors upgrades)
         add_executable(tool_${name}_store ${scripts}/${name}.cpp)
         target_link_libraries(tool_${name}_store PRIVATE ${kvilt_for_examples} kvilt_warnings
             $<TARGET_NAME_IF_EXISTS:kvilt::lz4> $<TARGET_NAME_IF_EXISTS:kvilt::zstd>)
@@ -44,6 +44,7 @@ if(Python3_Interpreter_FOUND)
             $<TARGET_FILE:tool_${name}_store>)
         set_tests_properties(tool_${name} PROPERTIES LABELS example TIMEOUT 120)
     endforeach()
+    target_link_libraries(tool_mirrors_store PRIVATE $<TARGET_NAME_IF_EXISTS:kvilt_test_mirror>)
     add_test(NAME tool_stores COMMAND Python3::Interpreter -B ${scripts}/stores.py $<TARGET_FILE:kvilt_tool>
         ${CMAKE_SOURCE_DIR}/tests/golden)
     add_test(NAME tool_page COMMAND Python3::Interpreter -B ${scripts}/page.py $<TARGET_FILE:kvilt_tool>

@@ -1,7 +1,9 @@
 #include "ring_nodes.hpp"
 
 #include <kvilt/destroy.hpp>
+#include <kvilt/detail/ring/open/ring_directory.hpp>
 
+#include <algorithm>
 #include <iostream>
 #include <set>
 
@@ -13,10 +15,23 @@ using kvilt::Errc;
 using kvilt::Result;
 using kvilt::detail::ring::MemberTable;
 using kvilt::detail::ring::Position;
+using kvilt::detail::ring::RingDirectory;
 
 MemberTable read_members_file(const std::string& directory) {
     const auto table = kvilt::detail::ring::MembersFile(*kvilt::Environment::system().files, directory).read();
     return table.ok() && *table ? **table : MemberTable(); // the nodes have the table too
+}
+
+// Until a program opens it, a restored node has the record of its original, which in a mirror may be another node.
+Result<void> apply_restore_marker(RingNode& node) {
+    kvilt::FileSystem& files = *kvilt::Environment::system().files;
+    const std::uint64_t ring = RingDirectory::restored_ring_id(files, node.directory);
+    if (ring == 0 || !node.record || node.record->ring == ring) return {};
+    node.record->ring = ring;
+    KVILT_TRY_ASSIGN(marker, kvilt::detail::read_head(files, node.directory + '/' + kvilt::detail::restored_name, 64));
+    for (std::uint32_t number = 0; number < node.record->generations.size(); ++number)
+        if (marker.ends_with(kvilt::detail::restored_as(number))) node.record->node = number;
+    return {};
 }
 
 Result<void> load_node(RingNode& node) {
@@ -26,6 +41,7 @@ Result<void> load_node(RingNode& node) {
         if (!records->key().empty()) node.metadata.emplace(records->key().substr(1), records->value());
     KVILT_TRY(records->status());
     node.record = kvilt::detail::ring::RingRecord::decode(node.metadata_of("ring"), 0);
+    KVILT_TRY(apply_restore_marker(node));
     if (!node.metadata_of("whole").starts_with('\1'))
         return kvilt::failure(Errc::not_found, "open node", "the rebuild of " + node.directory + " did not finish");
     node.store = std::move(store);
@@ -171,9 +187,11 @@ Result<void> RingNodes::check_enough() {
         warn("cannot read " + node.name() + ", so any write that reached no other node is missing: " + node.problem);
     }
     if (unreadable == 0 || unreadable < written_) return {};
+    const std::string advice = "mount their disks, and name nodes outside the store's directory with --node";
+    if (std::ranges::none_of(nodes_, [](const auto& one) { return one.second.store != nullptr; }))
+        return kvilt::failure(Errc::unavailable, "read ring", "none of the nodes can be read: " + advice);
     return refuse_stale(std::to_string(unreadable) + " of " + std::to_string(nodes_.size()) +
-                        " nodes cannot be read, so acknowledged writes may be missing: mount their disks, and name "
-                        "nodes outside the store's directory with --node");
+                        " nodes cannot be read, so acknowledged writes may be missing: " + advice);
 }
 
 Result<void> RingNodes::refuse_stale(const std::string& why) {
