@@ -2,6 +2,7 @@
 
 #include <kvilt/codec/value_codec.hpp>
 #include <kvilt/conflict/crdt.hpp>
+#include <kvilt/detail/collections/schema/notes.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/env/store_files.hpp>
 #include <kvilt/env/system.hpp>
@@ -71,6 +72,34 @@ void print_pair(const StoreReader& store, Bytes key, const Cursor& entry) {
     else
         append_json_string(line, entry.value());
     print_row(line + '}', entry);
+}
+
+// `type` starts with the enum's schema. A number that was renamed has its latest name.
+void print_enum(const std::string& place, std::string_view type, const catalogue::Enumerators& recorded) {
+    std::map<std::int64_t, std::string_view> names;
+    for (const codec::Enumerator& one : recorded)
+        if (!one.name.empty()) names[static_cast<std::int64_t>(one.number)] = one.name;
+    if (names.empty()) return;
+    std::cout << "    enum   " << place << ':';
+    for (const auto& [number, name] : names)
+        std::cout << ' ' << name << '='
+                  << (type.starts_with("enum i") ? std::to_string(number)
+                                                 : std::to_string(static_cast<std::uint64_t>(number)));
+    std::cout << '\n';
+}
+
+// Rows show enums as numbers, so an operator needs their names.
+Result<void> print_enums(const Collection& one) {
+    const std::string_view key = one.entry.key; // the key of a table is part of its rows
+    for (std::size_t n = 0, at = 0; !one.is_table() && (at = key.find("enum ", at)) != key.npos; ++n, ++at)
+        print_enum("key", key.substr(at),
+                   catalogue::noted_enumerators(one.entry, catalogue::note_for(catalogue::KeyEnums{}), n));
+    KVILT_TRY_ASSIGN(value, catalogue::Outline::of(std::string(one.current().type.root().text)));
+    value.recall_enumerators(one.entry, one.entry.stage());
+    const std::string start = one.is_table() ? "" : "value.";
+    for (const catalogue::Place& place : value.places)
+        print_enum(place.path.empty() ? "value" : start + place.path, place.part.text, place.recorded);
+    return {};
 }
 
 struct Size {
@@ -230,6 +259,7 @@ Result<void> list(const Source& source) {
         std::cout << one.entry.kind << ' ' << one.entry.name << "\n    key    " << one.entry.key << "\n    value  "
                   << one.current().type.root().text << '\n';
         for (const std::string& older : one.older_values) std::cout << "    older  " << older << '\n';
+        KVILT_TRY(print_enums(one));
         for (const IndexOfTable& index : one.indexes)
             std::cout << (index.unique ? "    unique " : "    index  ") << index.members
                       << (index.is_complete() ? "\n" : " (to be rebuilt)\n");

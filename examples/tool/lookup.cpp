@@ -188,7 +188,8 @@ private:
 Result<Json> parse_argument(const std::string& place, const std::string& text, const SchemaPart& type, bool is_json) {
     if (!is_json && is_plain_text(text, type)) return Json{.kind = Json::Kind::string, .text = text};
     if (auto json = Json::parse(text)) return std::move(*json);
-    return kvilt::failure(Errc::invalid_argument, "read argument", place + " must be valid JSON, got " + text);
+    const char* const hint = type.text.contains("enum ") ? "; an enum is a number, which kvilt ls shows" : "";
+    return kvilt::failure(Errc::invalid_argument, "read argument", place + " must be valid JSON, got " + text + hint);
 }
 
 std::vector<std::string> split_at(char separator, const std::string& text) {

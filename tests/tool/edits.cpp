@@ -161,6 +161,7 @@ void create(kvilt::Database& db) {
     }
     Notes::open(db, "notes", kvilt::migration<1>([](const Note& note) { return note; })).value();
     kvilt::Map<path, CaseInsensitive>::open(db, "files").value().put("/etc/hosts", "Text").value();
+    kvilt::Map<Descending<Role>, Role>::open(db, "deputies").value().put(Role::admin, Role::guest).value();
 
     // Neither type can hold all values of the other, so the last write merges their schemas.
     for (const char* key : {"Wide", "Merged"})

@@ -111,6 +111,9 @@ def check_built_in_codecs():
     need("@expires_at" not in change(f"set {LAUNCH} tags=[] @expires_at=null"), "the TTL is still there")
     change("set queue 1970-01-03 value=-PT1M", seen="wait=3 wait=-60 wait=1 ")
     tool("set files /etc//hosts value=a=B", '{"key":"/etc/hosts","value":"a=B"}')
+    tool("ls", "enum   role: guest=-1 admin=1\n")
+    tool("ls", "enum   key: guest=-1 admin=1\n    enum   value: guest=-1 admin=1\n")
+    refuse(("set users 1 role=admin", "kvilt ls"))
 
 
 def check_older_schemas():
