@@ -234,7 +234,8 @@ void load_marker(Input input) {
         fill(store);
         BulkLoad load(store);
         for (int i = 0; i < keys; ++i) load.put(key(i), "loaded");
-        world.inject({.kind = CallKind::remove, .for_ever = true, .path = "KVILT-LOADING"});
+        // The first rename creates the marker, and the second would remove it.
+        world.inject({.kind = CallKind::rename, .call = 2, .for_ever = true, .path = "KVILT-LOADING"});
         load.commit().value();
         require(world.files().exists("store/KVILT-LOADING").value());
         return Files(world, "store");
