@@ -139,6 +139,62 @@ TEST_CASE_TEMPLATE("a value that a ring read or scan saw expire stays absent whe
     }
 }
 
+TEST_CASE_TEMPLATE("an expiry is as durable as an erase, even if the clock is wrong after a restart", S, Ring,
+                   ring::Leaders, ring::Siblings, ring::Sloppy) {
+    enum class Protection { kill_only, sync_call, sync_every_write };
+    const auto check = [](const auto& see_expiry) {
+        for (const auto protection : {Protection::kill_only, Protection::sync_call, Protection::sync_every_write}) {
+            CAPTURE(static_cast<int>(protection));
+            MemoryWorld world;
+            auto options = ring::small<S>(3);
+            if (protection == Protection::sync_every_write) options.log.sync = Sync::every_write;
+            auto store = S::open("ring", options, world.environment()).value();
+            store.put("key", "value", {.expires_in = 30min, .sync = true}).value();
+            world.clock().advance(1h);
+            see_expiry(store);
+            REQUIRE_FALSE(store.get("key").value());
+            if (protection == Protection::sync_call) store.sync().value();
+
+            const bool is_kill = protection == Protection::kill_only && !has_leader<S>; // leaders need no protection
+            for (const NodeId lost : {NodeId{0}, NodeId{1}, NodeId{2}}) {
+                const auto next = is_kill ? world.kill() : world.crash(CrashChoice::nothing_unsynced());
+                turn_back(*next);
+                auto reopened = open_ring<S>(*next, 3);
+                reopened.cluster().faults().crash(lost).value();
+                CHECK_FALSE(reopened.get("key").value());
+            }
+        }
+    };
+    const auto expire_on_one_node = [](S& store) {
+        for (const NodeId node : {NodeId{1}, NodeId{2}}) store.cluster().stop(node).value();
+        reclaim(store);
+        for (const NodeId node : {NodeId{1}, NodeId{2}}) store.cluster().start(node).value();
+    };
+    SUBCASE("seen by a read") {
+        check([](S&) {});
+    }
+    SUBCASE("seen by a scan") {
+        check([](S& store) { CHECK(keys_of(store) == ""); });
+    }
+    SUBCASE("seen by maintenance") {
+        check([](S& store) {
+            store.cluster().stop(NodeId{2}).value(); // a purge would sync
+            reclaim(store);
+        });
+    }
+    SUBCASE("seen by a repair") {
+        check([](S& store) { store.cluster().repair().value(); });
+    }
+    SUBCASE("seen by one node") { check(expire_on_one_node); }
+    SUBCASE("seen by one node, and spread by anti-entropy") {
+        check([&](S& store) {
+            expire_on_one_node(store);
+            store.cluster().stop(NodeId{2}).value();
+            reclaim(store);
+        });
+    }
+}
+
 TEST_CASE("repair reclaims expired values without a read") {
     MemoryWorld world;
     auto store = Ring::open("ring", ring::small<Ring>(), world.environment()).value();
