@@ -48,13 +48,13 @@ struct MovingRing {
         for (int n = 0; n < keys; ++n) REQUIRE(store->get(key(n), read).value() == current(n));
     }
 
-    // Changes the membership while the node's disk fails for good at one of its syncs. Returns false if that sync never
-    // came.
-    bool change_with_failing_disk(bool joins, int node, std::uint64_t sync) {
+    // Changes the membership while the node's disk fails for good at its `nth` call of this kind. Returns false if that
+    // call never came.
+    bool change_with_failing_disk(bool joins, int node, std::uint64_t nth, CallKind kind = CallKind::sync) {
         const std::string path = "/node-" + std::to_string(node) + "/";
         bool has_failed = false;
-        world.on_call([&, left = sync](const Call& call) mutable {
-            if (call.done || call.kind != CallKind::sync || !call.path.contains(path) || has_failed) return;
+        world.on_call([&, left = nth](const Call& call) mutable {
+            if (call.done || call.kind != kind || !call.path.contains(path) || has_failed) return;
             if ((has_failed = --left == 0)) world.inject({.for_ever = true, .path = path});
         });
         (void)(joins ? store->cluster().join() : store->cluster().leave(NodeId{0}));
@@ -100,6 +100,23 @@ TEST_CASE_TEMPLATE("a disk may fail at any point of a join or a leave", S, Readm
             ring.overwrite();
             if (++runs % 2 == 0) ring.reopen();
             ring.check_values(level::quorum);
+            ring.world.clear_faults();
+            ring.check_heals();
+        }
+}
+
+// A write that cannot create its WAL segment fails without making the node read-only.
+TEST_CASE("moves are rolled back if a disk fails while its node still counts as writable") {
+    for (const std::pair<bool, int>& change : {std::pair{true, 1}, {true, 4}, {false, 1}, {false, 4}})
+        for (std::uint64_t nth = 1;; ++nth) {
+            CAPTURE(change.first);
+            CAPTURE(change.second);
+            CAPTURE(nth);
+            MovingRing<presets::DynamoDb> ring;
+            if (!change.first) ring.store->cluster().join().value();
+            if (!ring.change_with_failing_disk(change.first, change.second, nth, CallKind::create)) break;
+            ring.check_values(level::quorum);
+            ring.overwrite();
             ring.world.clear_faults();
             ring.check_heals();
         }

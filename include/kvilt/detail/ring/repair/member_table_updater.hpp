@@ -72,7 +72,8 @@ public:
     }
     // Only with leaders. Covers the moves that one bad disk holds up, or `all` of them.
     void roll_back_moves(bool all) {
-        const auto bad = nodes_where(ring_.members(), [this](NodeId node) { return !lifecycle_.is_working(node); });
+        auto bad = nodes_where(ring_.members(), [this](NodeId node) { return !lifecycle_.is_working(node); });
+        if (bad.empty() && !all) bad = nodes_where(ring_.members(), [this](NodeId node) { return fails_probe(node); });
         if (bad.size() == 1 && ring_.placement().is_moving())
             (void)change_members(undo_moves_change(ring_.placement().members(), bad.front()), 0);
         if (all && ring_.placement().is_moving()) (void)reverse();
@@ -93,6 +94,12 @@ public:
     }
 
 private:
+    // A node whose write could not create its WAL segment still counts as working, so a move can fail without a trace.
+    bool fails_probe(NodeId node) const {
+        const auto replica = ring_.slot(node).enter();
+        return !replica || !replica->metadata().write_durably("probe", 1);
+    }
+
     Result<ChangedMembers> reverse() {
         const MemberTable table = ring_.placement().members();
         if (!ring_.traits().has_leader) // as a source, an incomplete receiver must not vouch for its shards
