@@ -40,9 +40,8 @@ void expect_no_violation(std::uint64_t seeds, std::size_t nodes, std::string (*p
     CHECK(tally.crashes > tally.runs / 2);
     CHECK(tally.rebuilds > tally.runs / 10);
     CHECK(tally.repaired > tally.runs);
-    // Async's writes are done before any follower replies, and Versioned refuses many, so its followers seldom lag.
-    if constexpr (!std::is_same_v<Ring, Async>)
-        CHECK(tally.background_catch_ups > tally.runs / (std::is_same_v<Ring, Versioned> ? 50 : 20));
+    if constexpr (!std::is_same_v<Ring, Async>) // its writes are done before any follower replies
+        CHECK(tally.background_catch_ups > tally.runs / 20);
     ring::expect_slow_disks(tally);
 }
 

@@ -38,8 +38,7 @@ public:
 private:
     using MemoryWorld = testing::MemoryWorld;
     using Worlds = std::array<std::unique_ptr<MemoryWorld>, 5>; // the last has the clock and the ring's directory
-    // Without leaders, an expiry is an erase without a sync: see docs/reference/consistency.md.
-    enum class Fate { durable, unsynced, uncertain, gone_unsynced, gone };
+    enum class Fate { durable, unsynced, uncertain, gone };
     static constexpr std::size_t disk_bytes = 32_MiB;
 
     std::uint64_t below(std::uint64_t end) { return random_.below(end); }
@@ -96,8 +95,8 @@ private:
         const auto found = ring_->read(key);
         if (is_refused(found) || !found.ok() || (is_sloppy() && had_outage_)) return false;
         for (const auto& [tag, fate] : values_[key])
-            require(fate == Fate::uncertain || found->contains(tag) == (fate < Fate::uncertain),
-                    tag + (fate > Fate::uncertain ? " was refused, erased or expired, but is there" : " is lost"));
+            require(fate == Fate::uncertain || found->contains(tag) == (fate != Fate::gone),
+                    tag + (fate == Fate::gone ? " was refused, erased or expired, but is there" : " is lost"));
         return found->empty();
     }
 
@@ -119,7 +118,7 @@ private:
     void doubt_unsynced() {
         for (auto& [key, values] : values_)
             for (auto& [tag, fate] : values)
-                if (fate == Fate::unsynced || fate == Fate::gone_unsynced) fate = Fate::uncertain;
+                if (fate == Fate::unsynced) fate = Fate::uncertain;
     }
 
     void expire() {
@@ -129,7 +128,7 @@ private:
         clock().advance(2h);
         if (!read(key) || !is_stored) return;
         note("expiry");
-        values_[key].begin()->second = ring_->core().traits().has_leader ? Fate::gone : Fate::gone_unsynced;
+        values_[key].begin()->second = Fate::gone;
     }
 
     // ---- faults
