@@ -22,6 +22,7 @@ ring::Options<Ring> with_faults(std::uint64_t seed, std::size_t nodes) {
     auto options = ring::with_faults<Ring>(seed, nodes);
     options.setting.replication.log_bytes_min = seed % 3 * 32_KiB; // from one write per group to a few
     options.setting.replication.catch_up_page_bytes = 1 + seed % 90;
+    if constexpr (std::is_same_v<Ring, Versioned>) options.clients.operations *= 3; // most of its writes conflict
     return options;
 }
 
