@@ -127,7 +127,7 @@ private:
         std::optional<std::string> unread; // the first key that is not yet in `buffer`
         std::vector<Replica> buffer{};     // in descending order
     };
-    // A ring with leaders has a time of its own, which does not follow the system clock when that is set back.
+    // A ring with TTLs has a time of its own, which does not follow the system clock when that is set back.
     void read_clock() {
         using kvilt::detail::ring::ClockRecord;
         Bytes latest;

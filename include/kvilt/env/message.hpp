@@ -101,7 +101,7 @@ enum class MessageKind : std::uint8_t {
     /// Installs the member table in `payload`. The table takes effect with `new_fence_epoch`. `context` has
     /// the same meaning as in a `fence` request.
     adopt_members,
-    /// Makes the state of the TTL clock in `payload` durable, unless the receiver has a later one. Only with leaders.
+    /// Makes the state of the TTL clock in `payload` durable, unless the receiver has a later one.
     save_clock,
     /// Asks the receiver to make room for a write to `key` of `page_bytes` bytes and of the kind `write_kind`. It
     /// stores nothing.

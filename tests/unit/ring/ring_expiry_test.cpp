@@ -78,7 +78,7 @@ TEST_CASE_TEMPLATE("every operation on a ring treats a value as absent from its 
     sessions.put({"t2", 6}).value();
 
     CHECK(keys_of(store) == "cart lock offer user ");
-    const std::chrono::microseconds tick = has_leader<S> ? 1ms : 1us; // the resolution of the clock
+    const std::chrono::microseconds tick = 1ms; // the resolution of the clock
     world.clock().advance(1h - tick);
     CHECK(store.get("cart").value() == "tea");
     CHECK(store.ttl("cart").value() == tick);
@@ -112,7 +112,7 @@ TEST_CASE_TEMPLATE("a value that a ring read or scan saw expire stays absent whe
         CHECK_FALSE(store.get("read").value());
         turn_back(world);
         CHECK_FALSE(any_node_has(store, "read"));
-        CHECK(any_node_has(store, "unseen") == !has_leader<S>); // without leaders, each key expires on its own
+        CHECK_FALSE(any_node_has(store, "unseen"));
     }
     SUBCASE("by a scan") {
         CHECK(keys_of(store) == "");
@@ -135,35 +135,26 @@ TEST_CASE_TEMPLATE("a value that a ring read or scan saw expire stays absent whe
         store.cluster().rebuild(replicas[1]).value();
         store.cluster().faults().crash(replicas[0]).value();
         CHECK_FALSE(store.get("read").value());
-        CHECK(store.ttl("unseen").value() == (has_leader<S> ? RemainingTtl() : RemainingTtl(30min)));
+        CHECK(store.ttl("unseen").value() == RemainingTtl());
     }
 }
 
-TEST_CASE_TEMPLATE("an expiry is as durable as an erase, even if the clock is wrong after a restart", S, Ring,
+TEST_CASE_TEMPLATE("an expiry survives a power loss and a step back of the clock, whatever has noticed it", S, Ring,
                    ring::Leaders, ring::Siblings, ring::Sloppy) {
-    enum class Protection { kill_only, sync_call, sync_every_write };
     const auto check = [](const auto& see_expiry) {
-        for (const auto protection : {Protection::kill_only, Protection::sync_call, Protection::sync_every_write}) {
-            CAPTURE(static_cast<int>(protection));
-            MemoryWorld world;
-            auto options = ring::small<S>(3);
-            if (protection == Protection::sync_every_write) options.log.sync = Sync::every_write;
-            auto store = S::open("ring", options, world.environment()).value();
-            store.put("key", "value", {.expires_in = 30min, .sync = true}).value();
-            world.clock().advance(1h);
-            see_expiry(store);
-            REQUIRE_FALSE(store.get("key").value());
-            if (protection == Protection::sync_call) store.sync().value();
-
-            const bool is_kill = protection == Protection::kill_only && !has_leader<S>; // leaders need no protection
+        MemoryWorld world;
+        auto store = open_ring<S>(world, 3);
+        store.put("key", "value", {.expires_in = 30min, .sync = true}).value();
+        world.clock().advance(1h);
+        see_expiry(store);
+        REQUIRE_FALSE(store.get("key").value());
+        for (const bool is_kill : {false, true})
             for (const NodeId lost : {NodeId{0}, NodeId{1}, NodeId{2}}) {
                 const auto next = is_kill ? world.kill() : world.crash(CrashChoice::nothing_unsynced());
                 turn_back(*next);
-                auto reopened = open_ring<S>(*next, 3);
-                reopened.cluster().faults().crash(lost).value();
-                CHECK_FALSE(reopened.get("key").value());
+                ring::lose_disk(*next, "ring/node-" + std::to_string(lost.number));
+                CHECK_FALSE(open_ring<S>(*next, 3).get("key").value());
             }
-        }
     };
     const auto expire_on_one_node = [](S& store) {
         for (const NodeId node : {NodeId{1}, NodeId{2}}) store.cluster().stop(node).value();
@@ -193,6 +184,103 @@ TEST_CASE_TEMPLATE("an expiry is as durable as an erase, even if the clock is wr
             reclaim(store);
         });
     }
+}
+
+TEST_CASE("an expired sibling that a put has removed stays absent after a power loss and a step back of the clock") {
+    MemoryWorld world;
+    auto store = open_ring<ring::Siblings>(world, 3);
+    store.put("key", "old", {.expires_in = 30min, .sync = true}).value();
+    world.clock().advance(1h);
+    store.put("key", "new").value();
+    REQUIRE(store.get("key").value() == "new");
+    const auto next = world.crash(CrashChoice::nothing_unsynced());
+    turn_back(*next);
+    CHECK(open_ring<ring::Siblings>(*next, 3).get("key").value() != "old");
+}
+
+TEST_CASE_TEMPLATE("without leaders, one sync per node covers all expiries", S, Ring, ring::Siblings, ring::Sloppy) {
+    MemoryWorld world;
+    auto options = ring::small<S>(3);
+    options.log.segment_bytes_min = 1_MiB; // a new segment takes syncs too
+    auto store = S::open("ring", options, world.environment()).value();
+    for (int i = 0; i < 100; ++i) store.put(ring::key(i), "value", {.expires_in = 2h}).value();
+    int syncs = 0;
+    world.on_call([&](const Call& call) { syncs += call.kind == CallKind::sync && call.done; });
+    for (const int expected : {0, 3}) {
+        world.clock().advance(1h);
+        for (int i = 0; i < 100; ++i) CHECK(store.get(ring::key(i)).value().has_value() == (expected == 0));
+        CHECK(syncs == expected);
+    }
+    world.on_call({});
+}
+
+TEST_CASE_TEMPLATE("without leaders, no expiry is revealed while the disks cannot record the time", S, Ring,
+                   ring::Siblings, ring::Sloppy) {
+    MemoryWorld world;
+    auto store = open_ring<S>(world, 3);
+    store.put("key", "value", {.expires_in = 30min}).value();
+    store.put("stays", "value", {.expires_in = 9h}).value();
+    world.inject({.kind = CallKind::sync, .call = 1, .os_code = EIO, .for_ever = true});
+    world.clock().advance(1h);
+    CHECK(store.get("key", level::one).error() == Errc::unavailable);
+    CHECK(store.get("stays", level::one).value() == "value");
+    CHECK(reclaim(store).first == 0);
+    world.clear_faults();
+    world.clock().advance(1h);
+    reclaim(store);
+    CHECK_FALSE(store.get("key").value());
+}
+
+TEST_CASE_TEMPLATE("a single node suffices for an expiry where it suffices for a read", S, Ring, ring::Sloppy) {
+    MemoryWorld world;
+    auto store = open_ring<S>(world, 3);
+    store.put("key", "value", {.expires_in = 30min, .sync = true}).value();
+    SUBCASE("the others are down") {
+        for (const NodeId node : {NodeId{1}, NodeId{2}}) store.cluster().stop(node).value();
+    }
+    SUBCASE("the others cannot sync") {
+        for (const char* path : {"node-1/", "node-2/"})
+            world.inject({.kind = CallKind::sync, .call = 1, .os_code = EIO, .for_ever = true, .path = path});
+    }
+    world.clock().advance(1h);
+    CHECK_FALSE(store.get("key", level::one).value());
+    const auto next = world.crash(CrashChoice::nothing_unsynced());
+    turn_back(*next);
+    CHECK_FALSE(open_ring<S>(*next, 3).get("key").value());
+}
+
+TEST_CASE("a ring without a WAL does not flush for its clock, but stores it with the data") {
+    using NoWal = assemble<memtable::Art<>, table::Lsm<>, partition::Ring<16>,
+                           unsafe::volatile_replicas<replication::Quorum<3, 2, 2>>, conflict::LastWriteWins<>>;
+    MemoryWorld world;
+    auto store = NoWal::open("ring", {}, world.environment()).value();
+    store.put("key", "value", {.expires_in = 30min}).value();
+    store.flush().value();
+    const std::uint64_t flushes = store.stats().flushes;
+    for (int minute = 0; minute < 60; ++minute) {
+        world.clock().advance(1min);
+        store.put("other", "value", {.expires_in = 1s}).value();
+    }
+    CHECK(store.stats().flushes == flushes);
+    store.flush().value();
+    const auto next = world.crash(CrashChoice::nothing_unsynced());
+    turn_back(*next);
+    CHECK_FALSE(NoWal::open("ring", {}, next->environment()).value().get("key").value());
+}
+
+TEST_CASE_TEMPLATE("TTLs keep their length after a step back of the clock and a power loss", S, Ring, ring::Siblings) {
+    MemoryWorld world;
+    auto store = open_ring<S>(world, 3);
+    store.put("before", "value", {.expires_in = 10min, .sync = true}).value();
+    turn_back(world);
+    store.put("after", "value", {.expires_in = 10min, .sync = true}).value();
+    store.put("at", "value", {.expires_at = world.clock().wall_time() + 10min, .sync = true}).value();
+    const auto next = world.crash(CrashChoice::nothing_unsynced());
+    auto reopened = open_ring<S>(*next, 3);
+    next->clock().advance(9min);
+    CHECK(keys_of(reopened) == "after at before ");
+    next->clock().advance(1min);
+    CHECK(keys_of(reopened) == "");
 }
 
 TEST_CASE("repair reclaims expired values without a read") {
@@ -391,6 +479,26 @@ TEST_CASE("each sibling expires at its own deadline") {
         world.clock().advance(2h);
         CHECK(reclaim(store) == Reclaimed(1, 1));
     }
+}
+
+TEST_CASE("copy() keeps the TTL of each sibling between rings whose clocks were set back") {
+    MemoryWorld world;
+    auto from = open_ring<ring::Siblings>(world);
+    auto to = ring::Siblings::open("copy", ring::small<ring::Siblings>(), world.environment()).value();
+    const auto set_back = [&](ring::Siblings& store) {
+        store.put("starts the clock", "", {.expires_in = 0s}).value();
+        reclaim(store);
+        turn_back(world);
+    };
+    set_back(from), set_back(from), set_back(to);
+    from.put("key", "short", {.expires_in = 1h}).value();
+    from.put("key", "long", {.expires_in = 9h}).value();
+    copy(from, to).value();
+    CHECK(to.ttl("key").value() == 9h);
+    world.clock().advance(59min);
+    CHECK(to.fetch("key").value().values.size() == 2);
+    world.clock().advance(1min);
+    CHECK(to.get("key").value() == "long");
 }
 
 TEST_CASE("expired siblings do not count toward the limit of a key") {

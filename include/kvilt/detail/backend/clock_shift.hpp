@@ -13,7 +13,7 @@ std::int64_t clock_shift([[maybe_unused]] B& backend) {
         return backend.owner().clock_shift();
     else if constexpr (Provides<B, Trait::embedded, Trait::deadlines> && !Provides<B, Capability::replicated>)
         return backend.engine_at(0).clock_shift();
-    else if constexpr (Provides<B, Trait::embedded, Capability::replicated, Capability::leader>)
+    else if constexpr (Provides<B, Trait::embedded, Capability::replicated>)
         return backend.clock_shift();
     else
         return 0;

@@ -152,12 +152,10 @@ public:
     }
     void release_snapshot(const ReadPoint&) const noexcept {} // its last copy does
 
-    // With leaders, this is 0 until the first deadline.
-    Deadline now() const { return Ring::has_leader ? ttl_state().clock->ring_time() : front_->wall_us(); }
+    // This is 0 until the first deadline.
+    Deadline now() const { return ttl_state().clock->ring_time(); }
     // See detail::clock_shift(). Reading the time notices a step of the system clock.
-    std::int64_t clock_shift() const
-        requires Ring::has_leader
-    {
+    std::int64_t clock_shift() const {
         return now() == 0 ? 0 : static_cast<std::int64_t>(ttl_state().clock->source().shift());
     }
     std::chrono::microseconds time_until(Deadline deadline) const { return ttl_until(deadline, now()); }
@@ -307,7 +305,7 @@ public:
         KVILT_TRY(Engine::check_sync({.sync = request.sync}));
         if constexpr (marks_first_ttl<C>)
             if (request.deadline != no_deadline && !ttl_state().in_use()) control_->enable_ttls();
-        if (Ring::has_leader && ttl_state().in_use()) control_->before_write(request.deadline);
+        if (HasDeadlines<C> && ttl_state().in_use()) control_->before_write(request.deadline);
         if (request.level != ConsistencyLevel::standard) note_write_level(request.level, P::durable && !request.sync);
         StoreCall call = request.kind == RecordKind::put ? StoreCall::put : StoreCall::erase;
         std::size_t bytes = request.value.size();
@@ -507,7 +505,9 @@ private:
     Cluster(const Options& options, const Environment& given, std::unique_ptr<ControlPlane> control)
         : options_(options), placement_(initial_placement(Ring::Replication::replication_factor)),
           nodes_(options_.traits(), given, placement_), control_(std::move(control)) {
-        ttl_state().clock = options_.engine.expiry.clock;
+        // Without leaders, an expired cell must still overrule older ones, so the engines do not get the clock.
+        ttl_state().clock =
+            Ring::has_leader ? options_.engine.expiry.clock : std::make_shared<engine::ReplicaClock>(*given.clock);
         if (options_.monitored) nodes_.monitor().enable();
         if constexpr (Ring::has_leader) leases_.emplace(placement().groups_max());
         engine::OptionsOf<P> whole = options_.engine;
@@ -640,7 +640,6 @@ private:
     // ---- Helpers of the requests
 
     Deadline choose_deadline(const auto& options) const {
-        if (!Ring::has_leader) return options.deadline(now());
         auto& clock = ttl_state().clock->source();
         clock.start();
         return clock.deadline_of(options, clock.now());

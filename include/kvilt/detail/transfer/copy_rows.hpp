@@ -76,9 +76,14 @@ consteval bool merges_siblings() {
     return false;
 }
 
-// The values of a key that has several, each with its deadline.
+// The values of a key that has several, each with its deadline on the system clock.
 struct SiblingList {
-    void operator()(Bytes value, Deadline deadline = no_deadline) { all.emplace_back(value, deadline); }
+    // Returns the visitor that adds the siblings of `backend`.
+    auto adder(auto& backend) {
+        return [this, shift = detail::clock_shift(backend)](Bytes value, Deadline deadline = no_deadline) {
+            all.emplace_back(value, shift_deadline(deadline, -shift));
+        };
+    }
 
     std::vector<std::pair<std::string, Deadline>> all{};
 };
@@ -257,7 +262,7 @@ Result<void> read_part(S& from, CopyState& state, Batch& records, [[maybe_unused
             Bytes value = rows.value();
             [[maybe_unused]] SiblingList siblings;
             if constexpr (collections::Has<S, Capability::siblings>) {
-                rows.read_siblings(std::ref(siblings));
+                rows.read_siblings(siblings.adder(detail::BackendAccess::backend(from)));
                 if (!siblings.all.empty()) value = siblings.all.front().first;
                 if (siblings.all.size() > 1) others[std::string(rows.key())] = siblings;
             }
@@ -321,7 +326,7 @@ Result<std::vector<CurrentValue>> read_current(S& from, const std::vector<std::s
             const auto at = collections::newest_of(from);
             if constexpr (collections::Has<S, Capability::siblings>) {
                 auto& all = values[n].siblings.all;
-                KVILT_TRY(backend.read_siblings(keys[n], at, std::ref(values[n].siblings)));
+                KVILT_TRY(backend.read_siblings(keys[n], at, values[n].siblings.adder(backend)));
                 if (all.empty()) continue;
                 std::sort(all.begin(), all.end());
                 values[n].value = all.back().first;
@@ -544,7 +549,7 @@ private:
             if (const auto more = others.find(record.key()); more != others.end()) {
                 values.clear();
                 for (const auto& [value, deadline] : more->second.all)
-                    values.emplace_back(value, std::min(deadline, last));
+                    values.emplace_back(value, std::min(shift_deadline(deadline, detail::clock_shift(backend_)), last));
             }
             return ring.overwrite(record.key(), values);
         };

@@ -124,7 +124,7 @@ TEST_CASE("a request without a quorum times out and says whether it may have had
     options.replication.slow_disks.request_timeout = 2s;
     options.table.cache_bytes_max = 64_KiB;
     auto store = world.open<Careful>(options);
-    world.hang([](const Call& call) { return call.kind == CallKind::sync && !is_on(call, 0); });
+    world.hang([](const Call& call) { return call.kind == CallKind::sync && (is_on(call, 1) || is_on(call, 2)); });
     CHECK(store.put("key", "late").error() == Errc::outcome_unknown);
     world.heal();
     store.flush().value();
@@ -345,6 +345,20 @@ TEST_CASE("a read of an expired value does not wait for the leader's hung disk")
     world.hang_even_writes(store.cluster().owners("key").front().number);
     const auto read = store.get("key");
     CHECK((read.ok() && read.value() == std::nullopt));
+    world.heal();
+}
+
+TEST_CASE("without leaders, TTLs do not wait for a majority whose syncs hang") {
+    SlowWorld world;
+    auto options = synced<Careful>();
+    options.log.sync = Sync::never;
+    options.log.segment_bytes_min = 1_MiB;
+    options.replication.slow_disks.request_timeout = 1h; // the test would time out first
+    auto store = world.open<Careful>(options);
+    store.put("warm", "value").value();
+    world.hang([](const Call& call) { return call.kind == CallKind::sync && (is_on(call, 1) || is_on(call, 2)); });
+    CHECK(store.put("key", "value", {.expires_in = 1h, .level = ConsistencyLevel::one}).has_value());
+    CHECK(eventually([&] { return world.stuck_calls() >= 2; }));
     world.heal();
 }
 

@@ -15,7 +15,7 @@ class ReplicaClock {
 public:
     using Source = ExpiryClock<threads::Many>;
 
-    // For a ring without leaders, whose engines ignore deadlines. Such a clock has no source().
+    // For the engines of a ring without leaders, which ignore deadlines. Such a clock has no source().
     ReplicaClock() = default;
     explicit ReplicaClock(const Clock& clock) : source_(std::in_place, clock) {}
 

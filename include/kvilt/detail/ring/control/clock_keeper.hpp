@@ -1,5 +1,6 @@
-// Keeps the TTL clock of a ring with leaders on the disks of its nodes.
+// Keeps the TTL clock of a ring on the disks of its nodes.
 // docs/decisions/0122-expire-by-one-ring-wide-clock.md
+// docs/decisions/0129-keep-the-ttl-clock-without-leaders-too.md
 #pragma once
 
 #include <kvilt/detail/ring/control/ring_core.hpp>
@@ -12,9 +13,11 @@ class ClockWrite final : public Operation {
 public:
     ClockWrite(RingCore& ring, Bytes record) : Operation(0), ring_(ring), record_(record) {}
 
-    // Whether the chosen nodes suffice to serve any shard.
+    // Whether the chosen nodes suffice to serve any shard. Without leaders, a single node can, at level::one.
     static bool have_quorum(const RingCore& ring, detail::FunctionRef<bool(NodeId)> is_chosen) {
-        const std::size_t quorum = std::min<std::size_t>(ring.traits().write.needed, ring.traits().copies / 2 + 1);
+        const RingTraits& traits = ring.traits();
+        if (!traits.has_leader) return std::ranges::any_of(ring.members(), is_chosen);
+        const std::size_t quorum = std::min<std::size_t>(traits.write.needed, traits.copies / 2 + 1);
         for (ShardId shard = 0; shard < ring.placement().shards(); ++shard)
             if (std::cmp_greater_equal(std::ranges::count_if(ring.placement().replicas(shard), is_chosen), quorum))
                 return true;
@@ -30,13 +33,17 @@ public:
         if (!message.is_busy) (message.error ? failed_ : saved_).push_back(message.from);
         hedge();
     }
-    // Waits for a majority of every shard, but not for suspects if other shards can do without them.
+    // Waits for a majority of every shard, but not for suspects if other shards can do without them. Without leaders,
+    // it also waits for a write quorum, which every read meets, but only briefly once any node has the record.
     void hedge() override {
         const auto has_answered = [this](NodeId node) { return among(saved_, node) || among(failed_, node); };
+        const RingTraits& traits = ring_.traits();
+        const bool is_patient = traits.has_leader || steady_us() - began_us_ < patience_us;
         const auto is_awaited = [&](NodeId node) {
-            return ring_.liveness(node) == Liveness::alive && !has_answered(node);
+            return is_patient && ring_.liveness(node) == Liveness::alive && !has_answered(node);
         };
-        if (2 * (members_.size() - saved_.size()) < ring_.traits().copies ||
+        const std::size_t missing = members_.size() - saved_.size();
+        if ((2 * missing < traits.copies && (traits.has_leader || missing + traits.write.needed <= traits.copies)) ||
             (std::ranges::none_of(members_, is_awaited) && is_saved()))
             finish();
     }
@@ -47,8 +54,12 @@ public:
     }
 
 private:
+    // Nodes are suspected only if most others are faster, so a hung majority never is.
+    static constexpr std::uint64_t patience_us = 1'000'000;
+
     RingCore& ring_;
     Bytes record_;
+    std::uint64_t began_us_ = steady_us();
     std::vector<NodeId> members_ = ring_.members(), saved_{}, failed_{};
 };
 
@@ -56,14 +67,16 @@ private:
 //
 // 1. A time is durable once a majority of every shard's replicas has synced a record that covers it. A shard that has
 //    lost its majority does not hold up the others: it suffices that all working nodes have, if they can serve a shard.
+//    With neither leaders nor a WAL, a sync would be a flush, so the record is only as durable as every other write.
 // 2. On a full disk, the record uses the reserve. If even that fails, the time does not become durable.
 // 3. The record with the highest version supersedes the others. A version is the time of writing, made unique.
 // 4. A node gets the latest record before it starts, so a new disk replaces the copy on a lost one. If the node has a
 //    later record, the clock moves forward first, because the node may have dropped cells by it.
-// 5. Engines hide and drop cells only by the durable time. A request that meets a cell which has expired since then
-//    fails with Errc::clock_ahead and has no effect. Its client persists the clock and repeats it.
+// 5. Cells are hidden, dropped or replaced by tombstones only by the durable time, so none of that needs a sync. A
+//    request that meets a cell which has expired since then fails with Errc::clock_ahead and has no effect. Its client
+//    persists the clock and repeats it.
 //
-// Thread-safe. Does nothing in a ring without leaders.
+// Thread-safe.
 class ClockKeeper final : engine::ClockStorage {
 public:
     explicit ClockKeeper(RingCore& ring) : ring_(ring) {
@@ -120,7 +133,7 @@ public:
 
 private:
     engine::ReplicaClock::Source& clock() const noexcept { return ring_.ttl_state().clock->source(); }
-    bool is_in_use() const noexcept { return ring_.traits().has_leader && ring_.ttl_state().in_use(); }
+    bool is_in_use() const noexcept { return ring_.ttl_state().in_use(); }
     bool has_quorum() const {
         return ClockWrite::have_quorum(ring_, [this](NodeId node) { return ring_.is_running(node); });
     }
@@ -164,9 +177,10 @@ private:
         Deadline due = 0;
         each_working([&](Replica& replica) {
             NodeMetadata& metadata = replica.metadata();
-            if (metadata.clock_version() < ClockRecord::version(record) && metadata.save_clock(record))
+            if (metadata.clock_version() < ClockRecord::version(record) && metadata.save_clock(record) &&
+                ring_.traits().syncs_clock)
                 (void)metadata.make_durable();
-            due = std::max(due, replica.storage().latest_expiry(clock().now(), is_busy));
+            if (ring_.traits().has_leader) due = std::max(due, replica.storage().latest_expiry(clock().now(), is_busy));
         });
         const RequestGate::Pass pass(ring_.gate());
         clock().tick();
@@ -174,13 +188,14 @@ private:
     }
 
     bool reclaim() const {
+        if (!ring_.traits().has_leader) return false; // see ExpiryReclaimer
         bool has_more = false;
         each_working([&](Replica& replica) { has_more |= replica.storage().reclaim_expired(); });
         return has_more;
     }
 
     RingCore& ring_;
-    const bool is_stored_ = ring_.traits().has_leader && ring_.traits().is_on_disk;
+    const bool is_stored_ = ring_.traits().is_on_disk;
     std::atomic<std::uint64_t> next_tick_us_{0}, next_maintenance_us_{0};
     std::atomic<bool> is_busy_{false}; // a client has written since the last tick
     bool has_more_ = false;

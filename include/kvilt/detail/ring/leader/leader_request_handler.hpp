@@ -54,7 +54,6 @@ public:
             base_.handle(request, sink);
             return follow_members();
         case MessageKind::save_clock:
-            return save_clock(request, sink);
         case MessageKind::digests:
         case MessageKind::keys:
         case MessageKind::fence:
@@ -183,14 +182,6 @@ private:
         }
         return failure(Errc::invalid_argument, "serve",
                        std::string(name_of(request.kind)) + ": writes to a shard must go through its leader");
-    }
-
-    // The time is valid whatever the placement and the fence epoch.
-    void save_clock(const Message& request, ReplySink& sink) {
-        Message reply = reply_to(request);
-        Result<void> saved = metadata_.save_clock(request.payload);
-        if (saved) saved = metadata_.make_durable();
-        saved ? sink.reply(reply) : base_.refuse(reply, saved.error(), sink);
     }
 
     static Leader leader_of(const Message& request) noexcept { return {request.term, request.leader}; }

@@ -210,7 +210,7 @@ KVILT_DECL void ControlPlane::enable_ttls() {
     std::unique_lock lock(ring_->ttl_state().manifest_mutex());
     if (ring_->ttl_state().in_use()) return;
     if (opener_->root() != nullptr) (void)opener_->root()->add_ttl_marker(); // no single disk may fail the write
-    if (ring_->traits().has_leader) ring_->ttl_state().clock->source().start();
+    ring_->ttl_state().clock->source().start();
     ring_->ttl_state().set_in_use();
     lock.unlock();
     // With isolated disks, maintenance does this, because it may have to wait for them.
@@ -396,7 +396,7 @@ KVILT_DECL Result<std::uint64_t> ControlPlane::differences() {
     KVILT_TRY(ring_->check_none_congested());
     ring_->drain();
     const auto can_communicate = [&](NodeId a, NodeId b) { return ring_->can_communicate(a, b); };
-    engine::ReplicaClock* const clock = ring_->ttl_state().clock.get();
+    engine::ReplicaClock* const clock = ring_->traits().has_leader ? ring_->ttl_state().clock.get() : nullptr;
     const auto now = [clock] { return clock != nullptr ? clock->ring_time() : 0; };
     for (Deadline begin = now(), margin = 0;; margin = 2 * (now() - begin)) { // until expiry cannot be the cause
         const Deadline end = now() + margin;

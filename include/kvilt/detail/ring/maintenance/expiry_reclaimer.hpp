@@ -18,14 +18,18 @@ public:
     bool step(MaintainReport& report) {
         if (ring_.traits().has_leader || !ring_.ttl_state().in_use() || ring_.now_us() < paused_until_us_) return false;
         const std::lock_guard lock(ring_.operator_mutex());
-        if (!std::exchange(is_in_pass_, true)) now_ = ring_.wall_us(), has_worked_ = false;
-        now_ = std::min(now_, ring_.wall_us());
+        if (!std::exchange(is_in_pass_, true)) now_ = ring_.ttl_state().clock->ring_time(), has_worked_ = false;
         for (const NodeId node : ring_.members()) {
             if (!can_store(node)) continue;
-            const auto store = [&](Bytes cells) { return replicate(node, cells, report); };
+            Result<void> persisted;
+            const auto store = [&](Bytes cells) {
+                if (!cells.empty()) persisted = ring_.persist_clock(now_);
+                return persisted ? replicate(node, cells, report) : persisted;
+            };
             const Result<bool> found = ring_.slot(node).replica()->take_expired(now_, store);
-            if (!found.ok()) ring_.slot(node).report()->on_error(found.error());
             has_worked_ = has_worked_ || found.value_or(true);
+            if (!persisted) break; // which is not this node's fault
+            if (!found.ok()) ring_.slot(node).report()->on_error(found.error());
             if (found.value_or(false)) return true;
         }
         is_in_pass_ = false;

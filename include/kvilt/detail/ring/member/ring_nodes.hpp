@@ -40,7 +40,7 @@ public:
         explicit Attempts(const RingNodes& nodes) : nodes_(nodes), upkeep_(nodes.upkeep()), moves_(nodes.gate()) {}
         // May wait, so the caller must not hold a gate pass. If it returns false, `error` is the one to report.
         bool again(Error& error) {
-            if (Ring::has_leader && error == Errc::clock_ahead) { // see rule 5 of ClockKeeper
+            if (awaits_clock(error)) {
                 const Result<void> persisted = nodes_.persist_clock(nodes_.ttl_state().clock->ring_time());
                 if (persisted) return true;
                 error = persisted.error();
@@ -54,6 +54,14 @@ public:
         }
 
     private:
+        // See rule 5 of ClockKeeper. A write with a timestamp reads no value, and gets this code only for its drift.
+        static bool awaits_clock(const Error& error) {
+            using C = typename Ring::Conflict;
+            if (error != Errc::clock_ahead) return false;
+            return Ring::has_leader ||
+                   (HasDeadlines<C> && (C::needs_current_value || Bytes(error.operation) == "read"));
+        }
+
         const RingNodes& nodes_;
         const RingUpkeep& upkeep_;
         typename Gate::Attempts moves_;

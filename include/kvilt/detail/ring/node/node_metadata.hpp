@@ -39,7 +39,7 @@ struct ClockRecord {
 //   checked       the time of this node's last complete scrub
 //   expiry        1 if the ring has ever stored a value with a TTL, and 2 once the node's manifest is up to date
 //                 as well: see TtlState
-//   clock         with leaders, the TTL clock: see ClockKeeper
+//   clock         the TTL clock: see ClockKeeper
 //   unsettled     the u32 numbers of the nodes that may have lacked writes when this node last shut down
 //   witness       the node's generation when it wrote `unsettled`. Earlier releases may omit nodes from that list
 //   listed        see NodeDirectories::listed_record()

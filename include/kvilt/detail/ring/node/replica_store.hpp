@@ -11,6 +11,7 @@
 #include <kvilt/detail/ring/node/unsynced_writes.hpp>
 #include <kvilt/detail/ring/protocol/cell_buffer.hpp>
 #include <kvilt/detail/ring/protocol/payload.hpp>
+#include <kvilt/detail/ring/protocol/ttl_state.hpp>
 #include <kvilt/detail/shards/stored_shards.hpp>
 
 #include <algorithm>
@@ -361,7 +362,7 @@ public:
     // Call before a request relies on a cell with this deadline: see rule 5 of ClockKeeper.
     Result<void> check_unexpired(Deadline deadline) const {
         if (deadline == no_deadline || deadline > ring_time()) return {};
-        return failure(Errc::clock_ahead, "read", "a value has expired, but the time is not durable yet");
+        return ExpiryTime::not_durable_error();
     }
 
     Result<void> refresh(ShardId shard) {

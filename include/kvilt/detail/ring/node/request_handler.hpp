@@ -118,7 +118,7 @@ private:
 
     [[KVILT_ALWAYS_INLINE]] Result<void> handle_admitted(const Message& request, Message& reply, ReplySink& sink) {
         if (!is_current(request)) [[unlikely]]
-            return changes_members(request) ? change_members(request, reply, sink) : rejection_reason(request);
+            return is_always_served(request) ? handle_cold(request, reply, sink) : rejection_reason(request);
         switch (request.kind) {
         case MessageKind::read:
             return read(request, reply, sink);
@@ -147,6 +147,10 @@ private:
         case MessageKind::read_members:
         case MessageKind::adopt_members:
             return change_members(request, reply, sink);
+        case MessageKind::save_clock:
+            KVILT_TRY(metadata_.save_clock(request.payload));
+            if (ReplicaStore<P>::has_leader || P::durable) KVILT_TRY(metadata_.make_durable()); // see ClockKeeper
+            return sink.reply(reply), Result<void>();
         case MessageKind::list_tombstones:
         case MessageKind::confirm_tombstones:
             if (lacks_data(request)) return still_receiving_error();
@@ -235,11 +239,12 @@ private:
         const auto make = [&](const Cell* current, std::string& scratch) -> Result<Cell> {
             [[maybe_unused]] Cell unexpired;
             if constexpr (ExpiresWithoutLeader<C>) // expired siblings must not count toward the limits of a key
-                if (current != nullptr && coordinator_.uses_ttls())
-                    if (const Deadline now = coordinator_.wall_us(); C::deadline(*current) <= now) {
-                        unexpired = C::expired(*current, now, unexpired_bytes);
-                        current = &unexpired;
-                    }
+                if (current != nullptr && coordinator_.uses_ttls()) {
+                    const ExpiryTime time = coordinator_.expiry_time();
+                    if (C::deadline(*current) <= time.durable)
+                        current = &(unexpired = C::expired(*current, time.durable, unexpired_bytes));
+                    if (time.is_pending(C::deadline(*current))) return ExpiryTime::not_durable_error();
+                }
             if constexpr (C::needs_current_value) stamp.time = metadata_.writes(); // this number never decreases
             stamp.fence_epoch = metadata_.fence_epoch();
             stamp.incarnation = metadata_.stamp_incarnation();
@@ -282,8 +287,9 @@ private:
     }
 
     // These requests are served regardless of the sender's placement version and fence epoch.
-    static bool changes_members(const Message& request) noexcept {
-        return request.kind == MessageKind::read_members || request.kind == MessageKind::adopt_members;
+    static bool is_always_served(const Message& request) noexcept {
+        return request.kind == MessageKind::read_members || request.kind == MessageKind::adopt_members ||
+               request.kind == MessageKind::save_clock;
     }
 
     // The acceptor's side of MemberTableOperation. A node promises a fence epoch, or adopts a table, only if it has not

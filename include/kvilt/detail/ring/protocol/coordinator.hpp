@@ -95,6 +95,12 @@ public:
 
     // False as long as no cell in the ring has ever had a deadline.
     bool uses_ttls() const noexcept { return links_.ttl_state != nullptr && links_.ttl_state->in_use(); }
+    // Requires uses_ttls().
+    ExpiryTime expiry_time() {
+        engine::ReplicaClock* const clock = links_.ttl_state->clock.get();
+        const Deadline now = clock != nullptr ? clock->ring_time() : wall_us();
+        return {clock == nullptr || clock->source().is_durable(now) ? now : clock->now(), now};
+    }
 
     // Null unless the ring has leaders and all its nodes share memory, which they do not in simulations.
     LeaderLeases<Threads>* leases() const noexcept { return links_.leases; }

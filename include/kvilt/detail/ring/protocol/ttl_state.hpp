@@ -1,4 +1,4 @@
-// Ring-wide TTL state: whether the ring has ever stored a deadline.
+// Ring-wide TTL state: the clock, and whether the ring has ever stored a deadline.
 // docs/decisions/0076-support-ttls-with-leaders-and-vector-clocks.md
 #pragma once
 
@@ -14,6 +14,17 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 template <class C>
 inline constexpr bool marks_first_ttl = HasDeadlines<C> && requires { requires C::marks_first_ttl; };
 
+// A node may remove the values that have expired by `durable`. If that leaves one whose expiry is_pending(), the
+// request must fail with not_durable_error(): see rule 5 of ClockKeeper.
+struct ExpiryTime {
+    Deadline durable, now;
+
+    bool is_pending(Deadline deadline) const noexcept { return durable < deadline && deadline <= now; }
+    [[KVILT_NOINLINE]] static std::unexpected<Error> not_durable_error() {
+        return failure(Errc::clock_ahead, "read", "a value has expired, but the time is not durable yet");
+    }
+};
+
 // Until a ring stores its first deadline, its requests skip all TTL work and its files stay readable by older releases.
 //
 // 1. The TTL marker is durable in the ring's manifest before in_use() becomes true, unless its disk has failed.
@@ -24,7 +35,8 @@ inline constexpr bool marks_first_ttl = HasDeadlines<C> && requires { requires C
 // Thread-safe.
 class TtlState {
 public:
-    // Null without leaders. It starts no later than in_use() allows a request to store a deadline: see ClockKeeper.
+    // It starts no later than in_use() allows a request to store a deadline: see ClockKeeper. Null in simulations of
+    // rings without leaders, where each node has a clock of its own.
     std::shared_ptr<engine::ReplicaClock> clock{};
 
     bool in_use() const noexcept { return in_use_.load(std::memory_order_acquire); }

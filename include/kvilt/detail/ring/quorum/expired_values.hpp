@@ -5,6 +5,7 @@
 #include <kvilt/conflict/concept.hpp>
 #include <kvilt/detail/ring/protocol/cell_buffer.hpp>
 #include <kvilt/detail/ring/protocol/payload.hpp>
+#include <kvilt/detail/ring/protocol/ttl_state.hpp>
 #include <kvilt/replication/concept.hpp>
 
 #include <map>
@@ -28,10 +29,10 @@ bool may_hide_expired(const Cell& cell) noexcept {
     return !C::total_order || C::values(cell) == 0;
 }
 
-// Joins the pages that several replicas of a shard have sent, and removes the values that have expired at `now`.
+// Joins the pages that several replicas of a shard have sent, and removes the values that have expired.
 // Returns, as a page, the cells that may hide an expired value and that one of the replicas may lack.
 template <ConflictPolicy C, class Pages>
-std::string missing_tombstones(const Pages& pages, ShardId shard, Deadline now) {
+Result<std::string> missing_tombstones(const Pages& pages, ShardId shard, ExpiryTime time) {
     struct Row {
         JoinedCell<C> joined{};
         std::size_t replicas = 0; // that have the joined cell
@@ -42,8 +43,11 @@ std::string missing_tombstones(const Pages& pages, ShardId shard, Deadline now) 
     };
     visit([&](const payload::Entry& entry) { rows[entry.key].joined.add(entry.cell); });
     std::string scratch;
-    for (auto& [key, row] : rows)
-        if (C::deadline(*row.joined.cell()) <= now) row.joined.add(C::expired(*row.joined.cell(), now, scratch));
+    for (auto& [key, row] : rows) {
+        if (C::deadline(*row.joined.cell()) <= time.durable)
+            row.joined.add(C::expired(*row.joined.cell(), time.durable, scratch));
+        if (time.is_pending(C::deadline(*row.joined.cell()))) return ExpiryTime::not_durable_error();
+    }
     visit([&](const payload::Entry& entry) {
         Row& row = rows[entry.key];
         row.replicas += row.joined.cell()->stamp == entry.cell.stamp;

@@ -145,11 +145,13 @@ private:
 
     // ---- write-back of expiry tombstones
 
-    // Sends the tombstones that a replica may lack, and adds them to the replies. Returns false if there are none.
+    // Sends the tombstones that a replica may lack, and adds them to the replies. Returns false if there are none,
+    // and the operation can succeed at once.
     bool write_back_tombstones() {
-        std::string tombstones = missing_tombstones<C>(replies_, request_.shard, coordinator_.wall_us());
-        if (tombstones.empty()) return false;
-        replies_.push_back({std::move(tombstones), false});
+        Result<std::string> tombstones = missing_tombstones<C>(replies_, request_.shard, coordinator_.expiry_time());
+        if (!tombstones.ok()) return finish(std::unexpected(std::move(tombstones).error())), true;
+        if (tombstones->empty()) return false;
+        replies_.push_back({std::move(*tombstones), false});
         needed_ = ring::tombstones_needed<R>(*R::read_plan(request_.level, coordinator_.replication()),
                                              coordinator_.replication());
         writes_back_ = true;

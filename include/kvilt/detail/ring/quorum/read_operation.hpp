@@ -215,7 +215,8 @@ private:
 
     void proceed() {
         if (done() || phase_ != Phase::read || replicas_.counted(summary_.replies) < plan_->needed) return;
-        if constexpr (HasDeadlines<C>) replace_expired();
+        if constexpr (HasDeadlines<C>)
+            if (!replace_expired()) return finish(ExpiryTime::not_durable_error());
         if (has_fallbacks_ && lacks_witnesses()) return;
         joined_version_ = joined_.version();
         const bool all_agree = count_agreeing() == summary_.replies;
@@ -231,13 +232,15 @@ private:
         if (plan_->repair && !all_agree) repair();
     }
 
-    // Removes expired values from the result, which then differs from the cell of every replica.
-    void replace_expired() {
+    // Removes expired values from the result, which then differs from the cell of every replica. Returns false
+    // if one of them must not be removed yet.
+    bool replace_expired() {
         const std::optional<Cell>& cell = joined_.cell();
-        if (!coordinator_.uses_ttls() || !cell || C::deadline(*cell) == no_deadline) return;
+        if (!coordinator_.uses_ttls() || !cell || C::deadline(*cell) == no_deadline) return true;
+        const ExpiryTime time = coordinator_.expiry_time();
         std::string scratch;
-        if (const Deadline now = coordinator_.wall_us(); C::deadline(*cell) <= now)
-            joined_.add(C::expired(*cell, now, scratch));
+        if (C::deadline(*cell) <= time.durable) joined_.add(C::expired(*cell, time.durable, scratch));
+        return !time.is_pending(C::deadline(*joined_.cell()));
     }
 
     std::size_t count_agreeing() {

@@ -249,7 +249,9 @@ public:
         }
         // An older backup would resurrect purged keys, so it must be detectable.
         KVILT_TRY(lifecycle_.begin_generation());
-        if (ring_.traits().has_leader) return 0;   // its erases leave no cells
+        if (ring_.traits().has_leader) return 0; // its erases leave no cells
+        if (batch_bytes == 0)                    // a scan also removes the values that have expired by the durable time
+            (void)ring_.persist_clock(ring_.ttl_state().clock->ring_time());
         std::optional<RequestGate::Closed> closed; // the fence would fail requests in flight
         bool is_dropping = false;
         const auto hold_requests = [&](bool hold) {
