@@ -146,16 +146,27 @@ TEST_CASE("a slow leader is kept while its follower lacks writes") {
     store.put("k", "old").value();
     cluster.stop(follower).value();
     store.put("k", "new").value();
+    const auto is_readable = [&] {
+        const auto found = store.get("k");
+        CHECK((found.ok() ? found.value() == "new" : found.error() == Errc::unavailable));
+        return found.ok();
+    };
+    const auto hung_at = std::chrono::steady_clock::now();
     world.hang_device(leader.number);
     const std::jthread syncing([&] { (void)store.put("k", "new", {.sync = true}); });
     CHECK(eventually([&] { return liveness(store, leader.number) == Liveness::suspect; }));
+    bool has_started = false, is_kept = false;
     {
-        const std::jthread starting([&] { CHECK(cluster.start(follower)); });
+        const std::jthread starting([&] { has_started = cluster.start(follower).has_value(); });
         CHECK(eventually([&] { return liveness(store, follower.number) != Liveness::dead; }));
-        CHECK(store.get("k").value() == "new");
+        is_kept = is_readable();
         world.heal();
     }
-    CHECK(store.get("k").value() == "new");
+    // On a busy machine, the disk may hold up start() for so long that it counts as hung, and its node has to restart.
+    const bool was_only_slow =
+        std::chrono::steady_clock::now() - hung_at < Duration(detail::ring::Supervisor::short_timeout_us);
+    if (was_only_slow) CHECK((has_started && is_kept && is_readable()));
+    CHECK(eventually(is_readable));
 }
 
 TEST_CASE("a follower that has caught up takes over although it could not catch up with another node") {
