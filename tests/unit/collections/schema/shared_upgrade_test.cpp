@@ -48,7 +48,7 @@ struct HookedDriver : MemoryDriver {
 
     Hook hook;
     static inline Deadline time_us = 1;
-    static inline int reverse_pages = 0;
+    static inline std::atomic<int> reverse_pages = 0;
     static inline bool fails_in_reverse = false;
 };
 
@@ -351,5 +351,5 @@ TEST_CASE("an index build on a server reads no page in reverse unless it meets n
     for (int n = 0; n < 10; ++n) Items::open(db, "items").value().put({n, n}).value();
     HookedDriver::reverse_pages = 0;
     IndexedItems::open(db, "items").value();
-    CHECK(HookedDriver::reverse_pages == 0);
+    CHECK(HookedDriver::reverse_pages.load() == 0);
 }
