@@ -22,7 +22,7 @@ namespace kvilt::inline KVILT_ABI::conflict {
 ///
 /// A value can have a time to live (TTL). The first node that finds it expired replaces it with a tombstone that has
 /// the same timestamp. Every node generates an identical tombstone, which wins over the value, so an expired value
-/// stays absent. The ring stores the time first, so this holds even after a power loss and a step back of the clock.
+/// stays absent. For power losses and clock changes, see docs/policies/conflict.md.
 ///
 /// The stamp layout is `u64 time | u32 node | u64 deadline (optional) | u8 flags`, where flag 1 marks a tombstone.
 ///

@@ -190,6 +190,8 @@ TEST_CASE("an expired sibling that a put has removed stays absent after a power 
     MemoryWorld world;
     auto store = open_ring<ring::Siblings>(world, 3);
     store.put("key", "old", {.expires_in = 30min, .sync = true}).value();
+    store.close().value(); // or the clock's timer would remember the deadline, and persist it before the put
+    store = open_ring<ring::Siblings>(world, 3);
     world.clock().advance(1h);
     store.put("key", "new").value();
     REQUIRE(store.get("key").value() == "new");
