@@ -191,11 +191,13 @@ TEST_CASE("a Redis user who may not list keys cannot create an overlapping store
         options.key_layout = layout;
         return remote::Redis::open(options);
     };
-    CHECK(open("app/eu/"));
-    CHECK(open("app/us/"));
+    const auto inner = remote::Redis::open({.endpoints = servers.endpoints(), .prefix = "app/eu/"});
+    REQUIRE(servers.ask(0, "DEL app/#kvilt:nested").starts_with("1")); // as kvilt 0.34 left it
+    REQUIRE(open("app/eu/").value().put("key", "inner"));
+    for (const char* prefix : {"app/", "app/eu/fr/", "shop/"})
+        CHECK_THROWS_WITH(open(prefix).value(), doctest::Contains("set .key_layout to KeyLayout::terminated"));
+    CHECK_FALSE(open("app/", remote::KeyLayout::terminated).value().get("eu/key").value());
     CHECK(open("shop/eu/", remote::KeyLayout::plain));
-    for (const char* prefix : {"app/", "app/eu/fr/", "shop/"}) {
-        CHECK_THROWS_WITH(open(prefix).value(), doctest::Contains("would mix"));
-        CHECK(open(prefix, remote::KeyLayout::plain));
-    }
+    CHECK(open("shop/eu/"));
+    CHECK(servers.ask(0, "EXISTS shop/#kvilt:nested").starts_with("1"));
 }

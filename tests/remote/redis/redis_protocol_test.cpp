@@ -159,7 +159,8 @@ TEST_CASE("a store opens only if it knows its key layout") {
     CHECK(open({}, no_keys, "-ERR broken\r\n").error() == Errc::io);
     CHECK(!open({"-ERR broken\r\n"}, no_keys, "+OK\r\n", "shop/"));
     for (const char* refusal : {"-NOPERM no scan\r\n", "-ERR unknown command\r\n"})
-        CHECK(open({}, refusal, "+OK\r\n", "shop/"));
+        CHECK(open({}, refusal, "+OK\r\n", "shop/").error().subject.contains("set .key_layout"));
+    CHECK(open({"$5\r\nplain\r\n"}, "-NOPERM no scan\r\n", "+OK\r\n", "shop/"));
 
     // The connection is lost while the layout is being recorded, so the client reads it back.
     CHECK(open({"$-1\r\n", "$10\r\nterminated\r\n"}, no_keys, ""));

@@ -34,8 +34,7 @@ inline constexpr Bytes prefix_terminator("#kvilt:keys/");
 // The layout record is stored at `Options::prefix` plus this key. It cannot collide with a row key, in which the second
 // 0xFF would have to be followed by an eight-byte collection number.
 inline constexpr Bytes layout_key("\xffkvilt:m\xfflayout");
-// On Redis, a plain store leaves this key under each shorter prefix that would contain it. Clients that cannot list
-// keys depend on it, and so do kvilt 0.35 to 0.37.
+// On Redis, a plain store leaves this key under each shorter prefix that would contain it, for kvilt 0.35 to 0.37.
 inline constexpr Bytes nesting_key("#kvilt:nested");
 inline constexpr Bytes plain_layout("plain");
 inline constexpr Bytes terminated_layout("terminated");
@@ -179,26 +178,22 @@ private:
         });
         // The server may refuse for good: to this user, behind a proxy without SCAN, or for an overfull hash slot.
         if (!listed && listed.error() != Errc::io && listed.error() != Errc::full) return listed;
-        const auto overlap = [&](const std::string& other) {
-            return failure(Errc::incompatible, "open store",
-                           "the keys of \"" + prefix + "\" would mix with those of " + other +
-                               ": set .key_layout = KeyLayout::terminated, or choose another prefix" +
-                               (listed ? "" : "; if this store has keys already, set KeyLayout::plain"));
-        };
-        if (!listed) {
-            KVILT_TRY_ASSIGN(mark, unless_denied(read(nesting_key), {}));
-            if (mark)
-                return overlap("a store with a longer prefix, which has left the key " + prefix +
-                               std::string(nesting_key));
-        }
+        if (!listed)
+            return failure(listed.error().code, "open store",
+                           "cannot list the keys to rule out an overlap with another store, so set .key_layout to "
+                           "KeyLayout::terminated for a new store, or to KeyLayout::plain if it has keys already: " +
+                               listed.error().subject,
+                           listed.error().os_code);
         for (const std::string& other : others) {
             move_(KeyPrefix{other});
             KVILT_TRY_ASSIGN(layout, unless_denied(read(layout_key), {}));
             move_(KeyPrefix{prefix});
             if (layout != plain_layout) continue;
-            KVILT_TRY_ASSIGN(detected, listed ? unless_denied(detect(prefix), plain_layout) : Result<Bytes>());
+            KVILT_TRY_ASSIGN(detected, unless_denied(detect(prefix), plain_layout));
             if (detected == plain_layout) return {};
-            return overlap("the store \"" + other + "\"");
+            return failure(Errc::incompatible, "open store",
+                           "the keys of \"" + prefix + "\" would mix with those of the store \"" + other +
+                               "\": set .key_layout = KeyLayout::terminated, or choose another prefix");
         }
         return {};
     }
@@ -210,7 +205,6 @@ private:
         return shorter;
     }
 
-    // Shows a new plain store to the users who cannot list keys.
     void mark_as_nested(const std::string& prefix) {
         if (Provides<Backend, Capability::ordered_keys>) return;
         for (const std::string& other : shorter_prefixes(prefix)) {
