@@ -251,9 +251,24 @@ TEST_CASE_TEMPLATE("a single node suffices for an expiry where it suffices for a
     CHECK_FALSE(open_ring<S>(*next, 3).get("key").value());
 }
 
+TEST_CASE_TEMPLATE("maintenance removes no value by a time that only one of three running nodes has recorded", S, Ring,
+                   ring::Siblings) {
+    MemoryWorld world;
+    auto store = open_ring<S>(world, 3);
+    store.put("key", "value", {.expires_in = 30min, .sync = true}).value();
+    for (const char* path : {"node-1/", "node-2/"})
+        world.inject({.kind = CallKind::sync, .call = 1, .os_code = EIO, .for_ever = true, .path = path});
+    world.clock().advance(1h);
+    CHECK(store.get("key").error() == Errc::unavailable);
+    CHECK(store.cluster().maintain({.bytes_max = 1_GiB}).expired_keys == 0);
+    for (const NodeId node : {NodeId{1}, NodeId{2}}) (void)store.cluster().faults().crash(node);
+    world.clock().advance(1min);
+    CHECK(reclaim(store).first == 1); // the others record the time when they start
+}
+
 TEST_CASE("a ring without a WAL does not flush for its clock, but stores it with the data") {
-    using NoWal = assemble<memtable::Art<>, table::Lsm<>, partition::Ring<16>,
-                           unsafe::volatile_replicas<replication::Quorum<3, 2, 2>>, conflict::LastWriteWins<>>;
+    using NoWal = assemble<memtable::Art<>, table::Lsm<>, partition::Ring<16>, replication::Quorum<3, 2, 2>,
+                           conflict::LastWriteWins<>>;
     MemoryWorld world;
     auto store = NoWal::open("ring", {}, world.environment()).value();
     store.put("key", "value", {.expires_in = 30min}).value();

@@ -362,6 +362,37 @@ TEST_CASE("without leaders, TTLs do not wait for a majority whose syncs hang") {
     world.heal();
 }
 
+TEST_CASE("without leaders, only level::one sees an expiry before a write quorum has recorded the time") {
+    SlowWorld world;
+    auto options = synced<Careful>();
+    options.log.sync = Sync::never;
+    options.log.segment_bytes_min = 1_MiB;
+    options.replication.slow_disks.request_timeout = 1h;
+    options.replication.slow_disks.latency_min = never;
+    auto store = world.open<Careful>(options, &world.memory().clock());
+    for (const char* key : {"one", "quorum"}) store.put(key, "value", {.expires_in = 1h, .sync = true}).value();
+    store.put("stays", "value", {.expires_in = 9h, .sync = true}).value();
+    std::function<bool()> is_absent;
+    SUBCASE("a read") {
+        is_absent = [&] { return !store.get("quorum").value(); };
+    }
+    SUBCASE("a scan") {
+        is_absent = [&] { return std::ranges::distance(store.scan(prefix("quorum"))) == 0; };
+    }
+    world.hang([](const Call& call) { return call.kind == CallKind::sync && (is_on(call, 1) || is_on(call, 2)); });
+    world.memory().clock().advance(2h);
+    CHECK_FALSE(store.get("one", level::one).value());
+    std::atomic<bool> has_seen = false;
+    std::jthread reader([&] { has_seen = is_absent(); });
+    std::this_thread::sleep_for(1500ms); // longer than level::one has waited
+    CHECK(store.get("stays").value() == "value");
+    CHECK(store.put("new", "value", {.expires_in = 1h, .level = ConsistencyLevel::one}).has_value());
+    CHECK_FALSE(has_seen);
+    world.heal();
+    reader.join();
+    CHECK(has_seen);
+}
+
 TEST_CASE("no node is suspected or crashed when all disks stall together") {
     SlowWorld world;
     auto options = synced<Careful>();

@@ -50,10 +50,10 @@ public:
     }
 
     template <class Store>
-    Store open(typename Store::Options options) {
+    Store open(typename Store::Options options, Clock* clock = Environment::system().clock) {
         Environment environment = world_->environment();
         environment.executor = &threads_;
-        environment.clock = Environment::system().clock;
+        environment.clock = clock;
         return Store::open("ring", options, environment).value();
     }
     MemoryWorld& memory() { return *world_; }

@@ -11,7 +11,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // Sends a clock record to all running nodes. Like the clock itself, it ignores cut links. Requires a gate pass.
 class ClockWrite final : public Operation {
 public:
-    ClockWrite(RingCore& ring, Bytes record) : Operation(0), ring_(ring), record_(record) {}
+    ClockWrite(RingCore& ring, Bytes record, ExpiryTime::On on) : Operation(0), ring_(ring), record_(record), on_(on) {}
 
     // Whether the chosen nodes suffice to serve any shard. Without leaders, a single node can, at level::one.
     static bool have_quorum(const RingCore& ring, detail::FunctionRef<bool(NodeId)> is_chosen) {
@@ -34,12 +34,14 @@ public:
         hedge();
     }
     // Waits for a majority of every shard, but not for suspects if other shards can do without them. Without leaders,
-    // it also waits for a write quorum, which every read meets, but only briefly once any node has the record.
+    // it also waits for a write quorum, which every read meets, but only briefly once as many nodes as asked have it.
     void hedge() override {
         const auto has_answered = [this](NodeId node) { return among(saved_, node) || among(failed_, node); };
         const RingTraits& traits = ring_.traits();
         const bool is_patient = traits.has_leader || steady_us() - began_us_ < patience_us;
         const auto is_awaited = [&](NodeId node) {
+            if (on_ == ExpiryTime::On::write_quorum && !is_on_write_quorum())
+                return ring_.liveness(node) != Liveness::dead && !has_answered(node);
             return is_patient && ring_.liveness(node) == Liveness::alive && !has_answered(node);
         };
         const std::size_t missing = members_.size() - saved_.size();
@@ -52,6 +54,15 @@ public:
     bool is_saved() const {
         return have_quorum(ring_, [this](NodeId node) { return among(saved_, node); });
     }
+    bool is_on_write_quorum() const { return saved_.size() >= std::min(ring_.traits().write.needed, members_.size()); }
+
+    void run_to_end() {
+        std::optional<ClientRequest> request;
+        if (ring_.supervisor() != nullptr)
+            request.emplace(*this, ClientRequest::Kind::write, ring_.supervisor()->timers());
+        start();
+        if (request && !done()) request->wait();
+    }
 
 private:
     // Nodes are suspected only if most others are faster, so a hung majority never is.
@@ -59,6 +70,7 @@ private:
 
     RingCore& ring_;
     Bytes record_;
+    ExpiryTime::On on_;
     std::uint64_t began_us_ = steady_us();
     std::vector<NodeId> members_ = ring_.members(), saved_{}, failed_{};
 };
@@ -75,9 +87,11 @@ private:
 // 5. Cells are hidden, dropped or replaced by tombstones only by the durable time, so none of that needs a sync. A
 //    request that meets a cell which has expired since then fails with Errc::clock_ahead and has no effect. Its client
 //    persists the clock and repeats it.
+// 6. Without leaders, a time counts as durable once a single node has it, so that level::one and sloppy quorums work
+//    with one. Until a write quorum has it too, the clock *lags*: other reads and maintenance then remove no value.
 //
 // Thread-safe.
-class ClockKeeper final : engine::ClockStorage {
+class ClockKeeper final : engine::ClockStorage, ClockReplicator {
 public:
     explicit ClockKeeper(RingCore& ring) : ring_(ring) {
         if (is_stored_) clock().store_in(*this);
@@ -157,13 +171,27 @@ private:
     bool save(Bytes state) override {
         if (!has_quorum()) return false;
         const std::string record = next_record(state);
-        ClockWrite write(ring_, record);
-        std::optional<ClientRequest> request;
-        if (ring_.supervisor() != nullptr)
-            request.emplace(write, ClientRequest::Kind::write, ring_.supervisor()->timers());
-        write.start();
-        if (request && !write.done()) request->wait();
+        ClockWrite write(ring_, record, ExpiryTime::On::one_node);
+        write.run_to_end();
+        if (write.is_saved()) write.is_on_write_quorum() ? end_lag(record) : begin_lag();
         return write.is_saved();
+    }
+
+    // Does not take the clock's lock, so requests that need only one node do not wait for it.
+    bool replicate() override {
+        const std::string record = latest();
+        ClockWrite write(ring_, record, ExpiryTime::On::write_quorum);
+        write.run_to_end();
+        if (write.is_on_write_quorum()) end_lag(record);
+        return write.is_on_write_quorum();
+    }
+    void begin_lag() {
+        const std::lock_guard lock(mutex_);
+        if (!ring_.traits().has_leader) ring_.ttl_state().lagging_clock.store(this);
+    }
+    void end_lag(const std::string& replicated) {
+        const std::lock_guard lock(mutex_);
+        if (replicated == record_) ring_.ttl_state().lagging_clock.store(nullptr);
     }
 
     void each_working(detail::FunctionRef<void(Replica&)> act) const {

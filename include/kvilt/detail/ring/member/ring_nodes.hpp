@@ -40,8 +40,8 @@ public:
         explicit Attempts(const RingNodes& nodes) : nodes_(nodes), upkeep_(nodes.upkeep()), moves_(nodes.gate()) {}
         // May wait, so the caller must not hold a gate pass. If it returns false, `error` is the one to report.
         bool again(Error& error) {
-            if (awaits_clock(error)) {
-                const Result<void> persisted = nodes_.persist_clock(nodes_.ttl_state().clock->ring_time());
+            if (const auto on = awaits_clock(error)) {
+                const Result<void> persisted = nodes_.persist_clock(nodes_.ttl_state().clock->ring_time(), *on);
                 if (persisted) return true;
                 error = persisted.error();
             }
@@ -55,11 +55,11 @@ public:
 
     private:
         // See rule 5 of ClockKeeper. A write with a timestamp reads no value, and gets this code only for its drift.
-        static bool awaits_clock(const Error& error) {
+        static std::optional<ExpiryTime::On> awaits_clock(const Error& error) {
             using C = typename Ring::Conflict;
-            if (error != Errc::clock_ahead) return false;
-            return Ring::has_leader ||
-                   (HasDeadlines<C> && (C::needs_current_value || Bytes(error.operation) == "read"));
+            if (error != Errc::clock_ahead || !(Ring::has_leader || HasDeadlines<C>)) return std::nullopt;
+            const auto on = ExpiryTime::needed_by(error);
+            return Ring::has_leader || C::needs_current_value ? on.value_or(ExpiryTime::On::one_node) : on;
         }
 
         const RingNodes& nodes_;

@@ -96,10 +96,12 @@ public:
     // False as long as no cell in the ring has ever had a deadline.
     bool uses_ttls() const noexcept { return links_.ttl_state != nullptr && links_.ttl_state->in_use(); }
     // Requires uses_ttls().
-    ExpiryTime expiry_time() {
+    ExpiryTime expiry_time(ExpiryTime::On on) {
         engine::ReplicaClock* const clock = links_.ttl_state->clock.get();
         const Deadline now = clock != nullptr ? clock->ring_time() : wall_us();
-        return {clock == nullptr || clock->source().is_durable(now) ? now : clock->now(), now};
+        const Deadline durable = clock == nullptr || clock->source().is_durable(now) ? now : clock->now();
+        const bool lags = on == ExpiryTime::On::write_quorum && links_.ttl_state->lagging_clock.load() != nullptr;
+        return {lags ? 0 : durable, now, on};
     }
 
     // Null unless the ring has leaders and all its nodes share memory, which they do not in simulations.

@@ -7,6 +7,7 @@
 
 #include <atomic>
 #include <mutex>
+#include <optional>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
@@ -17,12 +18,31 @@ inline constexpr bool marks_first_ttl = HasDeadlines<C> && requires { requires C
 // A node may remove the values that have expired by `durable`. If that leaves one whose expiry is_pending(), the
 // request must fail with not_durable_error(): see rule 5 of ClockKeeper.
 struct ExpiryTime {
+    // How many nodes of a ring without leaders must have recorded the time: see rule 6 of ClockKeeper.
+    enum class On : bool { one_node, write_quorum };
+
     Deadline durable, now;
+    On on;
 
     bool is_pending(Deadline deadline) const noexcept { return durable < deadline && deadline <= now; }
-    [[KVILT_NOINLINE]] static std::unexpected<Error> not_durable_error() {
-        return failure(Errc::clock_ahead, "read", "a value has expired, but the time is not durable yet");
+    [[KVILT_NOINLINE]] static std::unexpected<Error> not_durable_error(On on = On::one_node) {
+        return failure(Errc::clock_ahead, on == On::one_node ? "read" : "quorum read",
+                       "a value has expired, but the time is not durable yet");
     }
+    // The reverse of not_durable_error().
+    static std::optional<On> needed_by(const Error& error) noexcept {
+        if (Bytes(error.operation) == "read") return On::one_node;
+        return Bytes(error.operation) == "quorum read" ? std::optional(On::write_quorum) : std::nullopt;
+    }
+};
+
+class ClockReplicator {
+public:
+    // Returns whether a write quorum has recorded the durable time. Requires a gate pass.
+    virtual bool replicate() = 0;
+
+protected:
+    ~ClockReplicator() = default;
 };
 
 // Until a ring stores its first deadline, its requests skip all TTL work and its files stay readable by older releases.
@@ -38,6 +58,8 @@ public:
     // It starts no later than in_use() allows a request to store a deadline: see ClockKeeper. Null in simulations of
     // rings without leaders, where each node has a clock of its own.
     std::shared_ptr<engine::ReplicaClock> clock{};
+    // Null while a write quorum has recorded the durable time. Read it after that time, since it is set before.
+    std::atomic<ClockReplicator*> lagging_clock{nullptr};
 
     bool in_use() const noexcept { return in_use_.load(std::memory_order_acquire); }
     void set_in_use() noexcept { in_use_.store(true, std::memory_order_release); }

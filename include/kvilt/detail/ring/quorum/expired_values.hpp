@@ -23,6 +23,12 @@ template <ReplicationPolicy R>
     return plan.needed < detail::standard_reads<R>(options) ? 1 : detail::standard_writes<R>(options);
 }
 
+// A read that writes its tombstones to a quorum also needs one to have recorded the time.
+template <ReplicationPolicy R>
+ExpiryTime::On time_needed_on(const ReadPlan& plan, const typename R::Options& options) {
+    return ring::tombstones_needed<R>(plan, options) > 1 ? ExpiryTime::On::write_quorum : ExpiryTime::On::one_node;
+}
+
 // Whether an expired value may have been removed from this cell. A cell with siblings keeps no trace of that.
 template <ConflictPolicy C>
 bool may_hide_expired(const Cell& cell) noexcept {
@@ -46,7 +52,7 @@ Result<std::string> missing_tombstones(const Pages& pages, ShardId shard, Expiry
     for (auto& [key, row] : rows) {
         if (C::deadline(*row.joined.cell()) <= time.durable)
             row.joined.add(C::expired(*row.joined.cell(), time.durable, scratch));
-        if (time.is_pending(C::deadline(*row.joined.cell()))) return ExpiryTime::not_durable_error();
+        if (time.is_pending(C::deadline(*row.joined.cell()))) return ExpiryTime::not_durable_error(time.on);
     }
     visit([&](const payload::Entry& entry) {
         Row& row = rows[entry.key];

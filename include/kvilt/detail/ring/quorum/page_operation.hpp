@@ -148,12 +148,13 @@ private:
     // Sends the tombstones that a replica may lack, and adds them to the replies. Returns false if there are none,
     // and the operation can succeed at once.
     bool write_back_tombstones() {
-        Result<std::string> tombstones = missing_tombstones<C>(replies_, request_.shard, coordinator_.expiry_time());
+        const ReadPlan plan = *R::read_plan(request_.level, coordinator_.replication());
+        const ExpiryTime time = coordinator_.expiry_time(time_needed_on<R>(plan, coordinator_.replication()));
+        Result<std::string> tombstones = missing_tombstones<C>(replies_, request_.shard, time);
         if (!tombstones.ok()) return finish(std::unexpected(std::move(tombstones).error())), true;
         if (tombstones->empty()) return false;
         replies_.push_back({std::move(*tombstones), false});
-        needed_ = ring::tombstones_needed<R>(*R::read_plan(request_.level, coordinator_.replication()),
-                                             coordinator_.replication());
+        needed_ = ring::tombstones_needed<R>(plan, coordinator_.replication());
         writes_back_ = true;
         replicas_.reset();
         for (auto& target : replicas_.targets()) {

@@ -216,7 +216,7 @@ private:
     void proceed() {
         if (done() || phase_ != Phase::read || replicas_.counted(summary_.replies) < plan_->needed) return;
         if constexpr (HasDeadlines<C>)
-            if (!replace_expired()) return finish(ExpiryTime::not_durable_error());
+            if (!replace_expired()) return finish(ExpiryTime::not_durable_error(time_needed_on()));
         if (has_fallbacks_ && lacks_witnesses()) return;
         joined_version_ = joined_.version();
         const bool all_agree = count_agreeing() == summary_.replies;
@@ -237,11 +237,13 @@ private:
     bool replace_expired() {
         const std::optional<Cell>& cell = joined_.cell();
         if (!coordinator_.uses_ttls() || !cell || C::deadline(*cell) == no_deadline) return true;
-        const ExpiryTime time = coordinator_.expiry_time();
+        const ExpiryTime time = coordinator_.expiry_time(time_needed_on());
         std::string scratch;
         if (C::deadline(*cell) <= time.durable) joined_.add(C::expired(*cell, time.durable, scratch));
         return !time.is_pending(C::deadline(*joined_.cell()));
     }
+
+    ExpiryTime::On time_needed_on() const { return ring::time_needed_on<R>(*plan_, coordinator_.replication()); }
 
     std::size_t count_agreeing() {
         std::size_t agreeing = 0;
