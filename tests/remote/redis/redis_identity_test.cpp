@@ -199,5 +199,7 @@ TEST_CASE("a Redis user who may not list keys cannot create an overlapping store
     CHECK_FALSE(open("app/", remote::KeyLayout::terminated).value().get("eu/key").value());
     CHECK(open("shop/eu/", remote::KeyLayout::plain));
     CHECK(open("shop/eu/"));
+    CHECK_THROWS_WITH(open("shop/eu/", remote::KeyLayout::terminated).value(), doctest::Contains("was created with"));
+    CHECK_THROWS_WITH(open("app/", remote::KeyLayout::plain).value(), doctest::Contains("was created with"));
     CHECK(servers.ask(0, "EXISTS shop/#kvilt:nested").starts_with("1"));
 }

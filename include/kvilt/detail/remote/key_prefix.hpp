@@ -142,7 +142,8 @@ private:
         }
         if (!recorded || *recorded == layout) return {};
         // kvilt 0.14 ignored the record in this case, so the store may have keys in both layouts (invariant 3).
-        KVILT_TRY_ASSIGN(is_used, automatic ? Result<bool>(false) : unless_denied(has_keys(prefix, layout), true));
+        // Unless such keys are seen, the wrong layout would show an empty store.
+        KVILT_TRY_ASSIGN(is_used, automatic ? Result<bool>(false) : unless_denied(has_keys(prefix, layout), false));
         if (is_used) return {};
         return failure(Errc::incompatible, "open store",
                        "the store was created with .key_layout = KeyLayout::" + *recorded +
@@ -180,8 +181,9 @@ private:
         if (!listed && listed.error() != Errc::io && listed.error() != Errc::full) return listed;
         if (!listed)
             return failure(listed.error().code, "open store",
-                           "cannot list the keys to rule out an overlap with another store, so set .key_layout to "
-                           "KeyLayout::terminated for a new store, or to KeyLayout::plain if it has keys already: " +
+                           "cannot list the keys to rule out an overlap with another store, so open it once as a user "
+                           "who may, or set .key_layout to KeyLayout::terminated for a new store, or to "
+                           "KeyLayout::plain if it has keys already: " +
                                listed.error().subject,
                            listed.error().os_code);
         for (const std::string& other : others) {
