@@ -259,8 +259,8 @@ TEST_CASE_TEMPLATE("maintenance removes no value by a time that only one of thre
     for (const char* path : {"node-1/", "node-2/"})
         world.inject({.kind = CallKind::sync, .call = 1, .os_code = EIO, .for_ever = true, .path = path});
     world.clock().advance(1h);
-    CHECK(store.get("key").error() == Errc::unavailable);
     CHECK(store.cluster().maintain({.bytes_max = 1_GiB}).expired_keys == 0);
+    CHECK(store.get("key").error() == Errc::unavailable);
     for (const NodeId node : {NodeId{1}, NodeId{2}}) (void)store.cluster().faults().crash(node);
     world.clock().advance(1min);
     CHECK(reclaim(store).first == 1); // the others record the time when they start
