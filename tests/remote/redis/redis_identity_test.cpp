@@ -195,7 +195,7 @@ TEST_CASE("a Redis user who may not list keys cannot create an overlapping store
     REQUIRE(servers.ask(0, "DEL app/#kvilt:nested").starts_with("1")); // as kvilt 0.34 left it
     REQUIRE(open("app/eu/").value().put("key", "inner"));
     for (const char* prefix : {"app/", "app/eu/fr/", "shop/"})
-        CHECK_THROWS_WITH(open(prefix).value(), doctest::Contains("set .key_layout to KeyLayout::terminated"));
+        CHECK_THROWS_WITH(open(prefix).value(), doctest::Contains("cannot list the keys to rule out"));
     CHECK_FALSE(open("app/", remote::KeyLayout::terminated).value().get("eu/key").value());
     CHECK(open("shop/eu/", remote::KeyLayout::plain));
     CHECK(open("shop/eu/"));

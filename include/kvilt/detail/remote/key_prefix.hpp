@@ -181,9 +181,9 @@ private:
         if (!listed && listed.error() != Errc::io && listed.error() != Errc::full) return listed;
         if (!listed)
             return failure(listed.error().code, "open store",
-                           "cannot list the keys to rule out an overlap with another store, so open it once as a user "
-                           "who may, or set .key_layout to KeyLayout::terminated for a new store, or to "
-                           "KeyLayout::plain if it has keys already: " +
+                           "cannot list the keys to rule out an overlap with another store, so allow that, or set "
+                           ".key_layout: to KeyLayout::plain if any client has used this prefix without the option, "
+                           "and otherwise to KeyLayout::terminated: " +
                                listed.error().subject,
                            listed.error().os_code);
         for (const std::string& other : others) {
