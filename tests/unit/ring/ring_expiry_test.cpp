@@ -1,4 +1,5 @@
 // Tests TTLs on a ring.
+#include <kvilt/backup.hpp>
 #include <kvilt/copy.hpp>
 #include <kvilt/map.hpp>
 #include <kvilt/ring/session.hpp>
@@ -251,19 +252,75 @@ TEST_CASE_TEMPLATE("a single node suffices for an expiry where it suffices for a
     CHECK_FALSE(open_ring<S>(*next, 3).get("key").value());
 }
 
-TEST_CASE_TEMPLATE("maintenance removes no value by a time that only one of three running nodes has recorded", S, Ring,
+TEST_CASE_TEMPLATE("a read shows an expiry only if as many nodes as it asks have recorded the time", S, Ring,
                    ring::Siblings) {
+    using Remove = void (*)(S&);
+    const Remove removers[] = {
+        [](S&) {},
+        [](S& store) { CHECK_FALSE(store.get("key", level::one).value()); },
+        [](S& store) { CHECK(store.cluster().maintain({.bytes_max = 1_GiB}).expired_keys == 1); },
+        [](S& store) { store.put("key", "new", {.expires_in = 0s, .level = ConsistencyLevel::one}).value(); },
+    };
+    for (const Remove& remove : removers)
+        for (const std::uint32_t working : {1U, 2U}) {
+            INFO("remover ", &remove - removers, " with ", working, " working nodes");
+            MemoryWorld world;
+            auto store = open_ring<S>(world, 3);
+            store.put("key", "value", {.expires_in = 30min, .sync = true}).value();
+            world.clock().advance(1h);
+            for (std::uint32_t node = working; node < 3; ++node)
+                world.inject({.kind = CallKind::sync,
+                              .call = 1,
+                              .os_code = EIO,
+                              .for_ever = true,
+                              .path = "node-" + std::to_string(node) + "/"});
+            remove(store);
+            const auto refused = working == 1 ? ConsistencyLevel::quorum : ConsistencyLevel::all;
+            const auto allowed = working == 1 ? ConsistencyLevel::one : ConsistencyLevel::quorum;
+            CHECK(store.get("key", {.level = refused}).error().subject.contains("can record that a TTL"));
+            CHECK_THROWS_WITH((void)std::ranges::distance(store.scan(Range{}, {.level = refused})),
+                              doctest::Contains("can record that a TTL"));
+            CHECK_FALSE(store.get("key", {.level = allowed}).value());
+            world.clear_faults();
+            for (std::uint32_t node = working; node < 3; ++node) (void)store.cluster().faults().crash(NodeId{node});
+            for (std::uint32_t node = working; node < 3; ++node) store.cluster().start(NodeId{node}).value();
+            CHECK_FALSE(store.get("key", level::all).value());
+        }
+}
+
+TEST_CASE("the time that a late node brings along is recorded on the others before a quorum read relies on it") {
+    MemoryWorld world;
+    auto store = open_ring<Ring>(world, 3);
+    store.put("key", "value", {.expires_in = 30min, .sync = true}).value();
+    for (const NodeId node : {NodeId{1}, NodeId{2}}) store.cluster().stop(node).value();
+    world.clock().advance(1h);
+    REQUIRE_FALSE(store.get("key", level::one).value());
+    const auto second = world.kill();
+    turn_back(*second);
+    second->inject({.kind = CallKind::open, .call = 1, .os_code = EIO, .for_ever = true, .path = "node-0/"});
+    auto reopened = open_ring<Ring>(*second, 3);
+    REQUIRE(reopened.get("key").value() == "value");
+    second->clear_faults();
+    reopened.cluster().start(NodeId{0}).value();
+    REQUIRE_FALSE(reopened.get("key").value());
+    const auto third = second->crash(CrashChoice::nothing_unsynced());
+    ring::lose_disk(*third, "ring/node-0");
+    CHECK_FALSE(open_ring<Ring>(*third, 3).get("key").value());
+}
+
+TEST_CASE_TEMPLATE("a ring's backup has the time of its TTL clock", S, Ring, ring::Leaders) {
     MemoryWorld world;
     auto store = open_ring<S>(world, 3);
-    store.put("key", "value", {.expires_in = 30min, .sync = true}).value();
-    for (const char* path : {"node-1/", "node-2/"})
-        world.inject({.kind = CallKind::sync, .call = 1, .os_code = EIO, .for_ever = true, .path = path});
-    world.clock().advance(1h);
-    CHECK(store.cluster().maintain({.bytes_max = 1_GiB}).expired_keys == 0);
-    CHECK(store.get("key").error() == Errc::unavailable);
-    for (const NodeId node : {NodeId{1}, NodeId{2}}) (void)store.cluster().faults().crash(node);
-    world.clock().advance(1min);
-    CHECK(reclaim(store).first == 1); // the others record the time when they start
+    store.put("gone", "value", {.expires_in = 1h}).value();
+    store.put("stays", "value", {.expires_in = 5h}).value();
+    world.clock().advance(4h);
+    Backups backups("backups", world.environment());
+    backups.add(store).value();
+    for (int hour = 0; hour < 24; ++hour) turn_back(world);
+    backups.restore("restored").value();
+    const auto restored = S::open("restored", ring::small<S>(3), world.environment()).value();
+    CHECK(keys_of(restored) == "stays ");
+    CHECK(*restored.ttl("stays").value() <= 1h);
 }
 
 TEST_CASE("a ring without a WAL does not flush for its clock, but stores it with the data") {

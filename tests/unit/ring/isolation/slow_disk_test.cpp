@@ -376,6 +376,9 @@ TEST_CASE("without leaders, only level::one sees an expiry before a write quorum
     SUBCASE("a read") {
         is_absent = [&] { return !store.get("quorum").value(); };
     }
+    SUBCASE("a read of the tombstone") {
+        is_absent = [&] { return !store.get("one").value(); };
+    }
     SUBCASE("a scan") {
         is_absent = [&] { return std::ranges::distance(store.scan(prefix("quorum"))) == 0; };
     }

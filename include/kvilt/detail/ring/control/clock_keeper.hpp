@@ -11,7 +11,9 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // Sends a clock record to all running nodes. Like the clock itself, it ignores cut links. Requires a gate pass.
 class ClockWrite final : public Operation {
 public:
-    ClockWrite(RingCore& ring, Bytes record, ExpiryTime::On on) : Operation(0), ring_(ring), record_(record), on_(on) {}
+    // Waits for at least `needed` nodes, even if they are slow.
+    ClockWrite(RingCore& ring, Bytes record, std::size_t needed = 0)
+        : Operation(0), ring_(ring), record_(record), needed_(needed) {}
 
     // Whether the chosen nodes suffice to serve any shard. Without leaders, a single node can, at level::one.
     static bool have_quorum(const RingCore& ring, detail::FunctionRef<bool(NodeId)> is_chosen) {
@@ -34,14 +36,16 @@ public:
         hedge();
     }
     // Waits for a majority of every shard, but not for suspects if other shards can do without them. Without leaders,
-    // it also waits for a write quorum, which every read meets, but only briefly once as many nodes as asked have it.
+    // it also waits for a write quorum, which every read meets, but only briefly once any node has the record.
     void hedge() override {
         const auto has_answered = [this](NodeId node) { return among(saved_, node) || among(failed_, node); };
+        const auto may_answer = [&](NodeId node) {
+            return ring_.liveness(node) != Liveness::dead && !has_answered(node);
+        };
+        if (needed_ != 0) return saved() >= needed_ || std::ranges::none_of(members_, may_answer) ? finish() : void();
         const RingTraits& traits = ring_.traits();
         const bool is_patient = traits.has_leader || steady_us() - began_us_ < patience_us;
         const auto is_awaited = [&](NodeId node) {
-            if (on_ == ExpiryTime::On::write_quorum && !is_on_write_quorum())
-                return ring_.liveness(node) != Liveness::dead && !has_answered(node);
             return is_patient && ring_.liveness(node) == Liveness::alive && !has_answered(node);
         };
         const std::size_t missing = members_.size() - saved_.size();
@@ -54,7 +58,7 @@ public:
     bool is_saved() const {
         return have_quorum(ring_, [this](NodeId node) { return among(saved_, node); });
     }
-    bool is_on_write_quorum() const { return saved_.size() >= std::min(ring_.traits().write.needed, members_.size()); }
+    std::size_t saved() const noexcept { return saved_.size(); }
 
     void run_to_end() {
         std::optional<ClientRequest> request;
@@ -70,7 +74,7 @@ private:
 
     RingCore& ring_;
     Bytes record_;
-    ExpiryTime::On on_;
+    std::size_t needed_;
     std::uint64_t began_us_ = steady_us();
     std::vector<NodeId> members_ = ring_.members(), saved_{}, failed_{};
 };
@@ -87,14 +91,14 @@ private:
 // 5. Cells are hidden, dropped or replaced by tombstones only by the durable time, so none of that needs a sync. A
 //    request that meets a cell which has expired since then fails with Errc::clock_ahead and has no effect. Its client
 //    persists the clock and repeats it.
-// 6. Without leaders, a time counts as durable once a single node has it, so that level::one and sloppy quorums work
-//    with one. Until a write quorum has it too, the clock *lags*: other reads and maintenance then remove no value.
+// 6. Without leaders, one node can suffice for rule 1, and reads that need more of them consult ClockCopies.
 //
 // Thread-safe.
-class ClockKeeper final : engine::ClockStorage, ClockReplicator {
+class ClockKeeper final : engine::ClockStorage, ClockCopies::Writer {
 public:
     explicit ClockKeeper(RingCore& ring) : ring_(ring) {
         if (is_stored_) clock().store_in(*this);
+        copies().writer = this;
     }
 
     // ---- Starting and stopping nodes
@@ -114,6 +118,10 @@ public:
         std::unique_lock lock(mutex_);
         const std::string learned = std::exchange(learned_, {});
         lock.unlock();
+        if (!learned.empty() && clock().started()) { // only the starting node has it, and may have removed values by it
+            note_saved_on(1);
+            copies().use(ClockRecord::version(learned));
+        }
         if (!learned.empty()) clock().restore(ClockRecord::state(learned), ClockRecord::version(learned));
         if (is_in_use()) clock().start();
     }
@@ -147,6 +155,7 @@ public:
 
 private:
     engine::ReplicaClock::Source& clock() const noexcept { return ring_.ttl_state().clock->source(); }
+    ClockCopies& copies() const noexcept { return ring_.ttl_state().clock_copies; }
     bool is_in_use() const noexcept { return ring_.ttl_state().in_use(); }
     bool has_quorum() const {
         return ClockWrite::have_quorum(ring_, [this](NodeId node) { return ring_.is_running(node); });
@@ -171,27 +180,27 @@ private:
     bool save(Bytes state) override {
         if (!has_quorum()) return false;
         const std::string record = next_record(state);
-        ClockWrite write(ring_, record, ExpiryTime::On::one_node);
+        ClockWrite write(ring_, record);
         write.run_to_end();
-        if (write.is_saved()) write.is_on_write_quorum() ? end_lag(record) : begin_lag();
+        if (write.is_saved()) note_saved_on(write.saved());
         return write.is_saved();
+    }
+    void note_saved_on(std::size_t nodes) {
+        if (ring_.traits().has_leader) return;
+        const Deadline durable = clock().durable_now();
+        const std::lock_guard lock(mutex_);
+        copies().note_only_on(nodes, durable);
     }
 
     // Does not take the clock's lock, so requests that need only one node do not wait for it.
-    bool replicate() override {
+    bool copy_to(std::size_t nodes) override {
+        const Deadline durable = clock().durable_now();
         const std::string record = latest();
-        ClockWrite write(ring_, record, ExpiryTime::On::write_quorum);
+        ClockWrite write(ring_, record, nodes);
         write.run_to_end();
-        if (write.is_on_write_quorum()) end_lag(record);
-        return write.is_on_write_quorum();
-    }
-    void begin_lag() {
         const std::lock_guard lock(mutex_);
-        if (!ring_.traits().has_leader) ring_.ttl_state().lagging_clock.store(this);
-    }
-    void end_lag(const std::string& replicated) {
-        const std::lock_guard lock(mutex_);
-        if (replicated == record_) ring_.ttl_state().lagging_clock.store(nullptr);
+        copies().note_latest_on(write.saved(), record == record_ ? no_deadline : durable);
+        return write.saved() >= nodes;
     }
 
     void each_working(detail::FunctionRef<void(Replica&)> act) const {
@@ -227,7 +236,7 @@ private:
     std::atomic<std::uint64_t> next_tick_us_{0}, next_maintenance_us_{0};
     std::atomic<bool> is_busy_{false}; // a client has written since the last tick
     bool has_more_ = false;
-    std::mutex mutex_{}; // guards the two fields below
+    std::mutex mutex_{}; // guards the two fields below, and changes of copies()
     std::string record_{};
     std::string learned_{}; // from a node, and not yet known to the clock
 };

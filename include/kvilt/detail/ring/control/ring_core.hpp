@@ -75,15 +75,18 @@ public:
     // While the ring opens: an earlier program may have had a smaller write quorum.
     void set_written_copies(std::size_t copies) noexcept { written_copies_ = copies; }
 
-    // Makes the TTL clock durable up to `time`, which it must have reached. Not for use inside a request.
-    Result<void> persist_clock(Deadline time, ExpiryTime::On on = ExpiryTime::On::write_quorum) const {
+    // Makes the TTL clock durable up to `time`, which it must have reached. See ClockCopies for `nodes`. Not for use
+    // inside a request.
+    Result<void> persist_clock(Deadline time, std::size_t nodes = 1) const {
         auto& source = ttl_state_.clock->source();
-        const auto lagging = [&] { return on == ExpiryTime::On::one_node ? nullptr : ttl_state_.lagging_clock.load(); };
-        if (source.is_durable(time) && lagging() == nullptr) return {};
+        const ClockCopies& copies = ttl_state_.clock_copies;
+        if (source.is_durable(time) && time <= copies.time_on(nodes)) return {};
         const RequestGate::Pass pass(gate_);
         source.persist(time);
-        if (source.is_durable(time))
-            if (ClockReplicator* const clock = lagging(); clock == nullptr || clock->replicate()) return {};
+        if (source.is_durable(time) && (time <= copies.time_on(nodes) || copies.writer->copy_to(nodes))) return {};
+        return unrecorded_clock_error();
+    }
+    static std::unexpected<Error> unrecorded_clock_error() {
         return failure(Errc::unavailable, "expire",
                        "too few nodes can record that a TTL has run out: see the ring's health()");
     }

@@ -23,7 +23,8 @@ public:
             if (!can_store(node)) continue;
             Result<void> persisted;
             const auto store = [&](Bytes cells) {
-                if (!cells.empty()) persisted = ring_.persist_clock(now_, time_needed_on());
+                if (!cells.empty()) persisted = ring_.persist_clock(now_);
+                if (!cells.empty() && persisted) ring_.ttl_state().clock_copies.use(now_);
                 return persisted ? replicate(node, cells, report) : persisted;
             };
             const Result<bool> found = ring_.slot(node).replica()->take_expired(now_, store);
@@ -38,12 +39,6 @@ public:
     }
 
 private:
-    // Too few nodes for a write quorum go on by themselves, since a node that starts records the time first.
-    ExpiryTime::On time_needed_on() const {
-        const std::size_t running = ring_.members().size() - ring_.down_nodes().size();
-        return running < ring_.traits().write.needed ? ExpiryTime::On::one_node : ExpiryTime::On::write_quorum;
-    }
-
     bool can_store(NodeId node) const {
         return ring_.is_running(node) && ring_.slot(node).replica()->storage().check_writable() &&
                ring_.slot(node).replica()->knows_members();

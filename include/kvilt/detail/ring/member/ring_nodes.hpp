@@ -40,8 +40,8 @@ public:
         explicit Attempts(const RingNodes& nodes) : nodes_(nodes), upkeep_(nodes.upkeep()), moves_(nodes.gate()) {}
         // May wait, so the caller must not hold a gate pass. If it returns false, `error` is the one to report.
         bool again(Error& error) {
-            if (const auto on = awaits_clock(error)) {
-                const Result<void> persisted = nodes_.persist_clock(nodes_.ttl_state().clock->ring_time(), *on);
+            if (awaits_clock(error)) {
+                const Result<void> persisted = persist_clock(ExpiryTime::nodes_of(error));
                 if (persisted) return true;
                 error = persisted.error();
             }
@@ -54,12 +54,20 @@ public:
         }
 
     private:
+        // Slow nodes may never catch up with the time by which faster requests remove values.
+        Result<void> persist_clock(std::size_t nodes) {
+            if (nodes > 1 && nodes_.supervisor() != nullptr) {
+                if (give_up_us_ == 0) give_up_us_ = steady_us() + nodes_.supervisor()->timers().timeout_us();
+                if (steady_us() > give_up_us_) return RingCore::unrecorded_clock_error();
+            }
+            return nodes_.persist_clock(nodes_.ttl_state().clock->ring_time(), nodes);
+        }
         // See rule 5 of ClockKeeper. A write with a timestamp reads no value, and gets this code only for its drift.
-        static std::optional<ExpiryTime::On> awaits_clock(const Error& error) {
+        static bool awaits_clock(const Error& error) {
             using C = typename Ring::Conflict;
-            if (error != Errc::clock_ahead || !(Ring::has_leader || HasDeadlines<C>)) return std::nullopt;
-            const auto on = ExpiryTime::needed_by(error);
-            return Ring::has_leader || C::needs_current_value ? on.value_or(ExpiryTime::On::one_node) : on;
+            if (error != Errc::clock_ahead) return false;
+            return Ring::has_leader ||
+                   (HasDeadlines<C> && (C::needs_current_value || Bytes(error.operation) == "read"));
         }
 
         const RingNodes& nodes_;
@@ -67,6 +75,7 @@ public:
         typename Gate::Attempts moves_;
         std::uint32_t restarts_ = Ring::Threads::many ? upkeep_.restarts.load() : 0;
         int repeats_ = 0;
+        std::uint64_t give_up_us_ = 0;
     };
 
     // Call before a read, with a gate pass.

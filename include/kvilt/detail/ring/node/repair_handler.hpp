@@ -207,8 +207,7 @@ private:
     Result<void> list_tombstones(const Message& request, Message& reply, ReplySink& sink) {
         std::string key_digests;
         std::string expired, scratch;
-        const Deadline now =
-            coordinator_.uses_ttls() ? coordinator_.expiry_time(ExpiryTime::On::write_quorum).durable : 0;
+        const Deadline now = coordinator_.uses_ttls() ? coordinator_.expiry_time().durable : 0;
         const auto list = [&](Bytes key, Cell cell) {
             if (const auto tombstone = tombstone_if_expired(cell, now, scratch)) {
                 cell = *tombstone;

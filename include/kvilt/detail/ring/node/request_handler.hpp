@@ -240,7 +240,7 @@ private:
             [[maybe_unused]] Cell unexpired;
             if constexpr (ExpiresWithoutLeader<C>) // expired siblings must not count toward the limits of a key
                 if (current != nullptr && coordinator_.uses_ttls()) {
-                    const ExpiryTime time = coordinator_.expiry_time(ExpiryTime::On::one_node);
+                    const ExpiryTime time = coordinator_.expiry_time();
                     if (C::deadline(*current) <= time.durable)
                         current = &(unexpired = C::expired(*current, time.durable, unexpired_bytes));
                     if (time.is_pending(C::deadline(*current))) return ExpiryTime::not_durable_error();

@@ -95,13 +95,16 @@ public:
 
     // False as long as no cell in the ring has ever had a deadline.
     bool uses_ttls() const noexcept { return links_.ttl_state != nullptr && links_.ttl_state->in_use(); }
-    // Requires uses_ttls().
-    ExpiryTime expiry_time(ExpiryTime::On on) {
+    // These two require uses_ttls(). See ClockCopies for `nodes`.
+    bool may_have_expired_early(std::size_t nodes) const { return links_.ttl_state->clock_copies.is_ahead_of(nodes); }
+    ExpiryTime expiry_time(std::size_t nodes = 1) {
         engine::ReplicaClock* const clock = links_.ttl_state->clock.get();
         const Deadline now = clock != nullptr ? clock->ring_time() : wall_us();
-        const Deadline durable = clock == nullptr || clock->source().is_durable(now) ? now : clock->now();
-        const bool lags = on == ExpiryTime::On::write_quorum && links_.ttl_state->lagging_clock.load() != nullptr;
-        return {lags ? 0 : durable, now, on};
+        Deadline durable = clock == nullptr || clock->source().is_durable(now) ? now : clock->now();
+        const ClockCopies& copies = links_.ttl_state->clock_copies;
+        durable = std::min(durable, copies.time_on(nodes));
+        copies.use(durable);
+        return {durable, now, nodes};
     }
 
     // Null unless the ring has leaders and all its nodes share memory, which they do not in simulations.

@@ -4,10 +4,10 @@
 
 #include <kvilt/conflict/concept.hpp>
 #include <kvilt/detail/engine/expiry/replica_clock.hpp>
+#include <kvilt/detail/ring/protocol/clock_copies.hpp>
 
 #include <atomic>
 #include <mutex>
-#include <optional>
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
@@ -18,31 +18,18 @@ inline constexpr bool marks_first_ttl = HasDeadlines<C> && requires { requires C
 // A node may remove the values that have expired by `durable`. If that leaves one whose expiry is_pending(), the
 // request must fail with not_durable_error(): see rule 5 of ClockKeeper.
 struct ExpiryTime {
-    // How many nodes of a ring without leaders must have recorded the time: see rule 6 of ClockKeeper.
-    enum class On : bool { one_node, write_quorum };
-
     Deadline durable, now;
-    On on;
+    std::size_t nodes; // that must have recorded `durable`: see ClockCopies
 
     bool is_pending(Deadline deadline) const noexcept { return durable < deadline && deadline <= now; }
-    [[KVILT_NOINLINE]] static std::unexpected<Error> not_durable_error(On on = On::one_node) {
-        return failure(Errc::clock_ahead, on == On::one_node ? "read" : "quorum read",
-                       "a value has expired, but the time is not durable yet");
+    // The error never reaches the user, so its `os_code` can carry the number of nodes to the client.
+    [[KVILT_NOINLINE]] static std::unexpected<Error> not_durable_error(std::size_t nodes = 1) {
+        return failure(Errc::clock_ahead, "read", "a value has expired, but the time is not durable yet",
+                       static_cast<int>(nodes - 1));
     }
-    // The reverse of not_durable_error().
-    static std::optional<On> needed_by(const Error& error) noexcept {
-        if (Bytes(error.operation) == "read") return On::one_node;
-        return Bytes(error.operation) == "quorum read" ? std::optional(On::write_quorum) : std::nullopt;
+    static std::size_t nodes_of(const Error& not_durable) noexcept {
+        return static_cast<std::size_t>(not_durable.os_code) + 1;
     }
-};
-
-class ClockReplicator {
-public:
-    // Returns whether a write quorum has recorded the durable time. Requires a gate pass.
-    virtual bool replicate() = 0;
-
-protected:
-    ~ClockReplicator() = default;
 };
 
 // Until a ring stores its first deadline, its requests skip all TTL work and its files stay readable by older releases.
@@ -58,8 +45,7 @@ public:
     // It starts no later than in_use() allows a request to store a deadline: see ClockKeeper. Null in simulations of
     // rings without leaders, where each node has a clock of its own.
     std::shared_ptr<engine::ReplicaClock> clock{};
-    // Null while a write quorum has recorded the durable time. Read it after that time, since it is set before.
-    std::atomic<ClockReplicator*> lagging_clock{nullptr};
+    ClockCopies clock_copies{};
 
     bool in_use() const noexcept { return in_use_.load(std::memory_order_acquire); }
     void set_in_use() noexcept { in_use_.store(true, std::memory_order_release); }

@@ -23,10 +23,10 @@ template <ReplicationPolicy R>
     return plan.needed < detail::standard_reads<R>(options) ? 1 : detail::standard_writes<R>(options);
 }
 
-// A read that writes its tombstones to a quorum also needs one to have recorded the time.
+// Returns how many nodes must have recorded the time by which the read finds a value expired.
 template <ReplicationPolicy R>
-ExpiryTime::On time_needed_on(const ReadPlan& plan, const typename R::Options& options) {
-    return ring::tombstones_needed<R>(plan, options) > 1 ? ExpiryTime::On::write_quorum : ExpiryTime::On::one_node;
+std::size_t clock_copies_needed(const ReadPlan& plan, const typename R::Options& options) {
+    return plan.uses_fallback_nodes ? 1 : std::max(plan.needed, ring::tombstones_needed<R>(plan, options));
 }
 
 // Whether an expired value may have been removed from this cell. A cell with siblings keeps no trace of that.
@@ -52,7 +52,7 @@ Result<std::string> missing_tombstones(const Pages& pages, ShardId shard, Expiry
     for (auto& [key, row] : rows) {
         if (C::deadline(*row.joined.cell()) <= time.durable)
             row.joined.add(C::expired(*row.joined.cell(), time.durable, scratch));
-        if (time.is_pending(C::deadline(*row.joined.cell()))) return ExpiryTime::not_durable_error(time.on);
+        if (time.is_pending(C::deadline(*row.joined.cell()))) return ExpiryTime::not_durable_error(time.nodes);
     }
     visit([&](const payload::Entry& entry) {
         Row& row = rows[entry.key];
