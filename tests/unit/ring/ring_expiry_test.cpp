@@ -288,6 +288,32 @@ TEST_CASE_TEMPLATE("a read shows an expiry only if as many nodes as it asks have
         }
 }
 
+TEST_CASE("expiries do not keep a read from succeeding with as many nodes as it asks") {
+    MemoryWorld world;
+    SUBCASE("with W > R") {
+        auto store = open_ring<ring::ReadOne>(world, 3);
+        store.put("key", "value", {.expires_in = 30min}).value();
+        store.put("erased", "value").value();
+        store.erase("erased").value();
+        store.cluster().stop(NodeId{2}).value();
+        world.clock().advance(1h);
+        REQUIRE(reclaim(store).first == 1);
+        CHECK_FALSE(store.get("erased").value());
+        CHECK(keys_of(store) == "");
+    }
+    SUBCASE("if nothing has expired") {
+        auto store = open_ring<ring::Siblings>(world, 3);
+        store.put("key", "value", {.expires_in = 9h}).value();
+        world.inject({.kind = CallKind::sync, .call = 1, .os_code = EIO, .for_ever = true, .path = "node-2/"});
+        for (int hour = 0; hour < 2; ++hour) {
+            world.clock().advance(1h);
+            store.put("other", "value", {.expires_in = 9h}).value();
+        }
+        CHECK(store.get("key").value() == "value");
+        CHECK(store.get("key", level::all).value() == "value");
+    }
+}
+
 TEST_CASE("the time that a late node brings along is recorded on the others before a quorum read relies on it") {
     MemoryWorld world;
     auto store = open_ring<Ring>(world, 3);

@@ -11,7 +11,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // Sends a clock record to all running nodes. Like the clock itself, it ignores cut links. Requires a gate pass.
 class ClockWrite final : public Operation {
 public:
-    // Waits for at least `needed` nodes, even if they are slow.
+    // Waits for at least `needed` nodes. Beyond a majority, it waits only briefly for suspects.
     ClockWrite(RingCore& ring, Bytes record, std::size_t needed = 0)
         : Operation(0), ring_(ring), record_(record), needed_(needed) {}
 
@@ -39,12 +39,18 @@ public:
     // it also waits for a write quorum, which every read meets, but only briefly once any node has the record.
     void hedge() override {
         const auto has_answered = [this](NodeId node) { return among(saved_, node) || among(failed_, node); };
-        const auto may_answer = [&](NodeId node) {
-            return ring_.liveness(node) != Liveness::dead && !has_answered(node);
-        };
-        if (needed_ != 0) return saved() >= needed_ || std::ranges::none_of(members_, may_answer) ? finish() : void();
         const RingTraits& traits = ring_.traits();
         const bool is_patient = traits.has_leader || steady_us() - began_us_ < patience_us;
+        if (needed_ != 0) {
+            const bool awaits_suspects = is_patient || needed_ <= traits.copies / 2 + 1;
+            const auto may_answer = [&](NodeId node) {
+                const Liveness liveness = ring_.liveness(node);
+                return !has_answered(node) &&
+                       (awaits_suspects ? liveness != Liveness::dead : liveness == Liveness::alive);
+            };
+            if (saved() >= needed_ || std::ranges::none_of(members_, may_answer)) finish();
+            return;
+        }
         const auto is_awaited = [&](NodeId node) {
             return is_patient && ring_.liveness(node) == Liveness::alive && !has_answered(node);
         };

@@ -80,10 +80,11 @@ public:
     Result<void> persist_clock(Deadline time, std::size_t nodes = 1) const {
         auto& source = ttl_state_.clock->source();
         const ClockCopies& copies = ttl_state_.clock_copies;
-        if (source.is_durable(time) && time <= copies.time_on(nodes)) return {};
+        const auto is_copied = [&] { return time <= copies.time_on(nodes) && !copies.is_ahead_of(nodes); };
+        if (source.is_durable(time) && is_copied()) return {};
         const RequestGate::Pass pass(gate_);
         source.persist(time);
-        if (source.is_durable(time) && (time <= copies.time_on(nodes) || copies.writer->copy_to(nodes))) return {};
+        if (source.is_durable(time) && (is_copied() || copies.writer->copy_to(nodes))) return {};
         return unrecorded_clock_error();
     }
     static std::unexpected<Error> unrecorded_clock_error() {

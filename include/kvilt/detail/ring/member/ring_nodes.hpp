@@ -46,6 +46,7 @@ public:
                 error = persisted.error();
             }
             if (error != Errc::unavailable) return false;
+            give_up_us_ = 0; // the waits below do not count
             if (moves_.again()) return true;
             if (!Ring::Threads::many || ++repeats_ > 3) return false;
             upkeep_.repair_outage.wait();

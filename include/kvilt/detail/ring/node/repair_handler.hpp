@@ -207,9 +207,10 @@ private:
     Result<void> list_tombstones(const Message& request, Message& reply, ReplySink& sink) {
         std::string key_digests;
         std::string expired, scratch;
-        const Deadline now = coordinator_.uses_ttls() ? coordinator_.expiry_time().durable : 0;
+        const ExpiryTime time = coordinator_.uses_ttls() ? coordinator_.expiry_time() : ExpiryTime();
         const auto list = [&](Bytes key, Cell cell) {
-            if (const auto tombstone = tombstone_if_expired(cell, now, scratch)) {
+            if (const auto tombstone = tombstone_if_expired(cell, time.durable, scratch)) {
+                time.copies->use(time.durable);
                 cell = *tombstone;
                 payload::append_cell(expired, request.shard, key, cell);
             }

@@ -242,7 +242,7 @@ private:
                 if (current != nullptr && coordinator_.uses_ttls()) {
                     const ExpiryTime time = coordinator_.expiry_time();
                     if (C::deadline(*current) <= time.durable)
-                        current = &(unexpired = C::expired(*current, time.durable, unexpired_bytes));
+                        current = &(unexpired = time.remove_expired<C>(*current, unexpired_bytes));
                     if (time.is_pending(C::deadline(*current))) return ExpiryTime::not_durable_error();
                 }
             if constexpr (C::needs_current_value) stamp.time = metadata_.writes(); // this number never decreases

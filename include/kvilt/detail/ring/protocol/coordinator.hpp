@@ -100,11 +100,9 @@ public:
     ExpiryTime expiry_time(std::size_t nodes = 1) {
         engine::ReplicaClock* const clock = links_.ttl_state->clock.get();
         const Deadline now = clock != nullptr ? clock->ring_time() : wall_us();
-        Deadline durable = clock == nullptr || clock->source().is_durable(now) ? now : clock->now();
+        const Deadline durable = clock == nullptr || clock->source().is_durable(now) ? now : clock->now();
         const ClockCopies& copies = links_.ttl_state->clock_copies;
-        durable = std::min(durable, copies.time_on(nodes));
-        copies.use(durable);
-        return {durable, now, nodes};
+        return {std::min(durable, copies.time_on(nodes)), now, nodes, &copies};
     }
 
     // Null unless the ring has leaders and all its nodes share memory, which they do not in simulations.

@@ -19,8 +19,15 @@ inline constexpr bool marks_first_ttl = HasDeadlines<C> && requires { requires C
 // request must fail with not_durable_error(): see rule 5 of ClockKeeper.
 struct ExpiryTime {
     Deadline durable, now;
-    std::size_t nodes; // that must have recorded `durable`: see ClockCopies
+    std::size_t nodes; // that have recorded `durable`
+    const ClockCopies* copies;
 
+    // Returns the cell without the values that have expired by `durable`, of which it has at least one.
+    template <class C>
+    Cell remove_expired(const Cell& cell, std::string& scratch) const {
+        copies->use(C::total_order ? C::deadline(cell) : durable);
+        return C::expired(cell, durable, scratch);
+    }
     bool is_pending(Deadline deadline) const noexcept { return durable < deadline && deadline <= now; }
     // The error never reaches the user, so its `os_code` can carry the number of nodes to the client.
     [[KVILT_NOINLINE]] static std::unexpected<Error> not_durable_error(std::size_t nodes = 1) {

@@ -24,9 +24,8 @@ template <ReplicationPolicy R>
 }
 
 // Returns how many nodes must have recorded the time by which the read finds a value expired.
-template <ReplicationPolicy R>
-std::size_t clock_copies_needed(const ReadPlan& plan, const typename R::Options& options) {
-    return plan.uses_fallback_nodes ? 1 : std::max(plan.needed, ring::tombstones_needed<R>(plan, options));
+inline std::size_t clock_copies_needed(const ReadPlan& plan) noexcept {
+    return plan.uses_fallback_nodes ? 1 : plan.needed;
 }
 
 // Whether an expired value may have been removed from this cell. A cell with siblings keeps no trace of that.
@@ -51,7 +50,7 @@ Result<std::string> missing_tombstones(const Pages& pages, ShardId shard, Expiry
     std::string scratch;
     for (auto& [key, row] : rows) {
         if (C::deadline(*row.joined.cell()) <= time.durable)
-            row.joined.add(C::expired(*row.joined.cell(), time.durable, scratch));
+            row.joined.add(time.remove_expired<C>(*row.joined.cell(), scratch));
         if (time.is_pending(C::deadline(*row.joined.cell()))) return ExpiryTime::not_durable_error(time.nodes);
     }
     visit([&](const payload::Entry& entry) {

@@ -149,7 +149,7 @@ private:
     // and the operation can succeed at once.
     bool write_back_tombstones() {
         const ReadPlan plan = *R::read_plan(request_.level, coordinator_.replication());
-        const std::size_t nodes = clock_copies_needed<R>(plan, coordinator_.replication());
+        const std::size_t nodes = clock_copies_needed(plan);
         if (coordinator_.may_have_expired_early(nodes)) return finish(ExpiryTime::not_durable_error(nodes)), true;
         auto tombstones = missing_tombstones<C>(replies_, request_.shard, coordinator_.expiry_time(nodes));
         if (!tombstones.ok()) return finish(std::unexpected(std::move(tombstones).error())), true;

@@ -216,7 +216,7 @@ private:
     void proceed() {
         if (done() || phase_ != Phase::read || replicas_.counted(summary_.replies) < plan_->needed) return;
         if constexpr (HasDeadlines<C>)
-            if (!replace_expired()) return finish(ExpiryTime::not_durable_error(clock_copies_needed()));
+            if (!replace_expired()) return finish(ExpiryTime::not_durable_error(clock_copies_needed(*plan_)));
         if (has_fallbacks_ && lacks_witnesses()) return;
         joined_version_ = joined_.version();
         const bool all_agree = count_agreeing() == summary_.replies;
@@ -237,15 +237,14 @@ private:
     bool replace_expired() {
         const std::optional<Cell>& cell = joined_.cell();
         if (!coordinator_.uses_ttls() || !cell) return true;
-        if (may_hide_expired<C>(*cell) && coordinator_.may_have_expired_early(clock_copies_needed())) return false;
+        if (may_hide_expired<C>(*cell) && coordinator_.may_have_expired_early(clock_copies_needed(*plan_)))
+            return false;
         if (C::deadline(*cell) == no_deadline) return true;
-        const ExpiryTime time = coordinator_.expiry_time(clock_copies_needed());
+        const ExpiryTime time = coordinator_.expiry_time(clock_copies_needed(*plan_));
         std::string scratch;
-        if (C::deadline(*cell) <= time.durable) joined_.add(C::expired(*cell, time.durable, scratch));
+        if (C::deadline(*cell) <= time.durable) joined_.add(time.remove_expired<C>(*cell, scratch));
         return !time.is_pending(C::deadline(*joined_.cell()));
     }
-
-    std::size_t clock_copies_needed() const { return ring::clock_copies_needed<R>(*plan_, coordinator_.replication()); }
 
     std::size_t count_agreeing() {
         std::size_t agreeing = 0;
