@@ -412,7 +412,16 @@ public:
 
     Result<void> sync() {
         const std::uint64_t begin_ns = nodes_.monitor().begin();
+        std::vector<std::pair<GroupId, typename LeaderLeases<typename P::Threads>::Mark>> committed;
+        if constexpr (Ring::has_leader) {
+            const typename Gate::Pass pass(nodes_.gate());
+            for (GroupId group = placement().begin_group(); group < placement().end_group(); ++group)
+                committed.emplace_back(group, leases_->committed(group));
+        }
         Result<void> synced = EngineCalls(nodes_).sync();
+        if constexpr (Ring::has_leader)
+            for (const auto& [group, write] : committed)
+                if (synced) leases_->note_synced(group, write);
         nodes_.monitor().end(StoreCall::sync, begin_ns, synced);
         return synced;
     }

@@ -76,8 +76,10 @@ protected:
 
     // Call when this many replicas, including the leader, have reached the target.
     void note_replicas_at_target(std::size_t replicas) {
-        if (auto* const leases = this->coordinator().leases(); leases != nullptr && replicas >= R::majority)
-            leases->confirm(this->group(), leader_.term, target_.sequence);
+        auto* const leases = this->coordinator().leases();
+        if (leases == nullptr || replicas < R::majority) return;
+        leases->confirm(this->group(), leader_.term, target_.sequence);
+        if (syncs_) leases->note_synced(this->group(), {leader_.term, target_.sequence});
     }
     // Call when the operation looks for another leader. Progress that followers still make under the previous leader no
     // longer counts.

@@ -39,6 +39,7 @@ struct GroupSettings {
 //    adopt_unordered_writes().
 // 6. An erase leaves no cell. An absent key therefore counts as written by the latest erase, which is noted before it
 //    becomes visible.
+// 7. A node never undoes a write that it knows to be committed, even if its leader lacks that write.
 //
 // Thread-safe under threads::Many; calls are serialized by one mutex, and none of them sends messages.
 template <class P>
@@ -50,9 +51,10 @@ public:
     // `shards` are the group's shards. `is_replica` is false if all nodes vote and this node does not replicate the
     // group. `settings` must outlive the participant.
     GroupParticipant(NodeId self, bool is_replica, std::span<const ShardId> shards, GroupId group,
-                     ReplicaStore<P>& replica_store, NodeMetadata& metadata, const GroupSettings& settings)
+                     ReplicaStore<P>& replica_store, NodeMetadata& metadata, const GroupSettings& settings,
+                     typename GroupState<P>::Commits commits = {})
         : self_(self), is_replica_(is_replica), shards_(shards), replica_store_(replica_store), settings_(settings),
-          incarnation_(metadata.incarnation()), state_(replica_store, metadata, group),
+          incarnation_(metadata.incarnation()), state_(replica_store, metadata, group, commits),
           log_(replica_store, state_, group, own_, settings.log_bytes_min, settings.groups) {
         lose_keys();
     }
@@ -610,6 +612,10 @@ private:
             return failure(Errc::corruption, "catch up", "the term history is malformed");
         const auto common = state_.history().common(state_.position(), theirs, offer.to);
         if (common != state_.position() && state_.position().term >= leader.term) return {};
+        if (theirs.has_replaced(state_.committed())) // invariant 7
+            return failure(Errc::conflict, "catch up",
+                           "it has committed writes that the other nodes have lost: stop() and start() it to see how "
+                           "to choose a history");
         auto session = make_session(common, false);
         KVILT_TRY(session->resume(theirs, offer.to));
         return keep_session(std::move(session));

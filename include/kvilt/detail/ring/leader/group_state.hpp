@@ -3,10 +3,11 @@
 #pragma once
 
 #include <kvilt/detail/core/containers/small_buffer.hpp>
-#include <kvilt/detail/ring/leader/position.hpp>
+#include <kvilt/detail/ring/leader/commit_record.hpp>
 #include <kvilt/detail/ring/node/group_records.hpp>
 #include <kvilt/detail/ring/node/replica_store.hpp>
 #include <kvilt/detail/ring/protocol/leader_cache.hpp>
+#include <kvilt/detail/ring/protocol/leader_leases.hpp>
 
 #include <optional>
 #include <string>
@@ -18,6 +19,7 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 // - vote/G: u64, term << 16 | node. The latest vote; the node rejects leaders of earlier terms.
 // - position/G: position | u8, 1 if incomplete. Written atomically with the cells up to that position.
 // - terms/G: the term history. Written atomically with the first position of a term.
+// - committed/G: a CommitRecord. Written atomically with any position for which the previous one would claim too much.
 // - fallback/G: position | term history. The state to which the UndoLog leads back while the node is incomplete.
 // - log/G: u64. The sequence number after which the KeyLog is complete. Without it, the log starts at the position.
 // - log/G-resume: the point from which an incomplete node can resume its CatchUpSession.
@@ -26,9 +28,15 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 template <class P>
 class GroupState {
 public:
-    GroupState(ReplicaStore<P>& replica_store, NodeMetadata& metadata, GroupId group)
-        : replica_store_(replica_store), metadata_(metadata), group_(group), position_name_(position_record(group)),
-          terms_name_(terms_record(group)) {}
+    // Where the node learns what is committed. Without `leases`, it records nothing of that.
+    struct Commits {
+        const LeaderLeases<typename P::Threads>* leases = nullptr;
+        std::uint64_t boot_id = 0; // 0 unless unsynced writes last until the machine restarts
+    };
+
+    GroupState(ReplicaStore<P>& replica_store, NodeMetadata& metadata, GroupId group, Commits commits)
+        : replica_store_(replica_store), metadata_(metadata), group_(group), commits_(commits),
+          position_name_(position_record(group)), terms_name_(terms_record(group)) {}
 
     Result<void> open() { return load(); }
     // Call before using the state. After a failed write, only the engine knows whether the write took effect, so the
@@ -40,6 +48,7 @@ public:
     const Position& position() const noexcept { return position_; }
     bool incomplete() const noexcept { return incomplete_; }
     const TermHistory& history() const noexcept { return history_; }
+    Position committed() const noexcept { return commit_record_.binding(position_, history_, commits_.boot_id); }
 
     // Reads the position from the engine, so any thread may call it. Returns the zero position if the node is
     // incomplete, or on error.
@@ -135,6 +144,7 @@ private:
         encoded.push_back(incomplete ? '\1' : '\0');
         records.put_metadata(StoredKey::own(position_name_), encoded);
         if (history != nullptr) add_history(records, *history);
+        add_commit_record(records, to, history != nullptr ? *history : history_);
         if (incomplete_ && !incomplete) add_resume_point(records, {});
         if (fallback_ && !incomplete) records.put_metadata(StoredKey::own(fallback_record(group_)), {});
         KVILT_TRY(write_batch(replica_store_.engine(), records));
@@ -146,6 +156,19 @@ private:
         if (!incomplete) fallback_.reset();
         loaded_ = true;
         return {};
+    }
+
+    void add_commit_record(EngineBatch& records, Position to, const TermHistory& history) {
+        if (!P::durable || commits_.leases == nullptr) return;
+        const auto follow = [&](CommitBound& bound, bool only_synced) {
+            const auto [term, sequence] = commits_.leases->committed(group_, only_synced);
+            const bool is_in_term = term == to.term && sequence >= history.start_of_last_term();
+            return bound.follow(position_, to, is_in_term ? std::min(to, {term, sequence}) : Position());
+        };
+        const bool syncs = replica_store_.engine().syncs({});
+        bool has_changed = follow(commit_record_.synced, !syncs);
+        if (!syncs && commits_.boot_id != 0) has_changed |= follow(commit_record_.written, false);
+        if (has_changed) records.put_metadata(StoredKey::own(commit_record(group_)), commit_record_.encode());
     }
 
     // Like the key log, the history gives way on a full disk, where every election takes its room from the reserve.
@@ -178,6 +201,9 @@ private:
             return reader.done();
         }));
         KVILT_TRY(parse(terms_name_, [&](coding::Reader reader) { return history_.decode(reader.rest()); }));
+        KVILT_TRY_ASSIGN(commits, metadata_.read_text(commit_record(group_)));
+        commit_record_ = CommitRecord::decode(commits);
+        if (std::exchange(commit_record_.boot_id, commits_.boot_id) != commits_.boot_id) commit_record_.written = {};
         if (incomplete_)
             KVILT_TRY(parse(fallback_record(group_), [&](coding::Reader reader) {
                 fallback_ = {Position::decode(reader), {}};
@@ -199,12 +225,14 @@ private:
     ReplicaStore<P>& replica_store_;
     NodeMetadata& metadata_;
     GroupId group_;
+    Commits commits_;
     std::string position_name_;
     std::string terms_name_;
     Leader voted_for_{0, NodeId{0}};
     Position position_{};
     bool incomplete_ = false;
     TermHistory history_{};
+    CommitRecord commit_record_{};
     std::optional<Fallback> fallback_{};
     std::uint64_t log_floor_ = 0;
     std::optional<std::uint64_t> next_log_floor_{}; // for the next write to record

@@ -165,7 +165,8 @@ protected:
                 .shard = this->coordinator().placement().first_shard(group_)};
     }
 
-    // Returns a term above any that only lost disks know of, since such a disk may come back.
+    // Returns a term above any that only lost or absent disks know of, since such a disk may come back. The others may
+    // have forgotten a term, if one of them is an old copy: see NodeLifecycle::start_front().
     std::uint64_t term_after_loss() const noexcept { return this->coordinator().fence_epoch() << 20; }
 
     bool is_election_message(const SentRequest& sent) const noexcept { return sent.purpose <= Purpose::begin_term; }
@@ -297,7 +298,8 @@ private:
                     (best == nullptr || rank(*best) < rank(poll_reply)))
                     best = &poll_reply;
         if (best == nullptr || (best->status.is_torn && !has_heard_from_all_replicas())) return give_up();
-        if (needed_ < voters_.size() / 2 + 1) term = std::max(term, term_after_loss());
+        if (needed_ < voters_.size() / 2 + 1 || !has_heard_from_all_replicas())
+            term = std::max(term, term_after_loss());
         propose({term, best->node}, best->status.position);
     }
 

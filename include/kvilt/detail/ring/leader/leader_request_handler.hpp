@@ -129,7 +129,7 @@ private:
                 continue;
             }
             groups_[group] = std::make_unique<Group>(coordinator_.self(), replica, placement.shards_of(group), group,
-                                                     replica_store_, metadata_, settings_);
+                                                     replica_store_, metadata_, settings_, commits());
             if (auto opened = groups_[group]->open(); !opened && joined) joined = std::move(opened);
             if (known == 0 || group < known || is_new) continue;
             GroupId parent = group; // the ancestor that this node was in: several splits may have happened at once
@@ -142,6 +142,12 @@ private:
         for (std::size_t group = 0; group < known; ++group)
             if (before[group] != nullptr && groups_[group] == nullptr) before[group]->retire();
         return joined;
+    }
+
+    // If all nodes vote, a failover may legitimately discard a write that most replicas have.
+    typename GroupState<P>::Commits commits() const {
+        if (Coordinator::Replication::all_nodes_vote) return {};
+        return {coordinator_.leases(), metadata_.engine().survives_process() ? metadata_.boot_id() : 0};
     }
 
     Result<Group*> group_of(ShardId shard) {

@@ -57,6 +57,15 @@ public:
         return false;
     }
 
+    std::uint64_t start_of_last_term() const noexcept { return terms_.empty() ? 0 : terms_.back().sequence; }
+
+    // Returns whether a term after that of `at` has begun without the write at `at`.
+    bool has_replaced(Position at) const noexcept {
+        const auto later = std::ranges::upper_bound(terms_, at.term, {}, &Position::term);
+        if (at == Position{} || later == terms_.end()) return false;
+        return later->sequence <= at.sequence || (later != terms_.begin() && std::prev(later)->term != at.term);
+    }
+
     // Returns the last position shared by two replicas that are at `end` and `other_end`, or nullopt if it is too old
     // for the histories to show.
     std::optional<Position> common(Position end, const TermHistory& other, Position other_end) const noexcept {

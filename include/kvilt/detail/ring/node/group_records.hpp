@@ -14,8 +14,10 @@ namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // Names of a node's per-group records: see GroupState. An empty record is equivalent to a missing one.
 inline std::string vote_record(GroupId group) { return "vote/" + std::to_string(group); }
-inline std::string position_record(GroupId group) { return "position/" + std::to_string(group); }
-inline std::string terms_record(GroupId group) { return "terms/" + std::to_string(group); }
+inline constexpr std::string_view position_prefix = "position/", terms_prefix = "terms/", commit_prefix = "committed/";
+inline std::string position_record(GroupId group) { return std::string(position_prefix) + std::to_string(group); }
+inline std::string terms_record(GroupId group) { return std::string(terms_prefix) + std::to_string(group); }
+inline std::string commit_record(GroupId group) { return std::string(commit_prefix) + std::to_string(group); }
 inline constexpr std::string_view log_prefix = "log/";
 inline std::string log_record(GroupId group) { return std::string(log_prefix) + std::to_string(group); }
 inline std::string resume_record(GroupId group) { return log_record(group) + "-resume"; }
@@ -32,7 +34,7 @@ public:
     // A group that splits off inherits its parent's vote, position and terms. This is valid because a prefix of the
     // parent's writes is also a prefix of the writes to any subset of its shards.
     Result<void> begin(GroupId group, GroupId parent) {
-        for (const auto name_of : {vote_record, position_record, terms_record, fallback_record}) {
+        for (const auto name_of : {vote_record, position_record, terms_record, commit_record, fallback_record}) {
             KVILT_TRY_ASSIGN(encoded, read(name_of(parent)));
             KVILT_TRY(replace(name_of(group), std::move(encoded)));
         }
@@ -41,6 +43,7 @@ public:
     // Records that the node has no writes of the group. Its vote is kept.
     Result<void> forget_writes(GroupId group) {
         KVILT_TRY(replace(position_record(group), {}));
+        KVILT_TRY(replace(commit_record(group), {}));
         KVILT_TRY(replace(fallback_record(group), {}));
         KVILT_TRY(replace(log_record(group), {}));
         KVILT_TRY(replace(resume_record(group), {}));

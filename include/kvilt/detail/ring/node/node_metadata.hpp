@@ -72,8 +72,8 @@ public:
         clock_version_.store(ClockRecord::version(clock));
         KVILT_TRY_ASSIGN(closed, read("closed"));
         closed_cleanly_ = closed == 1;
-        KVILT_TRY_ASSIGN(ended, read("ended"));
-        lost_nothing_ = closed_cleanly_ || (ended != 0 && ended == end_of_run(*environment.clock, last_incarnation));
+        boot_id_ = environment.clock->boot_id();
+        lost_nothing_ = has_ended_orderly(*environment.clock);
         is_first_run_ = last_incarnation == 0;
         const std::uint64_t fresh = (random.next() >> 34) + 1; // leaves room to count up below 2^31
         KVILT_TRY_ASSIGN(borrowed, read("borrowed"));
@@ -101,7 +101,13 @@ public:
     bool closed_cleanly() const noexcept { return closed_cleanly_; }
     // Returns whether the previous run lost no writes: it closed cleanly, or ended with everything still in its WAL.
     bool lost_nothing() const noexcept { return lost_nothing_; }
+    // Like lost_nothing(), before open().
+    bool has_ended_orderly(const Clock& clock) const {
+        const std::uint64_t end = end_of_run(clock, read("incarnation").value_or(0));
+        return read("closed").value_or(0) == 1 || (end != 0 && read("ended").value_or(0) == end);
+    }
     bool is_first_run() const noexcept { return is_first_run_; }
+    std::uint64_t boot_id() const noexcept { return boot_id_; }
 
     // Call last: no stamp may be issued afterwards.
     Result<void> mark_closed() {
@@ -264,6 +270,7 @@ private:
 
     NodeEngine& engine_;
     std::uint32_t incarnation_ = 0;
+    std::uint64_t boot_id_ = 0;
     bool closed_cleanly_ = false;
     bool lost_nothing_ = false;
     bool is_first_run_ = false;

@@ -6,6 +6,7 @@
 #include <kvilt/detail/ring/open/node_mounts.hpp>
 #include <kvilt/detail/ring/open/node_opener.hpp>
 
+#include <functional>
 #include <list>
 #include <set>
 
@@ -54,6 +55,7 @@ public:
         clock_keeper_.resume();
         hear_running_nodes();
         generation_nodes_ = working_nodes();
+        opener_.has_running_rival = std::bind_front(&NodeLifecycle::has_running_rival, this);
         return ring_.down_nodes() == ring_.members() ? first : Result<void>();
     }
 
@@ -326,21 +328,46 @@ private:
         return writes;
     }
 
+    // If a rival goes unnoticed here, invariant 7 of GroupParticipant still keeps the writes.
+    bool has_running_rival(NodeId node, const GroupHistories& histories) const {
+        return std::ranges::any_of(ring_.members(node), [&](NodeId other) {
+            const auto replica = ring_.slot(other).enter();
+            if (!replica || ring_.slot(other).is_congested()) return false;
+            const auto theirs = GroupHistories::read(replica->storage(), replica->metadata().boot_id());
+            return theirs && theirs->has_diverged_from(histories);
+        });
+    }
+
     std::unexpected<Error> note_failed_open(NodeId node, const Error& why) {
         const NodeFiles files = opener_.files_after(node, why);
         ring_.slot(node).report()->on_files_examined(files, why);
         return std::unexpected(why);
     }
 
+    // A node that was killed or is absent may be replaced by a copy that has forgotten its last votes. A ring with
+    // leaders then starts a fence epoch, so that it cannot use their terms again: see term_after_loss().
+    bool may_reuse_terms(std::uint64_t fence_epoch) const {
+        return ring_.traits().has_leader && ring_.traits().is_on_disk && fence_epoch < std::uint64_t{1} << 27;
+    }
+
     Result<void> start_front(const std::vector<std::unique_ptr<NodeEngine>>& engines) {
         std::uint64_t time = 0, fence_epoch = ring_.placement().members_version();
+        bool is_orderly =
+            std::ranges::all_of(ring_.members(), [&](NodeId at) { return engines[at.number] != nullptr; });
         for (const auto& engine : engines) {
             if (engine == nullptr) continue;
+            KVILT_TRY_ASSIGN(incarnation, NodeMetadata(*engine).read("incarnation"));
+            is_orderly = is_orderly && (incarnation == 0 || NodeMetadata(*engine).has_ended_orderly(ring_.clock()));
             KVILT_TRY_ASSIGN(last_time, NodeMetadata(*engine).read("time"));
             KVILT_TRY_ASSIGN(fenced, NodeMetadata(*engine).read("era"));
             KVILT_TRY(clock_keeper_.learn(NodeMetadata(*engine)));
             time = std::max(time, last_time);
             fence_epoch = std::max(fence_epoch, fenced);
+        }
+        if (!is_orderly && may_reuse_terms(fence_epoch)) {
+            ++fence_epoch;
+            for (const auto& engine : engines) // spares prepare() a sync, but that reports any error
+                if (engine != nullptr) (void)NodeMetadata(*engine).write("era", fence_epoch);
         }
         protocol_.start_front(time, fence_epoch);
         const bool has_marker = opener_.root() != nullptr && opener_.root()->has_ttl_marker();
@@ -355,6 +382,12 @@ private:
         KVILT_TRY_ASSIGN(table, read_member_table(NodeMetadata(*engine)));
         if (table && table->version > ring_.placement().members_version() && ring_.placement().accepts(*table))
             adopt_members(*table);
+        KVILT_TRY_ASSIGN(fenced, NodeMetadata(*engine).read("era"));
+        if (ring_.slot(node).read_state().run() == 0 && is_serving_ && may_reuse_terms(fenced) &&
+            protocol_.fence_epoch(fenced) == fenced && ring_.check_none_congested(node)) {
+            const RequestGate::Closed closed(ring_.gate()); // the node was absent when start_front() chose the epoch
+            (void)protocol_.fence(ring_.down_nodes());
+        }
         return open_replica(node, std::move(engine));
     }
     // A node that the table puts in another directory goes down, as it would at the next open().

@@ -157,18 +157,24 @@ public:
         KVILT_TRY_ASSIGN(engine, open_engine(node, OpenMode::write));
         KVILT_TRY_ASSIGN(is_complete, NodeMetadata(*engine).is_complete());
         if (!is_complete) return std::unexpected(incomplete_error(node));
-        KVILT_TRY(load_identity(node, RingRecord::read(*engine)));
+        KVILT_TRY(load_identity(node, record_in(node, *engine)));
         KVILT_TRY(ring_identity_->check_current(node));
         KVILT_TRY(directories_.claim(node));
         return engine;
     }
 
     Result<void> load_identity(NodeId node, const Result<RingRecord>& record) {
-        return record ? ring_identity_->load(node, *record, directory_of(node)) : std::unexpected(record.error());
+        KVILT_TRY(record ? check_identity(node, *record) : std::unexpected(record.error()));
+        return ring_identity_->load(node, *record, directory_of(node));
     }
     Result<RingRecord> record_in(const ReplicaSource& source) const {
-        return with_ring_id(source.node, RingRecord::parse(source.identity(), source.metadata("peers").value_or("")));
+        Result<RingRecord> record = RingRecord::parse(source.identity(), source.metadata("peers").value_or(""));
+        if (record) record->histories = {source.all_metadata(), environment_.clock->boot_id()};
+        return with_ring_id(source.node, std::move(record));
     }
+
+    // Set once nodes may be running. Returns whether any but the given one has diverged from these histories.
+    std::function<bool(NodeId, const GroupHistories&)> has_running_rival{};
 
     // Classifies the error with which a node has failed to open.
     NodeFiles files_after(NodeId node, const Error& why) const {
@@ -320,8 +326,7 @@ private:
     bool is_leftover(NodeId node, const RingRecord& left) const {
         const NodeId owner{left.node};
         if (left.ring != ring_identity_->ring_id() || (owner != node && placement_->is_member(owner))) return false;
-        return owner.number >= placement_->nodes() ||
-               (ring_identity_->written() > 1 && ring_identity_->check(owner, left, {}));
+        return owner.number >= placement_->nodes() || (ring_identity_->written() > 1 && check_identity(owner, left));
     }
 
     // Returns whether any directory holds a node that has run before. The nodes of a new ring first run only after all
@@ -427,7 +432,16 @@ private:
     // Reopens those nodes for writing that are in their places and share the history of the majority.
     Result<void> admit_nodes() {
         RingIdentity trial = *ring_identity_; // a record is not known to be durable until its engine has recovered
-        const auto load = [&](NodeId node) { return trial.load(node, records_[node.number], directory_of(node)); };
+        std::vector<NodeId> admitted;
+        const auto load = [&](NodeId node) -> Result<void> {
+            const RingRecord& record = records_[node.number];
+            KVILT_TRY(trial.check(node, record, directory_of(node)));
+            for (const NodeId other : admitted)
+                if (record.histories.has_diverged_from(records_[other.number].histories))
+                    return RingIdentity::refuse_fork(directory_of(node));
+            admitted.push_back(node);
+            return trial.load(node, record, directory_of(node));
+        };
         KVILT_TRY(keep_if(by_support([](const RingRecord& a, const RingRecord& b) { return !a.has_diverged_from(b); }),
                           load));
         KVILT_TRY(check_foreign_outvoted());
@@ -471,10 +485,22 @@ private:
         return record;
     }
 
+    Result<RingRecord> record_in(NodeId node, NodeEngine& engine) const {
+        KVILT_TRY_ASSIGN(record, RingRecord::read(engine));
+        KVILT_TRY_ASSIGN(histories, GroupHistories::read(engine, environment_.clock->boot_id()));
+        record.histories = std::move(histories);
+        return with_ring_id(node, std::move(record));
+    }
+    Result<void> check_identity(NodeId node, const RingRecord& record) const {
+        KVILT_TRY(ring_identity_->check(node, record, directory_of(node)));
+        const bool is_fork = traits_.has_leader && has_running_rival && has_running_rival(node, record.histories);
+        return is_fork ? RingIdentity::refuse_fork(directory_of(node)) : Result<void>();
+    }
+
     // These three change nothing in the node's directory.
     Result<RingRecord> read_record(NodeId node) const {
         KVILT_TRY_ASSIGN(engine, open_engine(node, OpenMode::read));
-        return with_ring_id(node, RingRecord::read(*engine));
+        return record_in(node, *engine);
     }
     RingRecord salvage_record(NodeId node) const {
         ReplicaSource source = source_of(node, nullptr);
@@ -483,9 +509,8 @@ private:
     }
     Result<void> identify(NodeId node) const {
         const Result<RingRecord> record = read_record(node);
-        if (record) return ring_identity_->check(node, *record, directory_of(node));
-        if (record.error() == Errc::corruption)
-            KVILT_TRY(ring_identity_->check(node, salvage_record(node), directory_of(node)));
+        if (record) return check_identity(node, *record);
+        if (record.error() == Errc::corruption) KVILT_TRY(check_identity(node, salvage_record(node)));
         return std::unexpected(record.error());
     }
 
@@ -612,7 +637,7 @@ private:
         KVILT_TRY_ASSIGN(is_complete, metadata.is_complete());
         if (mode != OpenMode::read) factory_->flush_short_runs(*engine);
         if (!is_complete) return std::unexpected(incomplete_error(node));
-        KVILT_TRY_ASSIGN(record, with_ring_id(node, RingRecord::read(*engine)));
+        KVILT_TRY_ASSIGN(record, record_in(node, *engine));
         records_[node.number] = std::move(record);
         engines_[node.number] = std::move(engine);
         return {};

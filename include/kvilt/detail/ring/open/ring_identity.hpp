@@ -2,7 +2,7 @@
 // docs/formats/stamps.md
 #pragma once
 
-#include <kvilt/detail/ring/node/node_metadata.hpp>
+#include <kvilt/detail/ring/open/group_histories.hpp>
 
 #include <algorithm>
 #include <limits>
@@ -39,6 +39,7 @@ struct RingRecord {
     // so this adds a byte to the record, which they reject.
     bool moves_weighted_shards = false;
     std::vector<PeerCounts> peers{}; // the latest known, by node; a separate record, which older releases ignore
+    GroupHistories histories{};      // from the records of the groups; not written
 
     std::string encode() const {
         std::string encoded;
@@ -98,11 +99,11 @@ struct RingRecord {
         const std::uint64_t unseen = count(latest, 2 * node + 1);
         return count(*this, 2 * node + 1) < unseen && unseen <= count(*this, 2 * node);
     }
-    bool has_diverged_from(const RingRecord& other) const noexcept {
+    bool has_diverged_from(const RingRecord& other) const {
         for (std::size_t of = 0; of < std::min(peers.size(), other.peers.size()); ++of)
             if (exceeds_anywhere(peers[of], other.peers[of]) && exceeds_anywhere(other.peers[of], peers[of]))
                 return true;
-        return false;
+        return histories.has_diverged_from(other.histories);
     }
 };
 
@@ -117,6 +118,7 @@ struct RingRecord {
 //    have taken part in quorums. A leader would roll one history back, so the nodes of only one are admitted. Without
 //    leaders, the histories merge and only invariant 2 applies.
 // 4. A disk that has taken part in quorums unknown to the nodes that then rebuilt its node is a side of a fork as well.
+// 5. A copy from the node's last generation passes these checks. GroupHistories detect the fork that it may cause.
 class RingIdentity {
 public:
     // `nodes` is the initial node count. If `replication_factor_can_change`, the ring may have been created with
@@ -171,6 +173,9 @@ public:
         if (!replication_factor_can_change_ && stored.copies != current_.copies)
             return refuse_copies(directory, stored.copies, current_.copies);
         if (!(has_leader_ && stored.has_diverged_from(current_)) && !stored.was_replaced_unseen(current_)) return {};
+        return refuse_fork(directory);
+    }
+    static Result<void> refuse_fork(const std::string& directory) {
         return failure(
             Errc::conflict, "open node",
             directory +

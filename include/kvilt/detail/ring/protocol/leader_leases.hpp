@@ -49,10 +49,23 @@ public:
         return committed != 0 && sequence <= committed && lease.term.load() == term;
     }
 
-    // With two replicas: the term and sequence number up to which a replica needs the group's writes in order to have
-    // all that were acknowledged. If a replica was absent at open(), it is zero until this process has written to the
-    // group or caught up its follower.
-    using Mark = std::pair<std::uint64_t, std::uint64_t>;
+    using Mark = std::pair<std::uint64_t, std::uint64_t>; // a term and a sequence number
+
+    // The latest term with its commit index, or with the part of it that has been synced. It is 0 if unknown.
+    Mark committed(std::size_t group, bool only_synced = false) const noexcept {
+        const Lease& lease = leases_[group];
+        const std::uint64_t term = lease.term.load(), sequence = (only_synced ? lease.synced : lease.committed).load();
+        return {term, lease.term.load() == term ? sequence : 0};
+    }
+    void note_synced(std::size_t group, Mark write) {
+        Lease& lease = leases_[group];
+        const std::lock_guard lock(lease.mutex);
+        if (write.first == lease.term.load()) lease.synced.store(std::max(lease.synced.load(), write.second));
+    }
+
+    // With two replicas: the position up to which a replica needs the group's writes in order to have all that were
+    // acknowledged. If a replica was absent at open(), it is zero until this process has written to the group or caught
+    // up its follower.
     Mark acknowledged(std::size_t group) const {
         const std::lock_guard lock(leases_[group].mutex);
         return leases_[group].acknowledged;
@@ -66,11 +79,12 @@ private:
     struct Lease {
         void begin(std::uint64_t later) noexcept {
             committed.store(0);
+            synced.store(0);
             term.store(later);
         }
 
         typename Threads::template Atomic<std::uint64_t> term{0};
-        typename Threads::template Atomic<std::uint64_t> committed{0};
+        typename Threads::template Atomic<std::uint64_t> committed{0}, synced{0};
         Mark acknowledged{};
         [[KVILT_NO_UNIQUE_ADDRESS]] typename Threads::Mutex mutex{};
     };

@@ -175,6 +175,7 @@ private:
         for (const auto& [group, progress] : plan.groups) {
             records[position_record(group)] = progress.encode_position();
             records[terms_record(group)] = progress.history.encode();
+            records.erase(commit_record(group)); // it is relative to the old position
         }
         for (const auto& [name, value] : records)
             if (!value.empty()) KVILT_TRY(metadata.write_own(name, value));

@@ -1,0 +1,60 @@
+// Detects that a node has committed writes which another node's leaders have replaced.
+// docs/decisions/0119-identify-a-disk-before-writing-to-it.md
+#pragma once
+
+#include <kvilt/detail/ring/leader/commit_record.hpp>
+#include <kvilt/detail/ring/node/group_records.hpp>
+
+#include <map>
+
+namespace kvilt::inline KVILT_ABI::detail::ring {
+
+// One node's terms and commit index in each of its groups. Empty in a ring without leaders.
+class GroupHistories {
+public:
+    using Records = std::map<std::string, std::string, std::less<>>;
+
+    GroupHistories() = default;
+    // `records` has the node's metadata by name. Groups whose records are missing or malformed are left out.
+    GroupHistories(const Records& records, std::uint64_t boot_id) {
+        for (const auto& [name, terms] : records) {
+            Group group;
+            if (!name.starts_with(terms_prefix) || !group.terms.decode(terms)) continue;
+            const std::string id = name.substr(terms_prefix.size());
+            const auto position = records.find(std::string(position_prefix) + id);
+            const auto commits = records.find(std::string(commit_prefix) + id);
+            if (position != records.end() && commits != records.end()) {
+                coding::Reader reader(position->second);
+                const Position at = Position::decode(reader);
+                group.committed = CommitRecord::decode(commits->second).binding(at, group.terms, boot_id);
+            }
+            groups_.emplace(id, std::move(group));
+        }
+    }
+    static Result<GroupHistories> read(NodeEngine& engine, std::uint64_t boot_id) {
+        Records records;
+        KVILT_TRY(engine.scan(prefix(StoredKey::own({})), [&](const Record& record) -> Result<void> {
+            records.emplace(record.key.substr(1), record.cell.value);
+            return {};
+        }));
+        return GroupHistories(records, boot_id);
+    }
+
+    bool has_diverged_from(const GroupHistories& other) const {
+        return std::ranges::any_of(groups_, [&](const auto& own) {
+            const auto theirs = other.groups_.find(own.first);
+            return theirs != other.groups_.end() && (own.second.terms.has_replaced(theirs->second.committed) ||
+                                                     theirs->second.terms.has_replaced(own.second.committed));
+        });
+    }
+
+private:
+    struct Group {
+        TermHistory terms{};
+        Position committed{};
+    };
+
+    std::map<std::string, Group> groups_{};
+};
+
+} // namespace kvilt::inline KVILT_ABI::detail::ring
