@@ -194,8 +194,9 @@ private:
             KVILT_TRY_ASSIGN(detected, unless_denied(detect(prefix), plain_layout));
             if (detected == plain_layout) return {};
             return failure(Errc::incompatible, "open store",
-                           "the keys of \"" + prefix + "\" would mix with those of the store \"" + other +
-                               "\": set .key_layout = KeyLayout::terminated, or choose another prefix");
+                           "the prefixes \"" + prefix + "\" and \"" + other +
+                               "\" overlap, so the two stores would mix their keys: set .key_layout = "
+                               "KeyLayout::terminated, or choose another prefix");
         }
         return {};
     }
