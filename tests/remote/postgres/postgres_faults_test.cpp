@@ -4,6 +4,7 @@
 
 #include <doctest/doctest.h>
 
+#include "../late_snapshots.hpp"
 #include "faulty_proxy.hpp"
 #include "postgres_servers.hpp"
 #include <future>
@@ -31,45 +32,7 @@ TEST_CASE("a PostgreSQL snapshot is consistent if a value expires while it is be
     const Postgres::Options options = store_at({proxy.address()});
     Postgres reader = Postgres::open(options).value();
     Postgres writer = Postgres::open(store_at({shared_postgres().address()}, options.table)).value();
-    const auto delay = [&](bool requests, auto meanwhile) {
-        proxy.set_filter([=](bool to_server, std::string&) {
-            if (to_server == requests) meanwhile();
-            return Fate::pass;
-        });
-    };
-    const auto expire_and_write = [&] {
-        writer.put("old", "", {.expires_in = 20ms}).value();
-        wait_until([&] { return !writer.contains("old").value(); });
-        writer.put("new", "").value();
-    };
-    const auto keys_in = [&](auto&& scan) {
-        proxy.set_filter({});
-        std::string keys;
-        for (const auto [key, value] : scan) keys += key;
-        return keys;
-    };
-
-    delay(true, expire_and_write);
-    SUBCASE("snapshot") { CHECK(keys_in(reader.snapshot().scan()) == "new"); }
-    SUBCASE("scan") { CHECK(keys_in(reader.scan()) == "new"); }
-    SUBCASE("transaction") {
-        auto transaction = begin_transaction(reader).value();
-        CHECK(transaction.contains("new").value());
-        proxy.set_filter({});
-        CHECK(!transaction.contains("old").value());
-        transaction.put("result", "").value();
-        CHECK(transaction.commit());
-    }
-    SUBCASE("and a late reply does not hide a value that was renewed in time") {
-        writer.put("lock", "", {.expires_in = 300ms}).value();
-        std::atomic<bool> was_in_time = false;
-        delay(false, [&] {
-            was_in_time = writer.compare_and_set("lock", "", "", {.expires_in = 1h}).value();
-            std::this_thread::sleep_for(300ms);
-        });
-        const std::string keys = keys_in(reader.snapshot().scan());
-        if (was_in_time) CHECK(keys == "lock");
-    }
+    check_late_snapshots(reader, proxy, writer);
 }
 
 TEST_CASE("a PostgreSQL commit whose connection is cut") {

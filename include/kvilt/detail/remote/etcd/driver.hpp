@@ -8,6 +8,7 @@
 #include <kvilt/detail/remote/etcd/deadline_lease.hpp>
 #include <kvilt/detail/remote/etcd/key_space.hpp>
 #include <kvilt/detail/remote/etcd/store_leases.hpp>
+#include <kvilt/detail/remote/etcd/time_key.hpp>
 #include <kvilt/detail/remote/etcd/transaction_request.hpp>
 #include <kvilt/detail/remote/time_limit.hpp>
 #include <kvilt/remote/driver.hpp>
@@ -62,6 +63,8 @@ public:
         at.pin(*present);
         return {};
     }
+
+    Result<Deadline> last_commit_time(Snapshot& at) const { return time_key_.read(at.revision); }
 
     Result<std::vector<Entry>> get_many(std::span<const Bytes> keys, Snapshot* at) const {
         constexpr std::size_t together_max = 128; // etcd's default limit on operations per transaction
@@ -123,13 +126,12 @@ public:
 
     Result<bool> commit(const Guards& guards, Mutations writes, const Snapshot* at) const {
         for (const Mutation& write : writes.keys) KVILT_TRY(keys_.check_key(write.key));
+        if (!guards.expired.empty()) KVILT_TRY(time_key_.raise(false)); // each expiry is a commit of its own
         for (const Deadline deadline : guards.expired) KVILT_TRY(DeadlineLease(keys_, deadline).expire());
-        const bool is_plain =
-            guards.keys.empty() && guards.ranges.empty() && writes.erased_ranges.empty() && writes.keys.size() == 1;
         const TimeLimit::Clock::time_point begin = TimeLimit::Clock::now();
         KVILT_TRY(leases_.assign(guards, writes, begin));
         for (;;) {
-            Result<bool> committed = is_plain ? write_alone(writes.keys.front()) : transact(guards, writes, at);
+            Result<bool> committed = commit_dated(guards, writes, at);
             // Errc::not_found means that a lease does not exist, and that nothing was written.
             if (committed.ok() || committed.error() != Errc::not_found) return committed;
             KVILT_TRY(leases_.grant_again(writes, begin));
@@ -195,6 +197,31 @@ private:
         return {};
     }
 
+    static bool is_plain(const Guards& guards, const Mutations& writes) noexcept {
+        return guards.keys.empty() && guards.ranges.empty() && writes.erased_ranges.empty() && writes.keys.size() == 1;
+    }
+    static bool has_deadlines(const Mutations& writes) {
+        return std::ranges::any_of(writes.keys, [](const Mutation& write) { return write.deadline != no_deadline; });
+    }
+
+    // The time key must not be the reason why a commit fails, so a refused commit is sent again without it.
+    Result<bool> commit_dated(const Guards& guards, const Mutations& writes, const Snapshot* at) const {
+        if (writes.keys.empty() && writes.erased_ranges.empty()) return transact(guards, writes, at, false);
+        if (has_deadlines(writes)) KVILT_TRY(time_key_.create());
+        Result<bool> committed = transact(guards, writes, at, true);
+        if (committed.ok()) return committed;
+        const Error& error = committed.error();
+        const bool is_too_large = error == Errc::invalid_argument;
+        // A plain erase is repeated even if the quota error leaves its outcome unknown, since it must free space.
+        const bool is_full = error == Errc::full || (error.os_code == os::no_space && is_plain(guards, writes));
+        const bool only_erases = std::ranges::none_of(writes.keys, [](const Mutation& one) { return !!one.value; });
+        if (!is_too_large && error.os_code != os::access_denied && !(is_full && only_erases)) return committed;
+        if (is_too_large) KVILT_TRY(time_key_.raise(has_deadlines(writes)));
+        if (!is_plain(guards, writes)) return transact(guards, writes, at, false);
+        Result<bool> written = write_alone(writes.keys.front());
+        return written.ok() || error != Errc::outcome_unknown ? written : committed;
+    }
+
     // Unlike a transaction, a plain erase is accepted even if the cluster is full.
     Result<bool> write_alone(const Mutation& write) const {
         const auto put = [&](pbf_writer& to) {
@@ -206,23 +233,32 @@ private:
         return true;
     }
 
-    Result<bool> transact(const Guards& guards, const Mutations& writes, const Snapshot* at) const {
+    Result<bool> transact(const Guards& guards, const Mutations& writes, const Snapshot* at, bool is_dated) const {
         TransactionRequest request(keys_.prefix());
         for (const KeyGuard& guard : guards.keys) add_guard(request, guard, guards);
         for (const RangeGuard& guard : guards.ranges) {
             for (const KeyGuard& entry : guard.entries) add_guard(request, entry, guards); // finds changed keys
-            if (const auto range = stored_part(keys_.prefix(), guard.range))               // finds inserted keys
-                request.compare([&](pbf_writer& to) { write_bound(to, *range, Target::changed_at, at->revision + 1); });
+            for (const Range& part : TimeKey::around(guard.range))
+                if (const auto range = stored_part(keys_.prefix(), part)) // finds inserted keys
+                    request.compare(
+                        [&](pbf_writer& to) { write_bound(to, *range, Target::changed_at, at->revision + 1); });
         }
         KVILT_TRY(add_writes(request, writes));
-        auto reply = keys_.client().send({Method::transaction, "commit", Slice(request.encode()), true});
+        if (is_dated)
+            request.then(Operation::transaction,
+                         [&](pbf_writer& to) { time_key_.write_raise(to, has_deadlines(writes)); });
+        const char* const operation = !is_plain(guards, writes)   ? "commit"
+                                      : writes.keys.front().value ? "put"
+                                                                  : "erase";
+        Slice bytes(request.encode(is_dated ? TimeKey::operations : 0));
+        auto reply = keys_.client().send({Method::transaction, operation, std::move(bytes), true});
         if (!reply && reply.error() == Errc::conflict) return false; // see TransactionRequest
         if (!reply) return std::unexpected(std::move(reply).error());
         const auto result = parse(reply->bytes(), [](pbf_reader message) {
             return read_transaction_reply(message, [](bool, std::size_t, pbf_reader) {});
         });
         if (result) return result->succeeded;
-        return unknown_outcome("commit", "the reply is malformed");
+        return unknown_outcome(operation, "the reply is malformed");
     }
 
     // DeadlineLease::expire() has erased the expired entries.
@@ -250,15 +286,17 @@ private:
         }
         for (const Range& range : writes.erased_ranges) {
             KVILT_TRY_ASSIGN(parts, keys_.own_parts(range));
-            for (const Range& part : parts)
-                if (const auto stored = stored_part(keys_.prefix(), part))
-                    request.then(Operation::erase, [&](pbf_writer& to) { write_range(to, *stored); });
+            for (const Range& own : parts)
+                for (const Range& part : TimeKey::around(own))
+                    if (const auto stored = stored_part(keys_.prefix(), part))
+                        request.then(Operation::erase, [&](pbf_writer& to) { write_range(to, *stored); });
         }
         return {};
     }
 
     PrefixedKeys keys_;
     mutable StoreLeases leases_{keys_};
+    mutable TimeKey time_key_{keys_};
 };
 
 inline Result<std::unique_ptr<Driver>> Driver::open(const Options& options) {
@@ -273,6 +311,7 @@ inline Result<std::unique_ptr<Driver>> Driver::open(const Options& options) {
     return driver;
 }
 
-static_assert(HasFeed<Driver> && ReadsStale<Driver> && kvilt::ext::Backend<DriverBackend<Driver>>);
+static_assert(HasFeed<Driver> && DatesCommits<Driver> && ReadsStale<Driver> &&
+              kvilt::ext::Backend<DriverBackend<Driver>>);
 
 } // namespace kvilt::inline KVILT_ABI::remote::etcd::detail

@@ -37,7 +37,7 @@ inline std::optional<StoredRange> stored_part(const std::string& prefix, const R
     return stored;
 }
 
-// The prefix of the keys that change feeds and DeadlineLease write temporarily. They cannot collide with row keys, in
+// The prefix of the hidden keys of change feeds, DeadlineLease and TimeKey. They cannot collide with row keys, in
 // which the second 0xFF would have to be followed by an eight-byte collection number.
 inline constexpr Bytes marker_prefix{"\xffkvilt:m\xff"
                                      "f"};

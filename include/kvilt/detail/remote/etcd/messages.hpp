@@ -173,8 +173,12 @@ inline void write_comparison(pbf_writer& to, const StoredKey& key, Target target
     to.add_bytes_vectored(3, key.prefix, key.key);
     to.add_int64(target == Target::lease ? 8 : static_cast<protozero::pbf_tag_type>(target) + 4, wanted);
 }
-// Checks that the key exists and has this value.
-inline void write_comparison(pbf_writer& to, const StoredKey& key, Bytes value) {
+
+enum class Relation : std::uint8_t { equal = 0, greater = 1, less = 2 };
+
+// Checks that the key exists, and that its value has this relation to `value`.
+inline void write_comparison(pbf_writer& to, const StoredKey& key, Bytes value, Relation relation = Relation::equal) {
+    if (relation != Relation::equal) to.add_enum(1, static_cast<std::int32_t>(relation));
     to.add_enum(2, static_cast<std::int32_t>(Target::value));
     to.add_bytes_vectored(3, key.prefix, key.key);
     to.add_bytes(7, value.data(), value.size());
@@ -183,7 +187,7 @@ inline void write_comparison(pbf_writer& to, const StoredKey& key, Bytes value) 
 // Writes a comparison that holds if the property `target` of every key in the range is less than `bound`. It also holds
 // if the range has no keys.
 inline void write_bound(pbf_writer& to, const StoredRange& range, Target target, std::int64_t bound) {
-    to.add_enum(1, 2);
+    to.add_enum(1, static_cast<std::int32_t>(Relation::less));
     to.add_enum(2, static_cast<std::int32_t>(target));
     to.add_bytes(3, range.from);
     to.add_int64(static_cast<protozero::pbf_tag_type>(target) + 4, bound);

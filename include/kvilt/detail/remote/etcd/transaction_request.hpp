@@ -35,7 +35,9 @@ public:
         operations_.ends.push_back(operations_.bytes.size());
     }
 
-    std::string encode() const {
+    // Leaves room for an operation that is itself a transaction of `nested` operations.
+    std::string encode(std::size_t nested = 0) const {
+        const std::size_t together_max = 128 - nested;
         const std::size_t count = std::max(comparisons_.ends.size(), operations_.ends.size());
         if (count <= together_max) return comparisons_.bytes + operations_.bytes;
         const std::size_t all = comparisons_.ends.size() + operations_.ends.size();
@@ -54,8 +56,6 @@ public:
     }
 
 private:
-    static constexpr std::size_t together_max = 128;
-
     // A sequence of encoded transaction fields.
     struct Fields {
         std::string bytes{};

@@ -1,0 +1,102 @@
+// Dates a store's commits, because etcd does not date its revisions. See DriverReadPoint::pinning() for the purpose.
+//
+// A hidden key holds the latest time at which a commit began. Each commit raises it in a nested transaction.
+//
+// Invariants:
+//   1. A revision that has a commit has at least that commit's time, and no time that was still to come. The key may
+//      therefore also be raised by an earlier request.
+//   2. Only a write with a deadline creates the key, so a store without TTLs writes nothing extra.
+//   3. The key is lowered only if it is `lead_max_us` ahead, so that a wrong clock does no lasting harm.
+// docs/formats/remote.md
+#pragma once
+
+#include <kvilt/detail/backend/cursor.hpp>
+#include <kvilt/detail/core/coding.hpp>
+#include <kvilt/detail/remote/etcd/key_space.hpp>
+
+#include <array>
+#include <atomic>
+#include <string>
+
+namespace kvilt::inline KVILT_ABI::remote::etcd::detail {
+
+// Thread-safe.
+class TimeKey {
+public:
+    // The share of etcd's limit on operations that write_raise() takes.
+    static constexpr std::size_t operations = 3;
+
+    explicit TimeKey(const PrefixedKeys& keys) : keys_(keys) {}
+
+    // Returns the parts of a range on either side of the key, which no commit may guard or erase. They may be empty.
+    static std::array<Range, 2> around(const Range& range) {
+        return {detail::remainder(range, detail::Direction::backward, key),
+                detail::remainder(range, detail::Direction::forward, std::string(key) + '\0')};
+    }
+
+    // Returns 0 if the time is unknown.
+    Result<Deadline> read(Revision revision) const {
+        const auto get = [&](pbf_writer& to) { write_get(to, keys_.stored(key), {.revision = revision}); };
+        const Result<Slice> reply = keys_.send(Method::range, "read snapshot", get, false);
+        if (!reply && reply.error().os_code == os::access_denied) return 0;
+        if (!reply) return std::unexpected(reply.error());
+        return parse(reply->bytes(), [&](pbf_reader message) {
+            Deadline time = 0;
+            read_get_reply(message, keys_.stored(key), [&](const KeyValue& one) { time = coding::head(one.value); });
+            return time;
+        });
+    }
+
+    // Writes a transaction that raises the key to the current time.
+    void write_raise(pbf_writer& to, bool creates) const {
+        if (!creates) {
+            add_comparison(to,
+                           [&](pbf_writer& one) { write_comparison(one, keys_.stored(key), Target::created_at, 0); });
+            return add_otherwise(to, Operation::transaction, [&](pbf_writer& nested) { write_raise(nested, true); });
+        }
+        const Deadline now = keys_.now();
+        const auto compare = [&](Relation relation, Deadline time) {
+            add_comparison(to,
+                           [&](pbf_writer& one) { write_comparison(one, keys_.stored(key), encode(time), relation); });
+        };
+        compare(Relation::greater, now);
+        compare(Relation::less, now + lead_max_us);
+        add_otherwise(to, Operation::put, [&](pbf_writer& put) { write_put(put, keys_.stored(key), encode(now), 0); });
+    }
+
+    // Raises the key in a request of its own, unless the cluster is full or the user lacks permission.
+    Result<void> raise(bool creates) const {
+        const auto write = [&](pbf_writer& to) { write_raise(to, creates); };
+        const Result<Slice> reply = keys_.send(Method::transaction, "commit", write, false);
+        if (reply || reply.error() == Errc::full || reply.error().os_code == os::access_denied) return {};
+        return std::unexpected(reply.error());
+    }
+
+    // Must precede a write with a deadline. Otherwise, the commits that overtake the store's first such write would
+    // find no key to raise.
+    Result<void> create() {
+        if (is_created_) return {};
+        KVILT_TRY(raise(true));
+        is_created_ = true;
+        return {};
+    }
+
+private:
+    // Starts with `marker_prefix`, so scans and change feeds skip it, also in earlier releases.
+    static constexpr Bytes key{"\xffkvilt:m\xff"
+                               "ftime"};
+    static_assert(key.starts_with(marker_prefix));
+    static constexpr Deadline lead_max_us = 60'000'000;
+
+    // Big-endian, because etcd compares values as bytes.
+    static std::string encode(Deadline time) {
+        std::string bytes;
+        coding::append(bytes, coding::byte_swap(time));
+        return bytes;
+    }
+
+    const PrefixedKeys& keys_;
+    std::atomic<bool> is_created_ = false;
+};
+
+} // namespace kvilt::inline KVILT_ABI::remote::etcd::detail

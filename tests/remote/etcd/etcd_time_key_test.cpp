@@ -1,0 +1,198 @@
+// The time key, by which a snapshot on etcd judges the values that expire while it is being taken.
+#include <kvilt/change_feed.hpp>
+#include <kvilt/etcd.hpp>
+#include <kvilt/transaction.hpp>
+
+#include <doctest/doctest.h>
+
+#include "../late_snapshots.hpp"
+#include "etcd_servers.hpp"
+#include <functional>
+
+using namespace kvilt;
+
+namespace {
+
+using remote::Etcd;
+
+// Minutes, so that no lease ends on the server during a test.
+struct SetClock final : Clock {
+    std::chrono::microseconds monotonic_time() const override { return {}; }
+    WallTime wall_time() const override { return WallTime(1'900'000'000s) + 1min * minutes.load() + offset; }
+    void sleep_for(Duration) override {}
+
+    std::atomic<int> minutes = 0;
+    std::chrono::seconds offset{};
+};
+
+Etcd open_at(const ServerAddress& address, const Clock* clock = nullptr, const char* prefix = "shop/",
+             const char* user = "") {
+    return Etcd::open({.endpoints = {address.text()},
+                       .prefix = prefix,
+                       .credentials = {user, *user != '\0' ? "sesame" : ""},
+                       .request_timeout = patience,
+                       .clock = clock,
+                       .discover_members = false})
+        .value();
+}
+
+std::string keys_in(auto&& scan) {
+    std::string keys;
+    for (const auto [key, value] : scan) keys += key;
+    return keys;
+}
+
+} // namespace
+
+TEST_CASE("a snapshot on etcd is consistent if a value expires while it is being taken") {
+    if (!EtcdServers::installed()) return;
+    const EtcdServers servers({.members = 1});
+    FaultyProxy proxy(servers.address(0));
+    proxy.start();
+    Etcd reader = open_at(proxy.address()), writer = open_at(servers.address(0));
+    check_late_snapshots(reader, proxy, writer);
+}
+
+TEST_CASE("a snapshot on etcd hides a value that had expired before") {
+    if (!EtcdServers::installed()) return;
+    const EtcdServers servers({.members = 1});
+    FaultyProxy proxy(servers.address(0));
+    proxy.start();
+    SetClock clock, other_clock;
+    Etcd reader = open_at(proxy.address(), &clock), writer = open_at(servers.address(0), &clock);
+    Etcd other = open_at(servers.address(0), &other_clock);
+    // A transaction starts over if its first read is slow, so both attempts are delayed.
+    const auto shows_old_beside = [&](const std::function<void()>& write) {
+        writer.put("gone", "").value();
+        proxy.set_filter([&](bool to_server, std::string& bytes) {
+            if (!to_server || !bytes.contains("first read")) return FaultyProxy::Fate::pass;
+            writer.put("old", "", {.expires_in = 10min}).value();
+            other_clock.minutes = clock.minutes += 10;
+            write();
+            return FaultyProxy::Fate::pass;
+        });
+        auto transaction = begin_transaction(reader).value();
+        transaction.contains("first read").value();
+        proxy.set_filter({});
+        return transaction.contains("old").value();
+    };
+    const auto put_batch = [&](int size) {
+        Batch batch;
+        for (int n = 0; n < size; ++n) batch.put(std::to_string(n), "");
+        other.apply(batch).value();
+    };
+
+    SUBCASE("any kind of write began") {
+        CHECK(shows_old_beside([] {}));
+        CHECK(!shows_old_beside([&] { other.put("new", "").value(); }));
+        CHECK(!shows_old_beside([&] { other.erase("gone").value(); }));
+        CHECK(!shows_old_beside([&] { other.erase_range(range("g", "h")).value(); }));
+        CHECK(!shows_old_beside([&] { other.compare_and_set("new", "", "").value(); }));
+    }
+    SUBCASE("a batch began, in as many requests as without a time key") {
+        for (const int size : {124, 125, 127, 128, 3'843, 3'844, 3'968})
+            CHECK(!shows_old_beside([&] {
+                const std::uint64_t before = other.stats().requests;
+                put_batch(size);
+                CHECK(other.stats().requests == before + 1);
+            }));
+    }
+    SUBCASE("a write began that leaves no room for the time key") {
+        const std::string value(1'536_KiB - 80, 'x');
+        CHECK(!shows_old_beside([&] { other.put("new", value).value(); }));
+    }
+    SUBCASE("a write began, although an older one has committed last") {
+        other_clock.offset = -30s;
+        CHECK(!shows_old_beside([&] {
+            writer.put("new", "").value();
+            other.put("late", "").value();
+        }));
+    }
+    SUBCASE("a commit made another expiry final") {
+        auto& driver = kvilt::detail::BackendAccess::backend(other).driver();
+        CHECK(!shows_old_beside([&] { driver.commit({.expired = {driver.now() - 1}}, {}, nullptr).value(); }));
+    }
+    SUBCASE("a write began, but no other value after a client's clock was far ahead") {
+        other_clock.minutes = 1'000'000;
+        other.put("fast", "", {.expires_in = 1h}).value();
+        CHECK(shows_old_beside([] {}));
+        CHECK(!shows_old_beside([&] { other.put("new", "").value(); }));
+    }
+}
+
+TEST_CASE("the time key on etcd is no part of the store's contents") {
+    if (!EtcdServers::installed()) return;
+    const EtcdServers servers({.members = 1});
+    for (const char* prefix : {"", "plain/", "terminated"}) {
+        CAPTURE(prefix);
+        Etcd store = open_at(servers.address(0), nullptr, prefix);
+        auto& backend = kvilt::detail::BackendAccess::backend(store);
+        auto& driver = backend.driver();
+        const auto count = [&](bool reverse) {
+            remote::etcd::detail::Driver::Snapshot at;
+            return driver.scan_page({all(), reverse, 100}, at).value().entries.size();
+        };
+        auto feed = subscribe(store).value();
+        store.put("a", "", {.expires_in = 1h}).value();
+        store.erase("absent").value();
+        CHECK(count(false) == 1);
+        CHECK(count(true) == 1);
+        CHECK(feed.next().value());
+        CHECK(!feed.next().value());
+        CHECK(subscribe(store, feed.position()));
+
+        remote::etcd::detail::Driver::Snapshot at;
+        driver.snapshot(at).value();
+        store.put("b", "").value();
+        CHECK(driver.commit({.ranges = {{from("c")}}}, {{{"c", ""}}}, &at).value());
+
+        const std::uint64_t before = store.stats().requests;
+        CHECK(driver.commit({}, {.erased_ranges = {{"\xf0", "\xff\xff"}, {"a", "d"}}}, nullptr).value());
+        if (*prefix == '\0') CHECK(store.stats().requests == before + 1);
+        CHECK(keys_in(store.scan()).empty());
+    }
+}
+
+TEST_CASE("a store on etcd has a time key only once it has TTLs") {
+    if (!EtcdServers::installed()) return;
+    const EtcdServers servers({.members = 1});
+    Etcd store = open_at(servers.address(0)), raw = open_at(servers.address(0), nullptr, "");
+    const char* const name = "shop/\xffkvilt:m\xff"
+                             "ftime";
+    store.put("a", "").value();
+    CHECK(!raw.contains(name).value());
+    store.put("a", "", {.expires_in = 1h}).value();
+    CHECK(raw.contains(name).value());
+}
+
+TEST_CASE("a write on etcd does not need the time key") {
+    if (!EtcdServers::installed()) return;
+    EtcdServers servers({.members = 1});
+    Etcd store = open_at(servers.address(0));
+    for (const char* key : {"a", "b"}) store.put(key, "", {.expires_in = 1h}).value();
+    SUBCASE("if the cluster is full") {
+        Etcd other = open_at(servers.address(0));
+        servers.kill(0);
+        servers.set_quota(1);
+        servers.start(0);
+        for (const Etcd* client : {&store, &other}) CHECK(client->contains("a").value()); // reconnects
+        CHECK(store.erase("a"));
+        CHECK(other.erase("b")); // has not seen the latest revision
+        CHECK(keys_in(store.scan()).empty());
+    }
+    SUBCASE("if the user may not write it") {
+        for (const std::string user : {"root", "ann"}) {
+            servers.etcdctl({"role", "add", user});
+            servers.etcdctl({"user", "add", user + ":sesame"});
+            servers.etcdctl({"user", "grant-role", user, user});
+        }
+        servers.etcdctl({"role", "grant-permission", "ann", "--prefix", "read", "shop/"});
+        servers.etcdctl({"role", "grant-permission", "ann", "--prefix", "write", "shop/a"});
+        servers.etcdctl({"auth", "enable"});
+        Etcd limited = open_at(servers.address(0), nullptr, "shop/", "ann");
+        CHECK(limited.put("a1", "", {.expires_in = 2h}));
+        CHECK(limited.compare_and_set("a1", "", "1").value());
+        CHECK(limited.erase("a1"));
+        CHECK(limited.put("b", "").error().os_code == EACCES);
+    }
+}
