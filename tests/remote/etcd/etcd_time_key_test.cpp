@@ -165,6 +165,25 @@ TEST_CASE("a store on etcd has a time key only once it has TTLs") {
     CHECK(raw.contains(name).value());
 }
 
+TEST_CASE("a client that has just found no time key dates its writes once the store's first TTL has run out") {
+    if (!EtcdServers::installed()) return;
+    const EtcdServers servers({.members = 1});
+    for (int round = 0; round < 10; ++round) {
+        const std::string prefix = std::to_string(round) + "/";
+        Etcd first = open_at(servers.address(0), nullptr, prefix.c_str());
+        Etcd second = open_at(servers.address(0), nullptr, prefix.c_str());
+        auto& driver = kvilt::detail::BackendAccess::backend(second).driver();
+        round % 2 == 0 ? second.put("a", "").value() : second.erase("a").value();
+        first.put("b", "", {.expires_in = 1ms}).value();
+        wait_until([&] { return !first.contains("b").value(); });
+        const Deadline began = driver.now();
+        second.put("c", "").value();
+        remote::etcd::detail::Driver::Snapshot at;
+        driver.snapshot(at).value();
+        CHECK(driver.last_commit_time(at).value() >= began);
+    }
+}
+
 TEST_CASE("a write on etcd does not need the time key") {
     if (!EtcdServers::installed()) return;
     EtcdServers servers({.members = 1});

@@ -249,7 +249,7 @@ private:
         if (after && after->revision == before) return full;
         if (after) revision_.store(after->revision); // restoring a backup can lower the revision
         return failure(Errc::outcome_unknown, request.operation,
-                       "this write may have been executed, but " + full.error().subject, os::no_space);
+                       "this write may have been executed, but " + full.error().subject);
     }
 
     // ---- choosing a server

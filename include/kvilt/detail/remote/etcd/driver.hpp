@@ -200,26 +200,34 @@ private:
     static bool is_plain(const Guards& guards, const Mutations& writes) noexcept {
         return guards.keys.empty() && guards.ranges.empty() && writes.erased_ranges.empty() && writes.keys.size() == 1;
     }
-    static bool has_deadlines(const Mutations& writes) {
-        return std::ranges::any_of(writes.keys, [](const Mutation& write) { return write.deadline != no_deadline; });
+    static Deadline first_deadline(const Mutations& writes) {
+        Deadline first = no_deadline;
+        for (const Mutation& write : writes.keys) first = std::min(first, write.deadline);
+        return first;
     }
 
     // The time key must not be the reason why a commit fails, so a refused commit is sent again without it.
     Result<bool> commit_dated(const Guards& guards, const Mutations& writes, const Snapshot* at) const {
-        if (writes.keys.empty() && writes.erased_ranges.empty()) return transact(guards, writes, at, false);
-        if (has_deadlines(writes)) KVILT_TRY(time_key_.create());
+        const bool is_single = is_plain(guards, writes), has_ttl = first_deadline(writes) != no_deadline;
+        const auto undated = [&] {
+            return is_single ? write_alone(writes.keys.front()) : transact(guards, writes, at, false);
+        };
+        if (has_ttl) KVILT_TRY(time_key_.create(first_deadline(writes)));
+        if ((writes.keys.empty() && writes.erased_ranges.empty()) || (!has_ttl && time_key_.may_ignore()))
+            return undated();
+        const bool only_erases = std::ranges::none_of(writes.keys, [](const Mutation& one) { return !!one.value; });
+        if (is_single && only_erases) { // on a full cluster, a transaction could leave its outcome unknown
+            KVILT_TRY(time_key_.raise(false));
+            return undated();
+        }
         Result<bool> committed = transact(guards, writes, at, true);
         if (committed.ok()) return committed;
         const Error& error = committed.error();
-        const bool is_too_large = error == Errc::invalid_argument;
-        // A plain erase is repeated even if the quota error leaves its outcome unknown, since it must free space.
-        const bool is_full = error == Errc::full || (error.os_code == os::no_space && is_plain(guards, writes));
-        const bool only_erases = std::ranges::none_of(writes.keys, [](const Mutation& one) { return !!one.value; });
-        if (!is_too_large && error.os_code != os::access_denied && !(is_full && only_erases)) return committed;
-        if (is_too_large) KVILT_TRY(time_key_.raise(has_deadlines(writes)));
-        if (!is_plain(guards, writes)) return transact(guards, writes, at, false);
-        Result<bool> written = write_alone(writes.keys.front());
-        return written.ok() || error != Errc::outcome_unknown ? written : committed;
+        if (error == Errc::invalid_argument) // too large
+            KVILT_TRY(time_key_.raise(has_ttl));
+        else if (error.os_code != os::access_denied && !(error == Errc::full && only_erases))
+            return committed;
+        return undated();
     }
 
     // Unlike a transaction, a plain erase is accepted even if the cluster is full.
@@ -244,18 +252,18 @@ private:
                         [&](pbf_writer& to) { write_bound(to, *range, Target::changed_at, at->revision + 1); });
         }
         KVILT_TRY(add_writes(request, writes));
-        if (is_dated)
-            request.then(Operation::transaction,
-                         [&](pbf_writer& to) { time_key_.write_raise(to, has_deadlines(writes)); });
-        const char* const operation = !is_plain(guards, writes)   ? "commit"
-                                      : writes.keys.front().value ? "put"
-                                                                  : "erase";
+        const bool is_single = is_plain(guards, writes), has_ttl = first_deadline(writes) != no_deadline;
+        if (is_dated) request.then(Operation::transaction, [&](pbf_writer& to) { time_key_.write_raise(to, has_ttl); });
+        const char* const operation = is_single ? "put" : "commit";
+        const TimeKey::Steady::time_point sent = TimeKey::Steady::now();
         Slice bytes(request.encode(is_dated ? TimeKey::operations : 0));
         auto reply = keys_.client().send({Method::transaction, operation, std::move(bytes), true});
         if (!reply && reply.error() == Errc::conflict) return false; // see TransactionRequest
         if (!reply) return std::unexpected(std::move(reply).error());
-        const auto result = parse(reply->bytes(), [](pbf_reader message) {
-            return read_transaction_reply(message, [](bool, std::size_t, pbf_reader) {});
+        const auto result = parse(reply->bytes(), [&](pbf_reader message) {
+            return read_transaction_reply(message, [&](bool, std::size_t n, pbf_reader one) {
+                if (is_single && !has_ttl && n == 1) time_key_.note_reply(one, sent);
+            });
         });
         if (result) return result->succeeded;
         return unknown_outcome(operation, "the reply is malformed");

@@ -7,22 +7,28 @@
 //      therefore also be raised by an earlier request.
 //   2. Only a write with a deadline creates the key, so a store without TTLs writes nothing extra.
 //   3. The key is lowered only if it is `lead_max_us` ahead, so that a wrong clock does no lasting harm.
+//   4. A client that has found no key may ignore it for `grace`. No value expires that soon after the key was created,
+//      unless it is also written later.
 // docs/formats/remote.md
 #pragma once
 
 #include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/core/coding.hpp>
 #include <kvilt/detail/remote/etcd/key_space.hpp>
+#include <kvilt/detail/remote/time_limit.hpp>
 
 #include <array>
 #include <atomic>
 #include <string>
+#include <thread>
 
 namespace kvilt::inline KVILT_ABI::remote::etcd::detail {
 
 // Thread-safe.
 class TimeKey {
 public:
+    using Steady = TimeLimit::Clock;
+
     // The share of etcd's limit on operations that write_raise() takes.
     static constexpr std::size_t operations = 3;
 
@@ -47,6 +53,12 @@ public:
         });
     }
 
+    bool may_ignore() const { return Steady::now() < absent_until_.load(); }
+    // Call with the reply to write_raise() without `creates`, and the time before it was sent.
+    void note_reply(pbf_reader reply, Steady::time_point sent) {
+        if (read_transaction_reply(reply, [](bool, std::size_t, pbf_reader) {}).succeeded) absent_until_ = sent + grace;
+    }
+
     // Writes a transaction that raises the key to the current time.
     void write_raise(pbf_writer& to, bool creates) const {
         if (!creates) {
@@ -65,19 +77,24 @@ public:
     }
 
     // Raises the key in a request of its own, unless the cluster is full or the user lacks permission.
-    Result<void> raise(bool creates) const {
+    Result<void> raise(bool creates) {
+        const Steady::time_point sent = Steady::now();
         const auto write = [&](pbf_writer& to) { write_raise(to, creates); };
         const Result<Slice> reply = keys_.send(Method::transaction, "commit", write, false);
-        if (reply || reply.error() == Errc::full || reply.error().os_code == os::access_denied) return {};
-        return std::unexpected(reply.error());
+        if (!reply && (reply.error() == Errc::full || reply.error().os_code == os::access_denied)) return {};
+        if (!reply || creates) return reply ? Result<void>() : std::unexpected(reply.error());
+        KVILT_TRY(parse(reply->bytes(), [&](pbf_reader message) { return note_reply(message, sent), true; }));
+        return {};
     }
 
-    // Must precede a write with a deadline. Otherwise, the commits that overtake the store's first such write would
+    // Must precede a write with this deadline. Otherwise, the commits that overtake the store's first such write would
     // find no key to raise.
-    Result<void> create() {
-        if (is_created_) return {};
-        KVILT_TRY(raise(true));
-        is_created_ = true;
+    Result<void> create(Deadline deadline) {
+        if (known_from_.load() == Steady::time_point()) {
+            KVILT_TRY(raise(true));
+            known_from_ = Steady::now() + grace;
+        }
+        if (deadline < keys_.now() + to_us(grace)) std::this_thread::sleep_until(known_from_.load()); // invariant 4
         return {};
     }
 
@@ -87,6 +104,7 @@ private:
                                "ftime"};
     static_assert(key.starts_with(marker_prefix));
     static constexpr Deadline lead_max_us = 60'000'000;
+    static constexpr std::chrono::milliseconds grace{20};
 
     // Big-endian, because etcd compares values as bytes.
     static std::string encode(Deadline time) {
@@ -96,7 +114,8 @@ private:
     }
 
     const PrefixedKeys& keys_;
-    std::atomic<bool> is_created_ = false;
+    std::atomic<Steady::time_point> absent_until_{};
+    std::atomic<Steady::time_point> known_from_{}; // when all clients know of the key; zero until create()
 };
 
 } // namespace kvilt::inline KVILT_ABI::remote::etcd::detail
