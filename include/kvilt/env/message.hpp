@@ -144,7 +144,8 @@ struct Message {
     bool sync_deferred = false;
     /// Asks the receiver to reply `is_busy` rather than wait for its disk, because another node can take the request.
     bool only_if_ready = false;
-    /// Asks the receiver of an update to change nothing, and to reply once the update would not wait for its disk.
+    /// Asks the receiver of an update to change nothing, and to reply once the update would not wait for its disk. An
+    /// `append_write` with this flag carries no write, and only makes the receiver record what is committed.
     bool dry_run = false;
     /// Lets the receiver store the write in the space that it reserves for a full disk.
     bool uses_reserve = false;

@@ -467,11 +467,14 @@ struct RecentCopy : Disks<S> {
         this->open();
         if (has_voted) this->store->put("key", "old").value();
         const Files old = this->read(this->path(0));
-        for (int write = 0; write < 3; ++write) {
+        for (int write = 0; write < (durability == "unsynced" ? 1 : 2); ++write) {
             this->store->put("key", "new", {.sync = durability == "synced"}).value();
             if (durability == "sync()") this->store->sync().value();
         }
-        next = durability == "unsynced" ? this->world.kill() : this->world.crash(CrashChoice::everything());
+        next = durability == "unsynced" ? this->world.kill()
+                                        : this->world.crash(durability == "synced" || durability == "sync()"
+                                                                ? CrashChoice::nothing_unsynced()
+                                                                : CrashChoice::everything());
         this->store.reset();
         ring::lose_disk(*next, this->path(0));
         for (const auto& [name, text] : old) next->replace(this->path(0) + "/" + name, text).value();
@@ -551,6 +554,49 @@ TEST_CASE_FIXTURE(RecentCopy<presets::Mirrored>, "unsynced writes that a power l
     store->cluster().start(NodeId{2}).value();
     maintain();
     CHECK(store->get("key", level::all).value() == "other");
+}
+
+TEST_CASE_FIXTURE(RecentCopy<presets::Mirrored>,
+                  "two copies from just before a crash do not roll the third disk back") {
+    open();
+    store->put("key", "old").value();
+    const Files first = read(path(0)), second = read(path(1));
+    for (int write = 0; write < 2; ++write) store->put("key", "new").value();
+    next = world.kill();
+    for (const std::uint32_t node : {0U, 1U}) {
+        ring::lose_disk(*next, path(node));
+        for (const auto& [name, text] : node == 0 ? first : second)
+            next->replace(path(node) + "/" + name, text).value();
+    }
+    move_disk(2, "", "-away");
+    reopen();
+    store->put("key", "other").value();
+    move_disk(2, "-away", "");
+    CHECK(!store->cluster().start(NodeId{2}));
+    CHECK(down_reason(2) == Errc::conflict);
+}
+
+TEST_CASE("the loss of a group is no fork from the nodes that had given it away") {
+    MemoryWorld world;
+    const auto open = [&] {
+        return ring::SlottedLeaders::open("/ring", ring::small<ring::SlottedLeaders>(4), world.environment()).value();
+    };
+    auto store = open();
+    const auto write_all = [&] {
+        for (int n = 0; n < 200; ++n) store.put(ring::key(n), "").value();
+    };
+    write_all();
+    store.cluster().join().value();
+    const std::vector lost{NodeId{0}, NodeId{1}, store.cluster().nodes().back().node};
+    for (const NodeId node : lost) {
+        store.cluster().faults().crash(node).value();
+        ring::lose_disk(world, "/ring/node-" + std::to_string(node.number));
+    }
+    REQUIRE(store.cluster().rebuild(lost, DataLoss::accept).value().shards_empty != 0);
+    write_all();
+    store.close().value();
+    store = open();
+    for (const NodeStatus& node : store.cluster().nodes()) CHECK(node.is_up);
 }
 
 } // namespace wrong_disk

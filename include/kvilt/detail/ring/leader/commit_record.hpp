@@ -20,12 +20,13 @@ struct CommitBound {
     }
 
     // Call when the replica moves between two positions. `committed` is at most `to`, or zero if nothing is known.
-    // Returns whether the bound has changed, and must be stored atomically with the new position.
+    // Returns whether the bound has changed, and must be stored atomically with the new position. It is exact if the
+    // two are equal.
     bool follow(Position from, Position to, Position committed) noexcept {
         const Position known = std::max(at(from), committed), claimed = at(to);
         const bool is_near = known.term == to.term && to.sequence - known.sequence <= slack;
         const bool is_recent = distance != fixed && known.term == base.term && known.sequence - base.sequence < slack;
-        if (claimed == known || (claimed < known && is_near && is_recent)) return false;
+        if (claimed == known || (claimed < known && is_near && is_recent && from != to)) return false;
         *this = {known, is_near ? to.sequence - known.sequence : fixed};
         return true;
     }

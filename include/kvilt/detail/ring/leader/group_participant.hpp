@@ -277,6 +277,12 @@ public:
         return make_status(true);
     }
 
+    Result<void> record_commits() {
+        KVILT_TRY_ASSIGN(lock, lock_for_client());
+        KVILT_TRY(state_.reload_after_failure());
+        return replica_store_.engine().rejects_puts() ? Result<void>() : state_.record_commits();
+    }
+
     // ---- snapshots. Call these in a NoWait scope, in which they give up rather than wait for the disk.
 
     // If this node leads, sets the pin and calls pin_followers() with its position, before any later write is ordered.

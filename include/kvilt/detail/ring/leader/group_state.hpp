@@ -127,6 +127,16 @@ public:
         return write(records, to, incomplete, &history);
     }
 
+    // Stores the current commit index without a write. Does not sync.
+    Result<void> record_commits() {
+        loaded_ = false;
+        EngineBatch records;
+        add_commit_record(records, position_, history_);
+        if (records.count() != 0) KVILT_TRY(write_batch(replica_store_.engine(), records));
+        loaded_ = true;
+        return {};
+    }
+
     Result<void> make_durable() { return metadata_.make_durable(); }
 
 private:

@@ -121,6 +121,9 @@ private:
         for (GroupId group = placement.begin_group(); group < placement.end_group(); ++group) {
             const ShardId shard = placement.first_shard(group);
             const bool replica = placement.is_replica(shard, coordinator_.self());
+            // If the group's replicas are lost later on, that must not look like a fork from this node's history.
+            if (!replica && !metadata_.read_text(commit_record(group)).value_or("").empty())
+                (void)metadata_.write_own(commit_record(group), {});
             if (!replica && !Coordinator::Replication::all_nodes_vote) continue;
             settings_.groups = std::max<std::size_t>(replicated += replica, 1);
             const bool is_new = members_.lacks(shard);
@@ -350,6 +353,10 @@ private:
     }
 
     Result<void> append_write(Group& group, const Message& request, Message& reply, ReplySink& sink) {
+        if (request.dry_run) [[unlikely]] {
+            (void)group.record_commits(); // the client has its result, and the next write reports a failed disk
+            return send_status({}, reply, sink), Result<void>();
+        }
         coding::Reader reader(request.context);
         const Position before = Position::decode(reader);
         if (!reader.ok() || !(request.is_commit || (request.cell && C::well_formed(*request.cell))))

@@ -96,6 +96,7 @@ private:
     }
 
     void on_reply(const SentRequest& sent, const Message& reply, const GroupStatus& status) override {
+        if (sent.purpose == Purpose::record_commit) return;
         if (sent.purpose == Purpose::append_write) return this->catch_up_if_needed(sent.node, status, !this->done());
         if (sent.purpose == Purpose::confirm) {
             if (status.has(this->target())) on_caught_up(sent.node);
@@ -183,7 +184,20 @@ private:
         if (written_.replicas == R::majority) this->note_replicas_at_target(written_.replicas);
         if (written_.replicas < needed_) return;
         this->note_acknowledged(this->target());
+        if (written_.replicas == R::majority && needed_ == R::majority) record_commit();
         this->finish();
+    }
+
+    // Replicas otherwise record a commit with the next write. While one is out, a single old copy could make the others
+    // forget this write, so they record it before the client returns, unless that would wait for a disk.
+    void record_commit() {
+        const auto is_alive = [this](NodeId node) { return this->coordinator().liveness(node) == Liveness::alive; };
+        if (R::all_nodes_vote || !this->coordinator().leases() || std::ranges::all_of(this->replicas(), is_alive))
+            return;
+        Message record = this->group_message(MessageKind::append_write, this->leader());
+        record.dry_run = record.only_if_ready = true;
+        for (const NodeId replica : this->replicas())
+            if (is_alive(replica)) this->ask(replica, Purpose::record_commit, 0, record);
     }
 
     WriteRequest request_;

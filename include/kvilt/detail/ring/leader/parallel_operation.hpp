@@ -25,6 +25,7 @@ enum class Purpose : std::uint8_t {
     append_write,
     read_catch_up,
     apply_catch_up,
+    record_commit,
     recover_vote, // in which terms may this node have voted before it lost its disk?
     restore_vote, // sent by a node to itself, so that it does not vote again in that term
 };

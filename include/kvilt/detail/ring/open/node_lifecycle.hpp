@@ -384,7 +384,8 @@ private:
             adopt_members(*table);
         KVILT_TRY_ASSIGN(fenced, NodeMetadata(*engine).read("era"));
         if (ring_.slot(node).read_state().run() == 0 && is_serving_ && may_reuse_terms(fenced) &&
-            protocol_.fence_epoch(fenced) == fenced && ring_.check_none_congested(node)) {
+            protocol_.fence_epoch(fenced) == fenced && ring_.check_none_congested(node) &&
+            fenced_for_.insert(node).second) {
             const RequestGate::Closed closed(ring_.gate()); // the node was absent when start_front() chose the epoch
             (void)protocol_.fence(ring_.down_nodes());
         }
@@ -480,7 +481,7 @@ private:
     NodeOpener& opener_;
     ClockKeeper clock_keeper_{ring_};
     NodeMounts mounts_{};
-    std::set<NodeId> witnesses_{};
+    std::set<NodeId> witnesses_{}, fenced_for_{};
     std::vector<NodeId> generation_nodes_{};
     std::uint64_t generation_us_ = ring_.now_us(), marked_writes_ = 0;
     bool is_serving_ = false;
