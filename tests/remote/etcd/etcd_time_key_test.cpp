@@ -53,6 +53,33 @@ TEST_CASE("a snapshot on etcd is consistent if a value expires while it is being
     check_late_snapshots(reader, proxy, writer);
 }
 
+TEST_CASE("a stalled snapshot on etcd does not show a value beside the removal of one that expired later") {
+    if (!EtcdServers::installed()) return;
+    const EtcdServers servers({.members = 1});
+    FaultyProxy proxy(servers.address(0));
+    proxy.start();
+    SetClock clock;
+    Etcd reader = open_at(proxy.address(), &clock), writer = open_at(servers.address(0), &clock);
+    int stalls = 1;
+    SUBCASE("if the server recovers") {}
+    SUBCASE("if it stays slow") { stalls = 1'000; }
+    writer.put("a", "", {.expires_in = 10min}).value();
+    writer.put("b", "", {.expires_in = 20min}).value();
+    std::atomic<int> requests = 0;
+    proxy.set_filter([&](bool to_server, std::string& bytes) {
+        if (!to_server || !bytes.contains("shop/") || requests++ >= stalls) return FaultyProxy::Fate::pass;
+        if (requests == 2) clock.minutes += 20, servers.etcdctl({"del", "shop/b"}); // as etcd would
+        std::this_thread::sleep_for(1100ms);
+        return FaultyProxy::Fate::pass;
+    });
+    const auto snapshot = reader.snapshot();
+    proxy.set_filter({});
+    const Result<bool> shows = snapshot.contains("a");
+    if (shows.ok()) CHECK(*shows == snapshot.contains("b").value());
+    if (!shows.ok()) CHECK(shows.error() == Errc::unavailable);
+    if (stalls == 1) CHECK(shows.ok());
+}
+
 TEST_CASE("a snapshot on etcd hides a value that had expired before") {
     if (!EtcdServers::installed()) return;
     const EtcdServers servers({.members = 1});

@@ -5,6 +5,7 @@
 #include <kvilt/detail/backend/cursor.hpp>
 #include <kvilt/detail/core/row_key.hpp>
 #include <kvilt/detail/remote/driver/deadlines.hpp>
+#include <kvilt/detail/remote/time_limit.hpp>
 #include <kvilt/remote/driver.hpp>
 
 #include <algorithm>
@@ -37,6 +38,10 @@ concept DatesCommits = requires(D& driver, typename D::Snapshot& at) {
     { driver.last_commit_time(at) } -> std::same_as<Result<Deadline>>;
 };
 
+// The server removes expired values without dating that, but not within a second of their deadlines.
+template <class D>
+concept RemovesExpired = D::removes_expired;
+
 template <class D>
 struct DriverReadPoint {
     struct Shared {
@@ -45,6 +50,7 @@ struct DriverReadPoint {
         std::optional<Deadline> now{}; // remaining TTLs count from this time
         std::atomic<Deadline> expired_until = 0;  // values with a deadline up to this one are absent
         std::atomic<Deadline> in_doubt_until = 0; // see settle_time()
+        bool was_stalled = false;                 // see rule 5
         bool may_idle = false;                    // see LimitsIdleTime
     };
 
@@ -64,6 +70,8 @@ struct DriverReadPoint {
     //   2. A commit that has relied on an expiry has erased the value, so no snapshot shows both: see Guards::expired.
     //   3. To keep the time close, this starts over once if the request was slow, or an entry of its reply has expired.
     //   4. If the driver dates its commits, no value is shown beside a commit that began after its deadline.
+    //   5. Nor beside the removal of a value that expired later. That takes a slow request, so its repeat pins the
+    //      snapshot with a short one. If that is slow too, a read of such a value fails.
     template <class Read>
     Result<std::vector<Entry>> pinning(D& driver, Read read) const {
         constexpr Deadline slow_us = 1'000'000;
@@ -71,9 +79,14 @@ struct DriverReadPoint {
         for (bool is_repeat = false;; is_repeat = true) {
             if constexpr (LimitsIdleTime<typename D::Snapshot>) shared->snapshot->may_idle = shared->may_idle;
             const Deadline sent = driver.now();
-            Result<std::vector<Entry>> entries = read(*shared->snapshot);
-            if (!entries) return entries;
+            const TimeLimit quick(std::chrono::microseconds{slow_us});
+            const bool pins_first = shared->was_stalled;
+            if (pins_first) KVILT_TRY(driver.snapshot(*shared->snapshot));
+            Result<std::vector<Entry>> entries = pins_first ? std::vector<Entry>() : read(*shared->snapshot);
             const Deadline received = driver.now();
+            shared->was_stalled = RemovesExpired<D> && quick.passed();
+            if (pins_first) entries = read(*shared->snapshot);
+            if (!entries) return entries;
             if (is_repeat || (received < sent + slow_us && !any_expires(*entries, sent, received))) {
                 shared->now = shared->expired_until = sent;
                 shared->in_doubt_until = received;
@@ -88,6 +101,9 @@ struct DriverReadPoint {
     Result<std::vector<Entry>> settle_time([[maybe_unused]] D& driver, Result<std::vector<Entry>> entries) const {
         if constexpr (DatesCommits<D>)
             if (const Deadline until = shared->in_doubt_until; entries && any_expires(*entries, *shared->now, until)) {
+                if (shared->was_stalled)
+                    return failure(Errc::unavailable, "read snapshot",
+                                   "a value expired while the server was slow to take the snapshot: try again");
                 KVILT_TRY_ASSIGN(committed, driver.last_commit_time(*shared->snapshot));
                 shared->expired_until = std::clamp(committed, *shared->now, until);
                 shared->in_doubt_until = 0;

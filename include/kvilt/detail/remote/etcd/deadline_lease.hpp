@@ -26,10 +26,11 @@ public:
     DeadlineLease(const PrefixedKeys& keys, Deadline deadline)
         : keys_(keys), deadline_(deadline), lease_(lease_of(deadline)) {}
 
-    // Returns false if the lease exists. A new one lasts until the deadline, and for more than `life_min_s` seconds.
+    // Returns false if the lease exists. A new one lasts for more than `life_min_s` seconds, and until a second after
+    // the deadline: see RemovesExpired.
     Result<bool> grant(std::int64_t life_min_s) const {
         const auto write = [&](pbf_writer& to) {
-            to.add_int64(1, std::max(left_s(), life_min_s) + 1);
+            to.add_int64(1, std::max(left_s() + 1, life_min_s) + 1);
             to.add_int64(2, lease_);
         };
         const Result<Slice> granted = keys_.send(Method::grant_lease, "grant lease", write, false);

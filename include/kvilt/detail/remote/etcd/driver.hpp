@@ -30,6 +30,7 @@ public:
     using Options = etcd::Options;
     using Feed = ChangeFeed;
     static constexpr std::string_view name = "remote::Etcd";
+    static constexpr bool removes_expired = true;
 
     // A snapshot is just a revision, which etcd keeps until it is compacted.
     struct Snapshot {
