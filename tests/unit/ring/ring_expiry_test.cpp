@@ -349,6 +349,20 @@ TEST_CASE_TEMPLATE("a ring's backup has the time of its TTL clock", S, Ring, rin
     CHECK(*restored.ttl("stays").value() <= 1h);
 }
 
+TEST_CASE_TEMPLATE("a backup does not withdraw the time that is already durable", S, Ring, ring::Leaders) {
+    MemoryWorld world;
+    auto store = open_ring<S>(world, 3);
+    store.put("key", "value", {.expires_in = 5s, .sync = true}).value(); // the clock's record covers ten seconds
+    world.clock().advance(1s);
+    Backups("backups", world.environment()).add(store).value();
+    store.sync().value();
+    world.clock().advance(5s);
+    REQUIRE_FALSE(store.get("key").value());
+    const auto next = world.crash(CrashChoice::nothing_unsynced());
+    turn_back(*next);
+    CHECK_FALSE(open_ring<S>(*next, 3).get("key").value());
+}
+
 TEST_CASE("a ring without a WAL does not flush for its clock, but stores it with the data") {
     using NoWal = assemble<memtable::Art<>, table::Lsm<>, partition::Ring<16>, replication::Quorum<3, 2, 2>,
                            conflict::LastWriteWins<>>;

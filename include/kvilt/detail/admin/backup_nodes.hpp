@@ -260,8 +260,7 @@ private:
     }
 
     Result<void> run_without(NodeId left_out, WriteBackup write) {
-        if (ring_.ttl_state().in_use()) // or a restore under a slow system clock would make the TTLs longer
-            (void)ring_.nodes().persist_clock(ring_.ttl_state().clock->ring_time());
+        ring_.control().before_backup(); // or a restore under a slow system clock would make the TTLs longer
         if constexpr (!Cluster::Ring::P::durable) KVILT_TRY(ring_.flush());
         const auto short_timeout = ring_.nodes().scoped_timeout();
         // These locks prevent shard moves and tombstone purges until the backup has pinned its files.

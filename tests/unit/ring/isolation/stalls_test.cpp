@@ -59,6 +59,34 @@ TEST_CASE("a backup leaves out a disk that hangs while it is copied") {
     world.heal();
 }
 
+TEST_CASE_TEMPLATE("a backup records the TTL clock without waiting for a sync", Store, Careful, presets::Mirrored) {
+    SlowWorld world;
+    auto options = synced<Store>();
+    options.log.segment_bytes_min = 1_MiB; // a new segment takes syncs
+    ManualClock& clock = world.memory().clock();
+    auto store = world.open<Store>(options, &clock);
+    store.put("key", "value", {.expires_in = 5h}).value();
+    store.close().value(); // or the clock's timer would still be renewing the record
+    store = world.open<Store>(options, &clock);
+    REQUIRE(store.get("key").value() == "value");
+    REQUIRE(eventually([&] { return has_recovered(store, 1); }));
+    world.hang([](const Call& call) {
+        return call.kind == CallKind::sync && call.path.starts_with("ring/") && !is_on(call, 0);
+    });
+    clock.advance(4h);
+    std::this_thread::sleep_for(250ms); // the ring's timer must not start a sync either
+    Backups backups("backups", world.memory().environment());
+    std::atomic<bool> is_complete{false};
+    std::jthread admin([&] { is_complete = backups.add(store).value().lost_nodes.empty(); });
+    CHECK(eventually([&] { return is_complete.load(); }));
+    world.heal();
+    admin.join();
+    store.close().value();
+    clock.set_wall_time(clock.wall_time() - 24h);
+    backups.restore("restored").value();
+    CHECK(*Store::open("restored", options, world.memory().environment()).value().ttl("key").value() <= 1h);
+}
+
 TEST_CASE("a suspension of the process does not count as a stall") {
     detail::ring::PolledStopwatch stall(0);
     CHECK(stall.elapsed_us(25'000) == 25'000);

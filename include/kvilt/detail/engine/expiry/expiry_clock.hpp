@@ -126,6 +126,20 @@ public:
         return std::string(encode(last).data(), state_bytes);
     }
 
+    // Returns a saved state, extended to the current time. It covers whatever `state` covers, so it may replace that
+    // without a sync, even while persist() is saving it. No more time becomes durable.
+    std::string extend(Bytes state) {
+        std::string text(state);
+        text.resize(copy_bytes);
+        Stored next = decode(text);
+        const detail::MutexLock lock(mutex_);
+        next.time = std::max(next.time, read_clocks());
+        if (next.boot_id != boot_id_) next.boot_id = 0;
+        if (next.at_boot + ticks_ < exact_) next.at_boot = exact_ - ticks_;
+        next.shift = sample();
+        return std::string(encode(next).data(), state_bytes);
+    }
+
     // Creates the CLOCK file and makes it durable. The clock must not have started.
     Result<void> create_file(FileSystem& files, const std::string& directory) {
         const detail::MutexLock lock(file_mutex_);

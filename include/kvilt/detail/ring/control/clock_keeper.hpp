@@ -149,6 +149,20 @@ public:
         clock().note_deadline(clock().now(), deadline);
     }
 
+    // Writes the current time to the working nodes without a sync, which a backup of their files does not need.
+    void write_unsynced() {
+        if (!is_stored_ || !is_in_use()) return;
+        const auto short_timeout = ring_.scoped_timeout();
+        const std::lock_guard members(ring_.members_mutex()); // or maintain() would sync the nodes that come last
+        std::unique_lock lock(mutex_); // or a concurrent save() could be superseded by a record that covers less
+        const std::uint64_t version = ClockRecord::version(record_);
+        const Deadline now = clock().now();
+        const std::string state = clock().extend(version != 0 ? ClockRecord::state(record_) : Bytes());
+        const std::string record = record_ = ClockRecord::encode(std::max(now, version + 1), state);
+        lock.unlock();
+        each_working([&](Replica& replica) { (void)replica.metadata().save_clock(record); });
+    }
+
     // Does for all engines what the timer does for an unreplicated one, at most once a second. Returns true if an
     // engine without a worker thread has more to do. These two need external synchronization.
     bool maintain() {

@@ -33,6 +33,7 @@ public:
     // Call this before the first write with a deadline: see TtlState.
     KVILT_DECL void enable_ttls();
     KVILT_DECL void before_write(Deadline deadline); // see ClockKeeper
+    KVILT_DECL void before_backup();                 // likewise
     // For writes that produce a long vector clock. Only one call in 1,024 runs a purge, because the clock may be
     // impossible to shorten.
     KVILT_DECL bool prune();

@@ -221,6 +221,8 @@ KVILT_DECL void ControlPlane::before_write(Deadline deadline) {
     parts_->lifecycle.clock_keeper().before_write(deadline);
 }
 
+KVILT_DECL void ControlPlane::before_backup() { parts_->lifecycle.clock_keeper().write_unsynced(); }
+
 // Waits for a purge by maintenance, but not for a long admin call.
 KVILT_DECL bool ControlPlane::purge_for_room() {
     if (const RequestGate::Pass pass(ring_->gate()); !ring_->down_nodes().empty()) return false;

@@ -23,6 +23,7 @@ public:
     virtual Result<void> erase(const Range& range) = 0; // which must have an end
     virtual Result<void> put(Bytes key, Bytes value) = 0;
     virtual Result<void> put_metadata(Bytes key, Bytes value, bool is_routine = false) = 0;
+    virtual Result<void> write_unsynced(const EngineBatch& records) = 0; // even if the WAL syncs every write
     virtual Result<void> make_room(std::size_t bytes, bool grows) = 0;
     virtual Result<void> sync() = 0;
     virtual Result<void> flush() = 0;
@@ -82,6 +83,7 @@ public:
     Result<void> put_metadata(Bytes key, Bytes value, bool is_routine) override {
         return engine_->put_metadata(key, value, is_routine);
     }
+    Result<void> write_unsynced(const EngineBatch& records) override { return write_batch(*engine_, records); }
     Result<void> make_room(std::size_t bytes, bool grows) override { return engine_->make_room(bytes, grows); }
     Result<void> sync() override {
         if constexpr (P::durable) return engine_->sync();

@@ -144,7 +144,9 @@ public:
     Result<void> save_clock(Bytes record) {
         const std::lock_guard lock(mutex_);
         if (ClockRecord::version(record) <= clock_version()) return {};
-        KVILT_TRY(write_own("clock", record));
+        EngineBatch records;
+        records.put_metadata(StoredKey::own("clock"), record);
+        KVILT_TRY(engine_.write_unsynced(records));
         clock_version_.store(ClockRecord::version(record));
         return {};
     }
