@@ -255,4 +255,31 @@ TEST_CASE("a failover does not scan the data to catch up a follower that is slig
     }
 }
 
+TEST_CASE_TEMPLATE("start() reports the errors of its own node, and health() those of others", Store,
+                   documented::ReadmeRing, presets::DynamoDb) {
+    for (const CallKind kind : {CallKind::write, CallKind::sync}) {
+        MemoryWorld world;
+        Store store = Store::open("ring", small<Store>(3), world.environment()).value();
+        overwrite_all(store, 0);
+        store.cluster().stop(NodeId{2}).value();
+        store.cluster().maintain(); // notes that the node has gone, so that its return begins a generation
+        world.inject({.kind = kind, .for_ever = true, .path = directory(NodeId{1})});
+        CHECK(store.cluster().start(NodeId{2}).has_value());
+        CHECK(store.cluster().nodes()[2].is_up);
+        CHECK(std::ranges::count(store.cluster().health(), NodeId{1}, &HealthProblem::node) != 0);
+        world.clear_faults();
+    }
+    bool has_failed_while_up = false; // the new generation is synced after the node has started
+    for (std::uint64_t sync = 1; sync <= 12; ++sync) {
+        MemoryWorld world;
+        Store store = Store::open("ring", small<Store>(3), world.environment()).value();
+        store.cluster().stop(NodeId{2}).value();
+        store.cluster().maintain();
+        world.inject({.kind = CallKind::sync, .call = sync, .for_ever = true, .path = directory(NodeId{2})});
+        has_failed_while_up |= !store.cluster().start(NodeId{2}) && store.cluster().nodes()[2].is_up;
+        world.clear_faults();
+    }
+    CHECK(has_failed_while_up);
+}
+
 } // namespace storage_errors

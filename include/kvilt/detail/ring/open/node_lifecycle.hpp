@@ -179,7 +179,8 @@ public:
         return verified.ok() ? Result<void>() : std::unexpected(verified.error());
     }
 
-    // Starts a node from its files. It is then missing the writes since it stopped.
+    // Starts a node from its files. It is then missing the writes since it stopped. The errors of other nodes are left
+    // to health().
     Result<void> start(NodeId node, ReplicaState::Start how = ReplicaState::Start::later) {
         auto replica = open_existing(node);
         if (!replica && replica.error() == Errc::read_only) {
@@ -192,7 +193,7 @@ public:
         for (const NodeId other : ring_.members(node)) // the node may have the keys for which a repair was refused
             if (const auto why = ring_.slot(other).read_state().retry().last_error(); why && *why == Errc::corruption)
                 ring_.slot(other).report()->on_attempt({}, 0, 0);
-        return is_serving_ ? share_generations() : Result<void>();
+        return is_serving_ ? share_generations(node) : Result<void>();
     }
 
     // An old copy of a node can start while all nodes that know better are down. Call after reading the files of one.
@@ -240,12 +241,12 @@ public:
     // ---- Metadata that every node stores
 
     // Starts a new generation on every running node and announces it; see RingIdentity. Continues after an error and
-    // returns the first one.
-    Result<void> begin_generation(bool skips_bad_disks = false) {
+    // returns the first one, or the first one of `errors_of` if that is a node.
+    Result<void> begin_generation(bool skips_bad_disks = false, NodeId errors_of = no_node) {
         if (!ring_.traits().is_on_disk) return {};
         const std::vector<NodeId>& working = generation_nodes_ = working_nodes();
         std::vector<NodeId> begun;
-        Result<void> first = ring_.each([&](NodeId node, Replica& replica) -> Result<void> {
+        Result<void> first = each_running(errors_of, [&](NodeId node, Replica& replica) -> Result<void> {
             if (skips_bad_disks && !among(working, node)) return {};
             KVILT_TRY(opener_.ring_identity().check_current(node));
             KVILT_TRY(opener_.ring_identity().write_generation(node, replica.storage(), working));
@@ -256,9 +257,9 @@ public:
         const auto durable = in_parallel(ring_.environment().executor, begun.size(), sync);
         for (std::size_t at = 0; at < begun.size(); ++at) {
             if (durable[at]) opener_.ring_identity().publish_generation(begun[at]);
-            if (first) first = durable[at];
+            if (first && (errors_of == no_node || errors_of == begun[at])) first = durable[at];
         }
-        const Result<void> saved = save_generations();
+        const Result<void> saved = save_generations(errors_of);
         generation_us_ = ring_.now_us();
         marked_writes_ = count_writes();
         return first ? saved : first;
@@ -275,8 +276,8 @@ public:
                (ring_.now_us() - generation_us_ >= 10'000'000 && has_unmarked_writes());
     }
     // Stores the current generations on every running node.
-    Result<void> share_generations() {
-        return needs_generation() ? begin_generation(/*skips_bad_disks=*/true) : save_generations();
+    Result<void> share_generations(NodeId errors_of = no_node) {
+        return needs_generation() ? begin_generation(/*skips_bad_disks=*/true, errors_of) : save_generations(errors_of);
     }
     // Call once every write is on all of its replicas, before the first one with this program's quorum.
     Result<void> record_write_quorum() {
@@ -315,9 +316,16 @@ private:
     std::vector<NodeId> working_nodes() const {
         return nodes_where(ring_.members(), [this](NodeId node) { return is_working(node); });
     }
-    Result<void> save_generations() {
+    Result<void> each_running(NodeId errors_of, detail::FunctionRef<Result<void>(NodeId, Replica&)> act) const {
+        Result<void> own;
+        const Result<void> first = ring_.each([&](NodeId node, Replica& replica) {
+            return node == errors_of ? own = act(node, replica) : act(node, replica);
+        });
+        return errors_of == no_node ? first : own;
+    }
+    Result<void> save_generations(NodeId errors_of) {
         if (!ring_.traits().is_on_disk) return {};
-        return ring_.each([&](NodeId node, Replica& replica) {
+        return each_running(errors_of, [&](NodeId node, Replica& replica) {
             if (is_working(node)) mounts_.share_with(replica.metadata());
             return opener_.ring_identity().save(node, replica.storage());
         });
