@@ -127,6 +127,30 @@ TEST_CASE_TEMPLATE("an operator's call ends although most disks hang", Store, Ca
     CHECK(store.get("key").value() == "value");
 }
 
+TEST_CASE("a read gives up if values keep expiring faster than the disks record the time") {
+    using Store = documented::ReadmeRing;
+    SlowWorld world;
+    auto options = synced<Store>();
+    options.log.sync = Sync::never;
+    options.log.segment_bytes_min = 1_MiB;
+    options.replication.slow_disks.latency_min = never;
+    ManualClock& clock = world.memory().clock();
+    auto store = world.open<Store>(options, &clock);
+    for (int sibling = 1; sibling <= 60; ++sibling) store.put("key", "", {.expires_in = sibling * 2h}).value();
+    store.close().value();
+    options.replication.slow_disks.request_timeout = 500ms;
+    store = world.open<Store>(options, &clock);
+    // Each attempt takes at least two syncs, during which another sibling expires. 120 syncs outlast the timeout.
+    world.hang([&](const Call& call) {
+        if (call.kind == CallKind::sync) clock.advance(1h), std::this_thread::sleep_for(20ms);
+        return false;
+    });
+    clock.advance(2h);
+    const auto read = store.get("key");
+    CHECK((!read.ok() && read.error() == Errc::unavailable));
+    world.heal();
+}
+
 TEST_CASE("a suspension of the process does not count as a stall") {
     detail::ring::PolledStopwatch stall(0);
     CHECK(stall.elapsed_us(25'000) == 25'000);
