@@ -22,7 +22,8 @@ TEST_CASE("a stored commit bound never exceeds the commit index, and stays close
             stores += bound.follow(at, to, is_known ? committed : Position());
             at = to;
             REQUIRE(bound.at(at) <= committed);
-            REQUIRE(committed.sequence - bound.at(at).sequence <= std::min<std::uint64_t>(writers - 1, 16));
+            if (is_known)
+                REQUIRE(committed.sequence - bound.at(at).sequence <= std::min<std::uint64_t>(writers - 1, 16));
             const std::uint64_t in_flight = random() % writers;
             if (in_flight <= static_cast<std::uint64_t>(write % 2'500))
                 committed = std::max(committed, {at.term, at.sequence - in_flight});

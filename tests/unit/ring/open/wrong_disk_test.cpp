@@ -464,6 +464,7 @@ template <class S>
 struct RecentCopy : Disks<S> {
     void forget_writes(Bytes durability, bool has_voted) {
         this->unplug(1);
+        this->world.files().sync_directory("/disk1").value();
         this->open();
         if (has_voted) this->store->put("key", "old").value();
         const Files old = this->read(this->path(0));
