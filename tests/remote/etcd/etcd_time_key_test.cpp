@@ -55,7 +55,7 @@ TEST_CASE("a snapshot on etcd is consistent if a value expires while it is being
 
 TEST_CASE("a stalled snapshot on etcd does not show a value beside the removal of one that expired later") {
     if (!EtcdServers::installed()) return;
-    const EtcdServers servers({.members = 1});
+    EtcdServers servers({.members = 1});
     FaultyProxy proxy(servers.address(0));
     proxy.start();
     SetClock clock;

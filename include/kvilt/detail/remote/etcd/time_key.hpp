@@ -53,7 +53,7 @@ public:
         });
     }
 
-    bool may_ignore() const { return Steady::now() < absent_until_.load(); }
+    bool may_ignore() const { return !is_created() && Steady::now() < absent_until_.load(); }
     // Call with the reply to write_raise() without `creates`, and the time before it was sent.
     void note_reply(pbf_reader reply, Steady::time_point sent) {
         if (read_transaction_reply(reply, [](bool, std::size_t, pbf_reader) {}).succeeded) absent_until_ = sent + grace;
@@ -90,7 +90,7 @@ public:
     // Must precede a write with this deadline. Otherwise, the commits that overtake the store's first such write would
     // find no key to raise.
     Result<void> create(Deadline deadline) {
-        if (known_from_.load() == Steady::time_point()) {
+        if (!is_created()) {
             KVILT_TRY(raise(true));
             known_from_ = Steady::now() + grace;
         }
@@ -105,6 +105,8 @@ private:
     static_assert(key.starts_with(marker_prefix));
     static constexpr Deadline lead_max_us = 60'000'000;
     static constexpr std::chrono::milliseconds grace{20};
+
+    bool is_created() const { return known_from_.load() != Steady::time_point(); }
 
     // Big-endian, because etcd compares values as bytes.
     static std::string encode(Deadline time) {
