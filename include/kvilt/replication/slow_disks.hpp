@@ -24,7 +24,6 @@ struct SlowDiskOptions {
     /// How long a single call to a node's disk may take while most other disks respond. After that, the node is treated
     /// as crashed, and it restarts by itself once the call has returned. Must be positive. A longer timeout avoids
     /// restarts, but lets the node fall further behind. A disk that holds up a caller gets only one or two seconds.
-    /// If most disks hang, the timeout applies only once a backup or an administrative call has lasted that long too.
     Duration disk_timeout = 20s;
 
     /// The latency below which a disk is never considered slow. Above it, a node becomes suspect once its disk has been

@@ -236,7 +236,6 @@ public:
     // Calls write() a second time, without that node, if a single node turns out to be unreadable. A mirror also
     // avoids the replicas that have turned out to be damaged.
     Result<void> run(WriteBackup write) {
-        const auto timeout = ring_.nodes().operator_timeout();
         Result<void> written = run_without(no_node, write);
         if (written ||
             (written.error() != Errc::io && written.error() != Errc::not_found && written.error() != Errc::corruption))

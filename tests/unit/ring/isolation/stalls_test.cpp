@@ -87,46 +87,6 @@ TEST_CASE_TEMPLATE("a backup records the TTL clock without waiting for a sync", 
     CHECK(*Store::open("restored", options, world.memory().environment()).value().ttl("key").value() <= 1h);
 }
 
-TEST_CASE_TEMPLATE("an operator's call ends although most disks hang", Store, Careful, presets::Mirrored) {
-    SlowWorld world;
-    auto options = synced<Store>();
-    options.replication.slow_disks.disk_timeout = 1s;
-    auto store = world.open<Store>(options);
-    store.put("key", "value").value();
-    std::function<void()> call;
-    std::uint32_t first_hung = 1;
-    SUBCASE("repair()") {
-        call = [&] { (void)store.cluster().repair(); };
-    }
-    SUBCASE("stop() of the healthy node") {
-        call = [&] { (void)store.cluster().stop(NodeId{0}); };
-    }
-    SUBCASE("start() while all disks hang") {
-        store.cluster().stop(NodeId{0}).value();
-        first_hung = 0;
-        call = [&] { CHECK(!store.cluster().start(NodeId{0}).has_value()); };
-    }
-    SUBCASE("a backup") {
-        call = [&] { (void)Backups("backups", world.memory().environment()).add(store); };
-    }
-    world.hang([=](const Call& made) {
-        return made.kind == CallKind::sync && made.path.starts_with("ring/node-") &&
-               (first_hung == 0 || !is_on(made, 0));
-    });
-    std::jthread writer([&] { (void)store.put("other", "value"); });
-    CHECK(eventually([&] { return world.stuck_calls() >= 2; }));
-    std::atomic<bool> has_ended{false};
-    std::jthread admin([&] { call(), has_ended = true; });
-    CHECK(eventually([&] { return has_ended.load(); }));
-    world.heal();
-    admin.join();
-    CHECK(eventually([&] {
-        (void)store.cluster().start(NodeId{0});
-        return store.cluster().repair().ok() && has_recovered(store, 1) && has_recovered(store, 2);
-    }));
-    CHECK(store.get("key").value() == "value");
-}
-
 TEST_CASE("a read gives up if values keep expiring faster than the disks record the time") {
     using Store = documented::ReadmeRing;
     SlowWorld world;

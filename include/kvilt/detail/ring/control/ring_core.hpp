@@ -285,11 +285,6 @@ public:
     LagObserver* lag_observer() noexcept { return supervisor() != nullptr ? this : nullptr; }
 
     Supervisor::ScopedTimeout scoped_timeout() const { return Supervisor::ScopedTimeout(supervisor()); }
-    // Not for background work, which can wait until the disks return. Take it before the locks, whose holder may hang.
-    // It has no effect if taking all nodes down would lose writes that are only in their memory.
-    Supervisor::ScopedTimeout operator_timeout() const {
-        return {traits().survives_process ? supervisor() : nullptr, Supervisor::ForOperator()};
-    }
 
     // Work that makes clients wait while it calls every node must pass this check first.
     Result<void> check_none_congested(NodeId except = no_node) const {

@@ -11,8 +11,7 @@ struct RingTraits {
     bool has_threads = false, is_on_disk = false, has_tables = false;
     bool has_leader = false, members_can_change = false;
     bool has_deadlines = false, marks_first_ttl = false;
-    bool syncs_clock = false;      // see rule 1 of ClockKeeper
-    bool survives_process = false; // acknowledged writes do
+    bool syncs_clock = false; // see rule 1 of ClockKeeper
     bool reads_see_writes = false;
     bool logs_changes = false; // see ChangeLog
     bool may_drop_replicas = false;

@@ -6,9 +6,8 @@
 // suspect.
 //
 // 1. The supervisor never waits for a disk, an engine or the request gate, so it keeps working while they are stuck.
-// 2. It quarantines a disk only if that disk is an outlier, its node is being stopped, or an operator's call has lasted
-//    for the whole disk timeout. If most disks stall together, as on a shared device, crashing their nodes gains
-//    nothing, except that it ends such a call.
+// 2. It quarantines a disk only if that disk is an outlier or its node is being stopped. If all disks stall together,
+//    as on a shared device, crashing their nodes would gain nothing.
 #pragma once
 
 #include <kvilt/detail/env/in_process_network.hpp>
@@ -29,7 +28,6 @@ class Supervisor {
     struct Waiter {
         std::string directory;
         std::uint64_t timeout_us;
-        bool is_operator = false;
         std::uint64_t ticks = 0; // its age, which does not grow while the whole process is stalled
     };
 
@@ -66,8 +64,6 @@ public:
 
     static constexpr std::uint64_t short_timeout_us = 2'000'000;
 
-    struct ForOperator {};
-
     // Marks work that holds up an operator or the clients while it waits for a disk. Does nothing without a supervisor.
     class [[nodiscard]] ScopedTimeout {
     public:
@@ -76,9 +72,11 @@ public:
         // For a node that is being stopped: quarantines its disk after `timeout_us`, even if that is no outlier. If the
         // disk is found to be slow in the meantime, short_timeout_us applies instead.
         ScopedTimeout(Supervisor* supervisor, std::string directory, std::uint64_t timeout_us)
-            : ScopedTimeout(supervisor, Waiter{std::move(directory), timeout_us}) {}
-        // For an operator's call: applies the disk timeout to all disks, even if they are no outliers.
-        ScopedTimeout(Supervisor* supervisor, ForOperator) : ScopedTimeout(supervisor, Waiter{{}, 0, true}) {}
+            : supervisor_(supervisor) {
+            if (supervisor_ == nullptr) return;
+            const std::lock_guard lock(supervisor_->mutex_);
+            waiter_ = supervisor_->waiters_.insert(supervisor_->waiters_.end(), {std::move(directory), timeout_us});
+        }
         ScopedTimeout(const ScopedTimeout&) = delete;
         ScopedTimeout& operator=(const ScopedTimeout&) = delete;
         ~ScopedTimeout() {
@@ -88,12 +86,6 @@ public:
         }
 
     private:
-        ScopedTimeout(Supervisor* supervisor, Waiter waiter) : supervisor_(supervisor) {
-            if (supervisor_ == nullptr) return;
-            const std::lock_guard lock(supervisor_->mutex_);
-            waiter_ = supervisor_->waiters_.insert(supervisor_->waiters_.end(), std::move(waiter));
-        }
-
         Supervisor* supervisor_;
         std::list<Waiter>::iterator waiter_{};
     };
@@ -246,8 +238,6 @@ private:
             return each.run.disk != nullptr && each.run.disk->directory() == disk.directory();
         });
         return std::any_of(waiters_.begin(), waiters_.end(), [&](const Waiter& waiter) {
-            if (waiter.is_operator) // a younger call may not be waiting for any disk
-                return std::min(stalled_us, waiter.ticks * to_us(tick_interval)) >= to_us(options_.disk_timeout);
             if (waiter.directory == disk.directory())
                 return is_known_hung || stalled_us >= waiter.timeout_us || hangs_alone(disk, stalled_us);
             return waiter.directory.empty() && has_running_node && is_outlier && stalled_us >= waiter.timeout_us &&

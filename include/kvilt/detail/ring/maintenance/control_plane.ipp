@@ -277,14 +277,12 @@ KVILT_DECL Result<void> ControlPlane::each_engine(detail::FunctionRef<Result<voi
 }
 
 KVILT_DECL Result<void> ControlPlane::resume() {
-    const auto timeout = ring_->operator_timeout();
     KVILT_TRY(each_engine([](NodeEngine& engine) { return engine.resume(); }));
     const std::lock_guard lock(ring_->operator_mutex());
     return parts_->lifecycle.share_members_if_needed();
 }
 
 KVILT_DECL Result<std::uint64_t> ControlPlane::verify() const {
-    const auto timeout = ring_->operator_timeout();
     std::uint64_t bytes = 0;
     const auto verify_one = [&](NodeEngine& engine) -> Result<void> {
         KVILT_TRY_ASSIGN(checked, verify_files(engine));
@@ -326,7 +324,6 @@ KVILT_DECL Result<std::vector<PeerView>> ControlPlane::view(NodeId observer) con
 }
 
 KVILT_DECL Result<void> ControlPlane::stop(NodeId node) {
-    const auto timeout = ring_->operator_timeout();
     const auto short_timeout = parts_->lifecycle.before_stopping(node, /*needs_files=*/true);
     const std::lock_guard lock(ring_->operator_mutex());
     KVILT_TRY(ring_->check_known(node));
@@ -341,7 +338,6 @@ KVILT_DECL Result<void> ControlPlane::stop(NodeId node) {
 }
 
 KVILT_DECL Result<void> ControlPlane::crash(NodeId node) {
-    const auto timeout = ring_->operator_timeout();
     const auto short_timeout = parts_->lifecycle.before_stopping(node, /*needs_files=*/false);
     const std::lock_guard lock(ring_->operator_mutex());
     KVILT_TRY(ring_->check_known(node));
@@ -349,7 +345,6 @@ KVILT_DECL Result<void> ControlPlane::crash(NodeId node) {
 }
 
 KVILT_DECL Result<void> ControlPlane::start(NodeId node) {
-    const auto timeout = ring_->operator_timeout();
     const std::lock_guard<RingMutex> members(ring_->members_mutex()), lock(ring_->operator_mutex());
     KVILT_TRY(ring_->check_known(node));
     ring_->slot(node).report()->on_release();
@@ -358,14 +353,12 @@ KVILT_DECL Result<void> ControlPlane::start(NodeId node) {
 }
 
 KVILT_DECL Result<RebuildReport> ControlPlane::rebuild(const std::vector<NodeId>& nodes, DataLoss loss) {
-    const auto timeout = ring_->operator_timeout();
     const std::lock_guard<RingMutex> members(ring_->members_mutex()), lock(ring_->operator_mutex());
     for (const NodeId node : nodes) KVILT_TRY(ring_->check_known(node));
     return parts_->changes.restorer(loss).rebuild(nodes);
 }
 
 KVILT_DECL Result<RepairReport> ControlPlane::repair() {
-    const auto timeout = ring_->operator_timeout();
     const auto short_timeout = ring_->scoped_timeout();
     const std::lock_guard<RingMutex> members(ring_->members_mutex()), lock(ring_->operator_mutex());
     KVILT_TRY(ring_->check_none_congested());
@@ -394,7 +387,6 @@ KVILT_DECL Result<RepairReport> ControlPlane::repair() {
 }
 
 KVILT_DECL Result<std::uint64_t> ControlPlane::scrub() {
-    const auto timeout = ring_->operator_timeout();
     const std::lock_guard<RingMutex> members(ring_->members_mutex()), lock(ring_->operator_mutex());
     std::uint64_t repaired = 0;
     KVILT_TRY(parts_->repair_damaged(/*only_suspects=*/false, repaired));
@@ -402,7 +394,6 @@ KVILT_DECL Result<std::uint64_t> ControlPlane::scrub() {
 }
 
 KVILT_DECL Result<std::uint64_t> ControlPlane::differences() {
-    const auto timeout = ring_->operator_timeout();
     const std::lock_guard lock(ring_->operator_mutex());
     KVILT_TRY(ring_->check_none_congested());
     ring_->drain();
@@ -419,7 +410,6 @@ KVILT_DECL Result<std::uint64_t> ControlPlane::differences() {
 }
 
 KVILT_DECL MaintainReport ControlPlane::maintain(const MaintainOptions& options) {
-    const auto timeout = ring_->operator_timeout();
     return parts_->scheduler.run(options);
 }
 
@@ -428,22 +418,18 @@ KVILT_DECL Result<void> ControlPlane::maintain_every(Duration interval, const Ma
 }
 
 KVILT_DECL Result<MoveReport> ControlPlane::join(const NodeSpec& spec, const MoveProgress& progress) {
-    const auto timeout = ring_->operator_timeout();
     return parts_->changes.join(spec, progress);
 }
 
 KVILT_DECL Result<MoveReport> ControlPlane::remove(NodeId node, DataLoss loss, const MoveProgress& progress) {
-    const auto timeout = ring_->operator_timeout();
     return parts_->changes.remove(node, loss, progress);
 }
 
 KVILT_DECL Result<RebuildReport> ControlPlane::replace(NodeId node, const NodeSpec& spec, DataLoss loss) {
-    const auto timeout = ring_->operator_timeout();
     return parts_->changes.replace(node, spec, loss);
 }
 
 KVILT_DECL Result<MoveReport> ControlPlane::change(const MemberChange& change, const MoveProgress& progress) {
-    const auto timeout = ring_->operator_timeout();
     return parts_->changes.change(change, progress);
 }
 

@@ -26,7 +26,6 @@ struct ClusterOptions {
                           .has_deadlines = HasDeadlines<typename Ring::Conflict>,
                           .marks_first_ttl = marks_first_ttl<typename Ring::Conflict>,
                           .syncs_clock = Ring::has_leader || Ring::P::durable,
-                          .survives_process = Ring::P::LogKind::provides.has(Trait::survives_process),
                           .reads_see_writes = R::provides.has(Capability::reads_see_writes),
                           .copies = R::replication_factor,
                           .write = R::write_plan(ConsistencyLevel::standard, replication).value_or(WritePlan()),
