@@ -189,7 +189,8 @@ private:
     }
 
     // Replicas otherwise record a commit with the next write. While one is out, a single old copy could make the others
-    // forget this write, so they record it before the client returns, unless that would wait for a disk.
+    // forget this write, so they record it before the client returns. That is an unsynced write, which a busy one
+    // skips.
     void record_commit() {
         const auto is_alive = [this](NodeId node) { return this->coordinator().liveness(node) == Liveness::alive; };
         if (R::all_nodes_vote || !this->coordinator().leases() || std::ranges::all_of(this->replicas(), is_alive))
