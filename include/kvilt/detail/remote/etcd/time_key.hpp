@@ -76,12 +76,14 @@ public:
         add_otherwise(to, Operation::put, [&](pbf_writer& put) { write_put(put, keys_.stored(key), encode(now), 0); });
     }
 
-    // Raises the key in a request of its own, unless the cluster is full or the user lacks permission.
+    // Raises the key in a request of its own, unless the user lacks permission. On a full cluster, only
+    // creating it is an error.
     Result<void> raise(bool creates) {
         const Steady::time_point sent = Steady::now();
         const auto write = [&](pbf_writer& to) { write_raise(to, creates); };
         const Result<Slice> reply = keys_.send(Method::transaction, "commit", write, false);
-        if (!reply && (reply.error() == Errc::full || reply.error().os_code == os::access_denied)) return {};
+        if (!reply && ((reply.error() == Errc::full && !creates) || reply.error().os_code == os::access_denied))
+            return {};
         if (!reply || creates) return reply ? Result<void>() : std::unexpected(reply.error());
         KVILT_TRY(parse(reply->bytes(), [&](pbf_reader message) { return note_reply(message, sent), true; }));
         return {};
