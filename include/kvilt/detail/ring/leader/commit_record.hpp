@@ -4,6 +4,8 @@
 
 #include <kvilt/detail/ring/leader/position.hpp>
 
+#include <utility>
+
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
 // A lower bound on a commit index. It follows the replica's position at a distance, so that most writes need not store
@@ -29,6 +31,11 @@ struct CommitBound {
         if (claimed == known || (claimed < known && is_near && is_recent && from != to)) return false;
         *this = {known, is_near ? to.sequence - known.sequence : fixed};
         return true;
+    }
+    // Like follow(), but the bound stays where it is from now on.
+    bool freeze(Position from) noexcept {
+        base = at(from);
+        return std::exchange(distance, fixed) != fixed;
     }
 
 private:

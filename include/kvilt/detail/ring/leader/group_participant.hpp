@@ -280,7 +280,7 @@ public:
     Result<void> record_commits() {
         KVILT_TRY_ASSIGN(lock, lock_for_client());
         KVILT_TRY(state_.reload_after_failure());
-        return replica_store_.engine().rejects_puts() ? Result<void>() : state_.record_commits();
+        return state_.record_commits();
     }
 
     // ---- snapshots. Call these in a NoWait scope, in which they give up rather than wait for the disk.

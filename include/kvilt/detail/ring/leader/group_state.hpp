@@ -171,6 +171,7 @@ private:
     void add_commit_record(EngineBatch& records, Position to, const TermHistory& history) {
         if (!P::durable || commits_.leases == nullptr) return;
         const auto follow = [&](CommitBound& bound, bool only_synced) {
+            if (replica_store_.engine().rejects_puts()) return bound.freeze(position_); // spares the reserve
             const auto [term, sequence] = commits_.leases->committed(group_, only_synced);
             const bool is_in_term = term == to.term && sequence >= history.start_of_last_term();
             return bound.follow(position_, to, is_in_term ? std::min(to, {term, sequence}) : Position());
