@@ -72,7 +72,7 @@ set(shared_executables
     "long_stores=unit_(memtable|testing)|compositions_(budget|large|space)|simulation_stores"
     "documented_rings=unit_presets|unit_ring_(client|commit|disk_faults|durability|golden|metrics|storage|stories|ttl)"
     "documented_rings=unit_ring_.*(stalls|consistent_hashing|first_disk|restored|bad_disk|admin_races|damage_repair)"
-    "documented_rings=unit_ring_(full_disks|restore_(interrupted|mirror))"
+    "documented_rings=unit_ring_(full_disks|open_recent|restore_(interrupted|mirror))"
     "rings=unit_(ring|allocations_ring|transfer_dual_store)"
     "stores=unit_"
     "compositions=compositions_|simulation_"

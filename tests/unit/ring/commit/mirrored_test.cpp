@@ -122,7 +122,7 @@ TEST_CASE("erases leave no cells, even while a disk is out, and a range erase is
     f.store.erase("a").value();
     const auto before = leader.metadata().writes();
     f.store.erase_range(prefix("key")).value();
-    CHECK(leader.metadata().writes() - before == 3); // with its log entry and the position
+    CHECK(leader.metadata().writes() - before == 5); // with its log entry, the position and the commit index twice
     int cells = 0;
     leader.replica_store().walk(0, {}, false, [&](Bytes, const Cell&) { return ++cells != 0; }).value();
     CHECK(cells == 3);

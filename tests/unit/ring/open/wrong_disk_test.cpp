@@ -2,92 +2,15 @@
 #include <kvilt/backup.hpp>
 #include <kvilt/destroy.hpp>
 
-#include "../ring.hpp"
-#include <map>
-#include <optional>
+#include "movable_disks.hpp"
 
 namespace wrong_disk {
 
-using namespace kvilt;
-using namespace kvilt::testing;
-using Files = std::map<std::string, std::string>;
+using namespace ring;
+using Files = FileContents;
 
-// Three disks, the first of which also has the store's directory.
-template <class S>
-struct Disks {
-    Disks() { create(); }
-
-    static std::string path(std::uint32_t node) { return "/disk" + std::to_string(node) + "/node"; }
-
-    Result<S> try_open(const std::string& suffix = "", MemoryWorld* copy = nullptr) {
-        auto options = ring::small<S>();
-        options.partition.nodes = {
-            {.directory = path(0) + suffix}, {.directory = path(1) + suffix}, {.directory = path(2) + suffix}};
-        return S::open("/disk0/ring" + suffix, options, (copy ? *copy : world).environment());
-    }
-    void create() {
-        open();
-        store->put("key", "old").value();
-        close();
-    }
-    void open() { store.emplace(try_open().value()); }
-    void close() {
-        (void)store->close();
-        store.reset();
-    }
-    void move(const std::string& from, const std::string& to) { world.files().rename(from, to).value(); }
-    void unplug(std::uint32_t node) { move(path(node), path(node) + "-away"); }
-    void plug(std::uint32_t node) { move(path(node) + "-away", path(node)); }
-
-    Files read(const std::string& directory) {
-        Files files;
-        const auto names = world.files().list(directory).value();
-        for (const std::string& name : names) files[name] = world.contents(directory + "/" + name).value_or("");
-        return files;
-    }
-    void write(const std::string& directory, const Files& files) {
-        world.files().create_directory(directory).value();
-        ring::lose_disk(world, directory);
-        for (const auto& [name, text] : files) world.replace(directory + "/" + name, text).value();
-    }
-    void maintain() {
-        for (int round = 0; round < 3; ++round) {
-            world.clock().advance(std::chrono::hours(1));
-            store->cluster().maintain({.time_max = never, .bytes_max = 1_GiB});
-        }
-    }
-    std::optional<Errc> down_reason(std::uint32_t node) {
-        const NodeStatus status = store->cluster().nodes()[node];
-        return status.is_up ? std::nullopt : std::optional(status.down_reason.value().code);
-    }
-    void check_left_alone(std::uint32_t node, Errc why, const Files& files) {
-        CHECK(down_reason(node) == why);
-        store->put("other", "1").value();
-        maintain();
-        CHECK(!store->cluster().rebuild(NodeId{node}));
-        CHECK(!store->cluster().health().empty());
-        CHECK(down_reason(node) == why);
-        CHECK(read(path(node)) == files);
-    }
-    // Nodes `a` and `r` acknowledge a write without `b`. Then `a` is replaced by an old copy, and `r` is unplugged.
-    void forget_a_write(std::uint32_t a, std::uint32_t b, std::uint32_t r) {
-        const Files old = read(path(a));
-        unplug(b);
-        open();
-        store->put("key", "new").value();
-        close();
-        write(path(a), old);
-        unplug(r);
-    }
-    void reopen_often() {
-        for (int run = 0; run < 4; ++run, close()) open();
-    }
-
-    MemoryWorld world{};
-    std::optional<S> store{};
-};
-using WithLeaders = Disks<ring::SlottedLeaders>;
-using Leaderless = Disks<ring::Strict>;
+using WithLeaders = MovableDisks<ring::SlottedLeaders>;
+using Leaderless = MovableDisks<ring::Strict>;
 
 TEST_CASE("no single damaged file keeps a ring closed") {
     for (const std::string directory : {"/disk0/ring", "/disk0/node"})
@@ -314,7 +237,7 @@ TEST_CASE_FIXTURE(WithLeaders, "disks that come and go in any order are not take
 
 TEST_CASE_TEMPLATE("the only disk that knows of a membership change may return late", S, ring::Siblings,
                    ring::RangedLeaders) {
-    Disks<S> disks;
+    MovableDisks<S> disks;
     disks.open();
     std::vector<std::unique_ptr<MemoryWorld>> killed;
     disks.world.on_call([&](const Call& call) {
@@ -454,125 +377,6 @@ TEST_CASE_FIXTURE(WithLeaders, "two copies from the middle of a run do not roll 
     unplug(2);
     open();
     plug(2);
-    CHECK(!store->cluster().start(NodeId{2}));
-    CHECK(down_reason(2) == Errc::conflict);
-}
-
-// Nodes 0 and 2 acknowledge writes without node 1, and the process dies. Then node 0 is replaced by a copy from the
-// same generation, node 2 is unplugged, and node 1 returns. No file of those two shows that anything is missing.
-template <class S>
-struct RecentCopy : Disks<S> {
-    void forget_writes(Bytes durability, bool has_voted) {
-        this->unplug(1);
-        this->world.files().sync_directory("/disk1").value();
-        this->open();
-        if (has_voted) this->store->put("key", "old").value();
-        const Files old = this->read(this->path(0));
-        for (int write = 0; write < (durability == "unsynced" ? 1 : 2); ++write) {
-            this->store->put("key", "new", {.sync = durability == "synced"}).value();
-            if (durability == "sync()") this->store->sync().value();
-        }
-        next = durability == "unsynced" ? this->world.kill()
-                                        : this->world.crash(durability == "synced" || durability == "sync()"
-                                                                ? CrashChoice::nothing_unsynced()
-                                                                : CrashChoice::everything());
-        this->store.reset();
-        ring::lose_disk(*next, this->path(0));
-        for (const auto& [name, text] : old) next->replace(this->path(0) + "/" + name, text).value();
-        move_disk(2, "", "-away");
-        move_disk(1, "-away", "");
-        reopen();
-    }
-    void move_disk(std::uint32_t node, const char* from, const char* to) {
-        next->files().rename(this->path(node) + from, this->path(node) + to).value();
-    }
-    void reopen() {
-        this->store.reset();
-        this->store.emplace(this->try_open("", next.get()).value());
-    }
-    void maintain() {
-        for (int round = 0; round < 3; ++round, next->clock().advance(1h))
-            this->store->cluster().maintain({.time_max = never, .bytes_max = 1_GiB});
-    }
-    void check_history_can_be_kept() {
-        this->store.reset();
-        for (const std::uint32_t node : {0U, 1U}) move_disk(node, "", "-away");
-        reopen();
-        this->store->cluster().rebuild({NodeId{0}, NodeId{1}}, DataLoss::accept).value();
-        reopen();
-        CHECK(this->store->cluster().health().empty());
-        CHECK(this->store->get("key").value() == "new");
-    }
-    ~RecentCopy() { this->store.reset(); }
-
-    std::unique_ptr<MemoryWorld> next{};
-};
-
-// The steps of https://github.com/etcd-io/etcd/issues/13509, while the other node with those writes is absent.
-TEST_CASE_TEMPLATE("a disk keeps the commits that a copy from the last moments before a crash has forgotten", S,
-                   ring::SlottedLeaders, presets::Mirrored) {
-    for (const Bytes durability : {"unsynced", "synced", "sync()"})
-        for (const Bytes when : {"at open", "while running"})
-            for (const bool has_voted : {true, false}) { // otherwise, both histories could use the same term
-                CAPTURE(std::string(durability) + " " + std::string(when) + (has_voted ? "" : " before a vote"));
-                RecentCopy<S> disks;
-                disks.forget_writes(durability, has_voted);
-                disks.store->put("key", "other").value();
-                disks.move_disk(2, "-away", "");
-                if (when == "at open") disks.reopen();
-                CHECK(!disks.store->cluster().start(NodeId{2}));
-                disks.maintain();
-                CHECK(!disks.store->cluster().rebuild(NodeId{2}));
-                CHECK(disks.down_reason(2) == Errc::conflict);
-                CHECK(disks.store->get("key").value() == "other");
-                disks.check_history_can_be_kept();
-            }
-}
-
-TEST_CASE_FIXTURE(RecentCopy<ring::SlottedLeaders>, "a disk that returns in time restores what a copy has forgotten") {
-    forget_writes("unsynced", true);
-    move_disk(2, "-away", "");
-    reopen();
-    CHECK(store->get("key").value() == "new");
-}
-
-TEST_CASE_FIXTURE(RecentCopy<ring::SlottedLeaders>, "a running node does not undo its commits for a later leader") {
-    forget_writes("unsynced", true);
-    move_disk(2, "-away", "");
-    reopen();
-    store->cluster().faults().cut(NodeId{0}, NodeId{2});
-    store->via(NodeId{0}).put("key", "other").value();
-    store->cluster().faults().heal_all();
-    maintain();
-    CHECK(!store->cluster().health().empty());
-    check_history_can_be_kept();
-}
-
-TEST_CASE_FIXTURE(RecentCopy<presets::Mirrored>, "unsynced writes that a power loss has taken are no fork") {
-    forget_writes("unsynced, then a power loss", true);
-    store->put("key", "other").value();
-    move_disk(2, "-away", "");
-    store->cluster().start(NodeId{2}).value();
-    maintain();
-    CHECK(store->get("key", level::all).value() == "other");
-}
-
-TEST_CASE_FIXTURE(RecentCopy<presets::Mirrored>,
-                  "two copies from just before a crash do not roll the third disk back") {
-    open();
-    store->put("key", "old").value();
-    const Files first = read(path(0)), second = read(path(1));
-    for (int write = 0; write < 2; ++write) store->put("key", "new").value();
-    next = world.kill();
-    for (const std::uint32_t node : {0U, 1U}) {
-        ring::lose_disk(*next, path(node));
-        for (const auto& [name, text] : node == 0 ? first : second)
-            next->replace(path(node) + "/" + name, text).value();
-    }
-    move_disk(2, "", "-away");
-    reopen();
-    store->put("key", "other").value();
-    move_disk(2, "-away", "");
     CHECK(!store->cluster().start(NodeId{2}));
     CHECK(down_reason(2) == Errc::conflict);
 }
