@@ -68,7 +68,8 @@ TEST_CASE("a stalled snapshot on etcd does not show a value beside the removal o
     std::atomic<int> requests = 0;
     proxy.set_filter([&](bool to_server, std::string& bytes) {
         if (!to_server || !bytes.contains("shop/") || requests++ >= stalls) return FaultyProxy::Fate::pass;
-        if (requests == 2) clock.minutes += 20, servers.etcdctl({"del", "shop/b"}); // as etcd would
+        ++clock.minutes;
+        if (requests == std::min(stalls, 2)) clock.minutes += 20, servers.etcdctl({"del", "shop/b"}); // as etcd would
         std::this_thread::sleep_for(1100ms);
         return FaultyProxy::Fate::pass;
     });
