@@ -40,6 +40,18 @@ public:
         return GroupHistories(records, boot_id);
     }
 
+    // Reads the same groups from a running node, with lookups, because a scan would verify the WAL beside its writers.
+    // A commit record that is older than the position can claim too much only in the node's current term.
+    Result<GroupHistories> read_same_groups(const NodeMetadata& running) const {
+        Records records;
+        for (const auto& group : groups_)
+            for (const Bytes names : {commit_prefix, position_prefix, terms_prefix}) {
+                const std::string name = std::string(names) + group.first;
+                KVILT_TRY(running.view(name, [&](Bytes value) { records.emplace(name, value); }));
+            }
+        return GroupHistories(records, running.boot_id());
+    }
+
     bool has_diverged_from(const GroupHistories& other) const {
         return std::ranges::any_of(groups_, [&](const auto& own) {
             const auto theirs = other.groups_.find(own.first);

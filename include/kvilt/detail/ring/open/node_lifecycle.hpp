@@ -341,7 +341,7 @@ private:
         return std::ranges::any_of(ring_.members(node), [&](NodeId other) {
             const auto replica = ring_.slot(other).enter();
             if (!replica || ring_.slot(other).is_congested()) return false;
-            const auto theirs = GroupHistories::read(replica->storage(), replica->metadata().boot_id());
+            const auto theirs = histories.read_same_groups(replica->metadata());
             return theirs && theirs->has_diverged_from(histories);
         });
     }
