@@ -1,4 +1,4 @@
-// What a replica knows to be committed, so that it can tell whether the other replicas have lost it.
+// Stores a replica's commit index, which is used to detect that the other replicas have lost committed writes.
 // docs/decisions/0119-identify-a-disk-before-writing-to-it.md
 #pragma once
 
