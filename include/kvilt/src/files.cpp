@@ -7,6 +7,7 @@
 #include <kvilt/detail/engine/space/space_manager.ipp>
 #include <kvilt/detail/engine/store_copies.ipp>
 #include <kvilt/detail/engine/store_directory.ipp>
+#include <kvilt/detail/log/frame_index.ipp>
 #include <kvilt/detail/log/recovery_analysis.ipp>
 #include <kvilt/detail/log/segment_file.ipp>
 #include <kvilt/detail/log/segment_table.ipp>

@@ -4,8 +4,11 @@
 
 #include <kvilt/detail/core/assert.hpp>
 #include <kvilt/detail/core/function_ref.hpp>
+#include <kvilt/detail/core/thread_annotations.hpp>
+#include <kvilt/detail/log/frame_index.hpp>
 #include <kvilt/detail/log/segment_memory.hpp>
 #include <kvilt/detail/log/segment_writer.hpp>
+#include <kvilt/detail/log/verify_frames.hpp>
 
 #include <atomic>
 #include <memory>
@@ -14,7 +17,7 @@
 namespace kvilt::inline KVILT_ABI::log::detail {
 
 // After a segment is freed, the log may reuse this object and its file for a later segment. The log's mutex guards all
-// mutable fields except `end`, which only the writer modifies.
+// mutable fields except `end`, which only the writer modifies, and `frames`.
 template <ThreadsTag Threads, class Policy, class Memory>
 struct LogSegment {
     std::string path{};           // read without a lock for error messages, so it never changes
@@ -36,6 +39,10 @@ struct LogSegment {
     bool listed = false;                     // recovery found it in the manifest, so it is fully durable
     std::uint32_t rewritten_end = 0;         // how far recovery has rewritten it
     SegmentWriter<Threads, Policy> writer{}; // refers to `file`, so it is declared later
+
+    // Has its own mutex, so that extending it does not stall the writer.
+    mutable FrameIndex frames{};
+    mutable detail::CheckedMutex<typename Threads::Mutex> frames_mutex{};
 
     const std::string& current_path() const noexcept { return moved_to.empty() ? path : moved_to; }
     Bytes span() const noexcept { return {memory.data(), capacity}; }
@@ -105,6 +112,21 @@ struct LogSegment {
                 LogPosition::unpack(synced_and_kind),
                 static_cast<FrameKind>(synced_and_kind & 7),
                 {at + Frame::header_bytes, coding::load<std::uint32_t>(at + 4)}};
+    }
+
+    // Verifies the frame that contains the byte at `offset`, and returns its records. Any thread may call this.
+    Result<Bytes> verify_at(std::uint64_t identity, std::uint32_t offset) const {
+        const Bytes bytes = span().substr(0, end.load(std::memory_order_acquire));
+        LogPosition start{number, 0};
+        {
+            const detail::MutexLock lock(frames_mutex);
+            start.offset = frames.find(bytes, {number, offset});
+        }
+        const auto frame = frame_at(bytes, identity, start);
+        if (frame && offset < frame->end()) return frame->records;
+        const detail::MutexLock lock(frames_mutex);
+        frames.clear();
+        return damaged_frame(path, start.offset);
     }
 
     // Records the synced position in an empty frame after the end of the log, so that recovery can tell corruption from

@@ -381,9 +381,7 @@ public:
             segment = segments_.find_address(address);
         }
         if (segment == nullptr) return Bytes();
-        const Bytes bytes = segment->span().substr(0, segment->end.load(std::memory_order_acquire));
-        const auto offset = static_cast<std::uint32_t>(address - bytes.data());
-        return verify_frame_around(bytes, context().identity, {segment->number, offset}, segment->path);
+        return segment->verify_at(context().identity, static_cast<std::uint32_t>(address - segment->memory.data()));
     }
 
 protected: // for WithHistory

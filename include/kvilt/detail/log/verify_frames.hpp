@@ -28,13 +28,6 @@ namespace kvilt::inline KVILT_ABI::log::detail {
     return from.offset;
 }
 
-// Verifies the frame that contains the byte at `inside`, and returns its records. Records do not point to their frames,
-// so this searches backwards for a valid header. Unless the frame is corrupt, the search stays within it. If part of a
-// value resembles a header, checking that candidate may read a link while a writer modifies it. The checksum rejects
-// the candidate regardless, but ThreadSanitizer may report the read.
-KVILT_DECL Result<Bytes> verify_frame_around(Bytes segment, std::uint64_t identity, LogPosition inside,
-                                             const std::string& path);
-
 } // namespace kvilt::inline KVILT_ABI::log::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
