@@ -68,6 +68,7 @@ struct FramedLog {
 TEST_CASE_TEMPLATE("every address leads to its frame, in growing and in reused segments", L, log::Mapped,
                    log::Written) {
     FramedLog<L> scene;
+    log::detail::FrameIndex index; // asked directly too, because the log would fall back to a search
     std::set<const char*> memories;
     std::set<std::uint32_t> numbers;
     for (std::uint64_t step = 0; step < 400; ++step) {
@@ -78,9 +79,14 @@ TEST_CASE_TEMPLATE("every address leads to its frame, in growing and in reused s
         const std::vector<Bytes> frames = scene.frames();
         for (std::uint64_t probe = 0; probe < 4; ++probe) {
             const Bytes records = frames[mix(step, probe) % frames.size()];
-            for (const std::size_t offset : {std::size_t{0}, std::size_t(mix(probe, step) % records.size())})
+            const Bytes segment = scene.harness.log().contents(scene.harness.log().active());
+            const auto first = static_cast<std::size_t>(records.data() - segment.data());
+            for (const std::size_t offset :
+                 {std::size_t{0}, std::size_t(mix(probe, step) % records.size()), records.size() - 1}) {
                 REQUIRE(scene.finds(records, offset));
-            REQUIRE(scene.finds(records, records.size() - 1));
+                const LogPosition inside{scene.harness.log().active(), static_cast<std::uint32_t>(first + offset)};
+                REQUIRE(index.find(segment, inside) == first - Frame::header_bytes);
+            }
         }
     }
     CHECK(memories.size() < numbers.size());
@@ -94,7 +100,7 @@ TEST_CASE("a value that is a valid frame is not taken for one") {
     for (std::size_t offset = 0; offset < records.size(); ++offset) REQUIRE(scene.finds(records, offset));
 }
 
-TEST_CASE("a damaged frame is reported, and does no harm once it reads correctly again") {
+TEST_CASE("damage is reported for its frame alone, and only while it lasts") {
     for (const bool is_indexed : {false, true})
         for (std::size_t bit = 0; bit < 8 * (Frame::header_bytes + 8); ++bit) {
             FramedLog<log::Written> scene;
@@ -109,9 +115,8 @@ TEST_CASE("a damaged frame is reported, and does no harm once it reads correctly
             char& byte = header[bit / 8 + (bit / 8 < Frame::header_bytes ? 0 : LogRecord::header_bytes)];
             const auto flip = [&] { byte = static_cast<char>(byte ^ 1 << bit % 8); };
             flip();
-            const bool is_in_length = bit / 32 == 1;
             CHECK(scene.finds(frames[0], 0));
-            CHECK((scene.finds(frames.back(), 0) || is_in_length));
+            for (const Bytes later : {frames[3], frames[2]}) CHECK(scene.finds(later, later.size() - 1));
             const Result<Bytes> found = scene.harness.log().verify_at(frames[1].data());
             REQUIRE((!found && found.error() == Errc::corruption));
 
@@ -123,6 +128,10 @@ TEST_CASE("a damaged frame is reported, and does no harm once it reads correctly
 // ThreadSanitizer reports it if the false header is tried, because the lengths of its first record are a link.
 TEST_CASE_TEMPLATE("frames are verified while the writer appends and changes links", L, log::Mapped, log::Written) {
     FramedLog<L> scene;
+    SUBCASE("in an intact segment") {}
+    SUBCASE("after a damaged length") {
+        const_cast<char*>(scene.commit_pair([](char*, LogPosition) {}).data())[-9] = 1;
+    }
     const auto false_header = [](char* at, LogPosition) {
         const std::uint64_t words[] = {std::uint64_t{40} << 32 | 1, 0};
         std::memcpy(at, words, sizeof words);
@@ -141,9 +150,9 @@ TEST_CASE_TEMPLATE("frames are verified while the writer appends and changes lin
         records = scene.commit_pair(false_header);
         for (const std::size_t seen = rounds; rounds == seen;) std::this_thread::yield();
         ++committed;
-        scene.harness.log().for_each(scene.harness.log().active(), [](LogRecord& record) {
-            record.set_older(record.older() == nullptr ? &record : nullptr);
-        });
+        for (std::size_t at = 0; at < committed; ++at)
+            Frame{.records = frames[at]}.for_each(
+                [](LogRecord& record) { record.set_older(record.older() == nullptr ? &record : nullptr); });
     }
     first.join();
     second.join();

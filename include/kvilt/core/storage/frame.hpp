@@ -117,6 +117,30 @@ namespace kvilt::inline KVILT_ABI::ext {
     KVILT_STORE_RELEASE(*reinterpret_cast<std::uint32_t*>(at), sum);
 }
 
+} // namespace kvilt::inline KVILT_ABI::ext
+
+namespace kvilt::inline KVILT_ABI::detail {
+
+// Like frame_at(), but `rest` starts at the frame, so it may be a copy.
+[[KVILT_ALWAYS_INLINE]] inline std::optional<Frame> leading_frame(Bytes rest, std::uint64_t identity,
+                                                                  LogPosition position) noexcept {
+    if (rest.size() < Frame::header_bytes) return std::nullopt;
+    const auto sum = coding::load<std::uint32_t>(rest.data());
+    const std::size_t length = coding::load<std::uint32_t>(rest.data() + 4);
+    const auto synced_and_kind = coding::load<std::uint64_t>(rest.data() + 8);
+    const auto kind = static_cast<std::uint8_t>(synced_and_kind & 7);
+    if (sum == 0 || length % 8 != 0 || length > rest.size() - Frame::header_bytes || kind >= frame_kinds) return {};
+    const Bytes records = rest.substr(Frame::header_bytes, length);
+    const LogPosition synced = LogPosition::unpack(synced_and_kind);
+    if (synced > position || !records_well_formed(records)) return std::nullopt;
+    if (frame_checksum(frame_seed(identity, position), synced_and_kind, records) != sum) return {};
+    return Frame{position, synced, static_cast<FrameKind>(kind), records};
+}
+
+} // namespace kvilt::inline KVILT_ABI::detail
+
+namespace kvilt::inline KVILT_ABI::ext {
+
 /// Validates and returns the frame at `position.offset` in `file`, which must be 8-byte aligned.
 ///
 /// Safe to call on arbitrary bytes. It reads no further than the length that the frame header declares.
@@ -124,18 +148,7 @@ namespace kvilt::inline KVILT_ABI::ext {
 /// @return The frame, or `std::nullopt` at the end of the log, in a gap or if the frame is corrupt.
 inline std::optional<Frame> frame_at(Bytes file, std::uint64_t identity, LogPosition position) noexcept {
     if (position.offset % 8 != 0 || file.size() < position.offset) return std::nullopt;
-    const Bytes rest = file.substr(position.offset);
-    if (rest.size() < Frame::header_bytes) return std::nullopt;
-    const auto sum = detail::coding::load<std::uint32_t>(rest.data());
-    const std::size_t length = detail::coding::load<std::uint32_t>(rest.data() + 4);
-    const auto synced_and_kind = detail::coding::load<std::uint64_t>(rest.data() + 8);
-    const auto kind = static_cast<std::uint8_t>(synced_and_kind & 7);
-    if (sum == 0 || length % 8 != 0 || length > rest.size() - Frame::header_bytes || kind >= frame_kinds) return {};
-    const Bytes records = rest.substr(Frame::header_bytes, length);
-    const LogPosition synced = LogPosition::unpack(synced_and_kind);
-    if (synced > position || !detail::records_well_formed(records)) return std::nullopt;
-    if (detail::frame_checksum(detail::frame_seed(identity, position), synced_and_kind, records) != sum) return {};
-    return Frame{position, synced, static_cast<FrameKind>(kind), records};
+    return detail::leading_frame(file.substr(position.offset), identity, position);
 }
 
 /// The first 64 bytes of every WAL segment and manifest.

@@ -10,18 +10,15 @@ namespace kvilt::inline KVILT_ABI::log::detail {
 // A sparse index of frame offsets. It is built on demand, so it costs writers nothing, and takes 1/128 of the bytes
 // that it covers.
 //
-// It only ever steps from one frame header to the next, and those never change. A search for something that looks like
-// a header would also parse values, and then read the links between records while a writer changes them.
+// It steps from one frame header to the next, so it reads only bytes that never change, and never takes a value for a
+// frame.
 //
 // Not thread-safe.
 class FrameIndex {
 public:
-    // Returns the offset of the frame that contains the byte at `inside`, or of an earlier frame whose length is
-    // impossible. Nothing is verified. `segment` ends at a frame boundary, and may have grown since the last call.
+    // Returns the offset of the frame that contains the byte at `inside`. Nothing is verified, so the offset can be
+    // wrong after a damaged length. `segment` ends at a frame boundary, and may have grown since the last call.
     KVILT_DECL std::uint32_t find(Bytes segment, LogPosition inside);
-
-    // Call if the frame is not valid, because a damaged length may have led to the offsets in the index.
-    void clear() noexcept { starts_.clear(); }
 
 private:
     static constexpr std::size_t stride = 512;

@@ -9,7 +9,7 @@
 namespace kvilt::inline KVILT_ABI::log::detail {
 
 KVILT_DECL std::uint32_t FrameIndex::find(Bytes segment, LogPosition inside) {
-    if (std::exchange(number_, inside.number) != inside.number) clear();
+    if (std::exchange(number_, inside.number) != inside.number) starts_.clear();
     if (starts_.empty()) starts_.push_back(FileHeader::bytes);
     std::size_t at = starts_[std::min(inside.offset / stride, starts_.size() - 1)];
     while (at + Frame::header_bytes <= segment.size()) {

@@ -124,9 +124,7 @@ struct LogSegment {
         }
         const auto frame = frame_at(bytes, identity, start);
         if (frame && offset < frame->end()) return frame->records;
-        const detail::MutexLock lock(frames_mutex);
-        frames.clear();
-        return damaged_frame(path, start.offset);
+        return search_frame_around(bytes, identity, {number, offset}, path);
     }
 
     // Records the synced position in an empty frame after the end of the log, so that recovery can tell corruption from

@@ -28,6 +28,12 @@ namespace kvilt::inline KVILT_ABI::log::detail {
     return from.offset;
 }
 
+// Verifies the frame that contains the byte at `inside`, and returns its records. It tries every earlier position, so
+// it also finds an intact frame that follows a damaged length. A false candidate can cover links that a writer is
+// changing, so each candidate is copied with atomic loads and validated in the copy.
+[[KVILT_COLD]] KVILT_DECL Result<Bytes> search_frame_around(Bytes segment, std::uint64_t identity, LogPosition inside,
+                                                            const std::string& path);
+
 } // namespace kvilt::inline KVILT_ABI::log::detail
 
 #ifndef KVILT_SEPARATE_COMPILATION
