@@ -315,8 +315,10 @@ public:
             shortfall_.commits.seen = state_.published.load();
         }
         state_.space.end_reclaiming(writer.usage());
+        // `wanted_bytes` include a margin. If the writes fit without it and then lose the space again, they may retry.
+        const bool writes_fit = state_.space.has_waiting_writes() && state_.space.has_enough(writer.usage());
         lock.unlock();
-        if (tries) note_attempt(!has_free(wanted_bytes));
+        if (tries) note_attempt(!has_free(wanted_bytes) && !writes_fit);
         return done;
     }
 
@@ -448,9 +450,10 @@ private:
     }
 
     // Whether too little has changed since the last shortfall. Otherwise a program that alternates between erases and
-    // rejected puts would have a file rewritten for each erased key.
+    // rejected puts would have a file rewritten for each erased key. A compaction that has started since may hold the
+    // very space that a write needs.
     [[KVILT_COLD]] bool is_futile() KVILT_REQUIRES(maintainer_lock) KVILT_EXCLUDES(writer_lock) {
-        if (now() >= shortfall_.until || state_.snapshots.oldest() != shortfall_.oldest_snapshot ||
+        if (job_ || now() >= shortfall_.until || state_.snapshots.oldest() != shortfall_.oldest_snapshot ||
             state_.space.free_share_bytes() > shortfall_.free_bytes)
             return false;
         const detail::MutexLock lock(state_.writer);
