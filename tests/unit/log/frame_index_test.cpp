@@ -158,3 +158,43 @@ TEST_CASE_TEMPLATE("frames are verified while the writer appends and changes lin
     second.join();
     CHECK(wrong == 0);
 }
+
+// Each damaged length below makes a parser take a link for a length. ThreadSanitizer reports a plain load of it, and
+// using it after another load has passed the bounds check reads beyond the segment.
+TEST_CASE("a damaged length that leads to a changing link is reported") {
+    FramedLog<log::Written> scene;
+    const Bytes damaged = scene.commit_pair([](char*, LogPosition) {});
+    const Bytes intact = scene.commit_pair([](char* at, LogPosition) {
+        const std::uint64_t false_header[] = {std::uint64_t{40} << 32 | 1, 0};
+        std::memcpy(at, false_header, sizeof false_header);
+    });
+    for (int frame = 0; frame < 2; ++frame) scene.commit_pair([](char*, LogPosition) {});
+    const auto lengthen = [&](std::ptrdiff_t field, std::uint32_t bytes) {
+        char* const at = const_cast<char*>(damaged.data()) + field;
+        kvilt::detail::coding::store(at, kvilt::detail::coding::load<std::uint32_t>(at) + bytes);
+    };
+    constexpr std::ptrdiff_t frame_length = -12;
+    SUBCASE("the next header is a link") { lengthen(frame_length, 16); }
+    SUBCASE("the next header is in a value") { lengthen(frame_length, 48); }
+    SUBCASE("the frame takes the next header for a record") { lengthen(frame_length, 32); }
+#ifndef KVILT_THREAD_SANITIZER // the checksum reads the link here, and fails for either value
+    constexpr std::ptrdiff_t last_value_length = 64 + 20;
+    SUBCASE("a record ends in the next frame") { lengthen(frame_length, 88), lengthen(last_value_length, 64); }
+#endif
+
+    std::atomic<bool> done = false;
+    std::atomic<std::size_t> changes = 0;
+    std::thread writer([&] {
+        for (; !done; changes.fetch_add(1, std::memory_order_relaxed))
+            Frame{.records = intact}.for_each(
+                [](LogRecord& record) { record.set_older(record.older() == nullptr ? &record : nullptr); });
+    });
+    std::size_t wrong = 0;
+    for (int round = 0; round < 20'000 || changes.load(std::memory_order_relaxed) < 1000; ++round) {
+        wrong += !scene.finds(intact, intact.size() - 1) || !scene.finds(intact, 56);
+        wrong += scene.harness.log().verify_frames({scene.harness.log().active(), 0}).ok();
+    }
+    done = true;
+    writer.join();
+    CHECK(wrong == 0);
+}

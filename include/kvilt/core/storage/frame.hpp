@@ -77,12 +77,15 @@ inline std::uint64_t frame_seed(std::uint64_t identity, LogPosition position) no
     return mix(identity, position.packed());
 }
 
-// `records` must be well-formed.
+// `records` must be well-formed, unless `checks` is set: the result is then 0 if they are not.
+template <bool checks = false>
 [[KVILT_ALWAYS_INLINE]] inline std::uint32_t frame_checksum(std::uint64_t seed, std::uint64_t synced_and_kind,
                                                             Bytes records) noexcept {
     std::uint64_t sum = mix(seed ^ synced_and_kind, records.size());
     for (std::size_t at = 0; at < records.size();) {
-        const std::size_t bytes = reinterpret_cast<const LogRecord*>(records.data() + at)->bytes();
+        const std::size_t bytes = checks ? LogRecord::checked_bytes({records.data() + at, records.size() - at})
+                                         : reinterpret_cast<const LogRecord*>(records.data() + at)->bytes();
+        if (checks && bytes == 0) return 0;
         sum = checksum64({records.data() + at + LogRecord::checksum_begin, bytes - LogRecord::checksum_begin}, sum);
         at += bytes;
     }
@@ -92,8 +95,9 @@ inline std::uint64_t frame_seed(std::uint64_t identity, LogPosition position) no
 
 inline bool records_well_formed(Bytes records) noexcept {
     while (!records.empty()) {
-        if (!LogRecord::well_formed(records)) return false;
-        records.remove_prefix(reinterpret_cast<const LogRecord*>(records.data())->bytes());
+        const std::size_t bytes = LogRecord::checked_bytes(records);
+        if (bytes == 0) return false;
+        records.remove_prefix(bytes);
     }
     return true;
 }
@@ -122,18 +126,23 @@ namespace kvilt::inline KVILT_ABI::ext {
 namespace kvilt::inline KVILT_ABI::detail {
 
 // Like frame_at(), but `rest` starts at the frame, so it may be a copy.
+//
+// After a damaged length, any word may be a link that a writer is changing. Each pass therefore loads a length once,
+// and checks it before use. The first pass rejects most false frames. Hashing the others may still race with the
+// writer, which only changes a checksum that does not match anyway.
 [[KVILT_ALWAYS_INLINE]] inline std::optional<Frame> leading_frame(Bytes rest, std::uint64_t identity,
                                                                   LogPosition position) noexcept {
     if (rest.size() < Frame::header_bytes) return std::nullopt;
-    const auto sum = coding::load<std::uint32_t>(rest.data());
-    const std::size_t length = coding::load<std::uint32_t>(rest.data() + 4);
-    const auto synced_and_kind = coding::load<std::uint64_t>(rest.data() + 8);
+    const auto* const header = reinterpret_cast<const std::uint64_t*>(rest.data());
+    const std::uint64_t sum_and_length = KVILT_LOAD_RELAXED(header[0]), synced_and_kind = KVILT_LOAD_RELAXED(header[1]);
+    const auto sum = static_cast<std::uint32_t>(sum_and_length);
+    const std::size_t length = sum_and_length >> 32;
     const auto kind = static_cast<std::uint8_t>(synced_and_kind & 7);
     if (sum == 0 || length % 8 != 0 || length > rest.size() - Frame::header_bytes || kind >= frame_kinds) return {};
     const Bytes records = rest.substr(Frame::header_bytes, length);
     const LogPosition synced = LogPosition::unpack(synced_and_kind);
     if (synced > position || !records_well_formed(records)) return std::nullopt;
-    if (frame_checksum(frame_seed(identity, position), synced_and_kind, records) != sum) return {};
+    if (frame_checksum<true>(frame_seed(identity, position), synced_and_kind, records) != sum) return {};
     return Frame{position, synced, static_cast<FrameKind>(kind), records};
 }
 

@@ -167,17 +167,21 @@ public:
         return record;
     }
 
-    /// Returns whether `bytes` starts with a complete record: the lengths fit, the padding is zero and the kind is
-    /// valid.
-    static bool well_formed(Bytes bytes) noexcept {
-        if (bytes.size() < header_bytes) return false;
+    /// Returns the size of the complete record that `bytes` starts with: its lengths fit, its padding is zero and its
+    /// kind is valid. Returns 0 if there is no such record. `bytes` must be 8-byte aligned.
+    ///
+    /// The result is at most `bytes.size()`, even if damage has led the caller to a link that a writer is changing.
+    static std::size_t checked_bytes(Bytes bytes) noexcept {
+        if (bytes.size() < header_bytes) return 0;
         const auto* record = reinterpret_cast<const LogRecord*>(bytes.data());
-        const std::size_t data = header_bytes + record->stamp_bytes() + record->key_bytes() + record->value_bytes_;
-        const std::size_t end = record->bytes();
-        if (end > bytes.size() || (record->tag() & 0xff) >= record_kinds) return false;
-        std::uint64_t last_word; // little-endian, so the padding is in its high bytes
-        std::memcpy(&last_word, bytes.data() + end - 8, 8);
-        return data == end || last_word >> 8 * (data % 8) == 0;
+        const std::size_t key_and_stamp = KVILT_LOAD_RELAXED(record->key_and_stamp_bytes_);
+        const std::size_t data = header_bytes + (key_and_stamp >> 15) + (key_and_stamp & stamp_bytes_max) +
+                                 KVILT_LOAD_RELAXED(record->value_bytes_);
+        const std::size_t end = detail::round_up(data, 8);
+        if (end > bytes.size() || (record->tag() & 0xff) >= record_kinds) return 0;
+        // Little-endian, so the padding is in the high bytes of the last word.
+        const auto* const words = reinterpret_cast<const std::uint64_t*>(bytes.data());
+        return data == end || KVILT_LOAD_RELAXED(words[data / 8]) >> 8 * (data % 8) == 0 ? end : 0;
     }
 
 private:

@@ -10,8 +10,8 @@ namespace kvilt::inline KVILT_ABI::log::detail {
 // A sparse index of frame offsets. It is built on demand, so it costs writers nothing, and takes 1/128 of the bytes
 // that it covers.
 //
-// It steps from one frame header to the next, so it reads only bytes that never change, and never takes a value for a
-// frame.
+// It steps from one frame header to the next, so it never takes a value for a frame. A damaged length can lead it to a
+// link that a writer is changing, so it loads the headers atomically.
 //
 // Not thread-safe.
 class FrameIndex {

@@ -13,7 +13,8 @@ KVILT_DECL std::uint32_t FrameIndex::find(Bytes segment, LogPosition inside) {
     if (starts_.empty()) starts_.push_back(FileHeader::bytes);
     std::size_t at = starts_[std::min(inside.offset / stride, starts_.size() - 1)];
     while (at + Frame::header_bytes <= segment.size()) {
-        const std::size_t end = at + Frame::header_bytes + coding::load<std::uint32_t>(segment.data() + at + 4);
+        const auto* const header = reinterpret_cast<const std::uint64_t*>(segment.data() + at);
+        const std::size_t end = at + Frame::header_bytes + (KVILT_LOAD_RELAXED(*header) >> 32);
         if (end % 8 != 0 || end > segment.size()) break;
         while (starts_.size() * stride < end) starts_.push_back(static_cast<std::uint32_t>(at));
         if (inside.offset < end) break;

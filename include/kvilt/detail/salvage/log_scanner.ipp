@@ -167,7 +167,7 @@ KVILT_DECL void LogScanner::add_gap(const std::string& path, std::size_t offset,
     bytes = rest.substr(0, coding::load<std::uint32_t>(bytes.data() + 4));
     const std::size_t frame_bytes = bytes.size();
     bool erases_range = false; // whose keys are unknown
-    while (LogRecord::well_formed(bytes)) {
+    while (LogRecord::checked_bytes(bytes) != 0) {
         const auto* const record = reinterpret_cast<const LogRecord*>(bytes.data());
         if (record->sequence() != 0) gaps_.back().probable_keys.emplace_back(record->key());
         erases_range |= record->kind() == RecordKind::range_tombstone;
