@@ -89,6 +89,20 @@ TEST_CASE("erases use the second half of the reserve only after reclaiming has f
     CHECK(managed.reserve.bytes() < 64_KiB);
 }
 
+TEST_CASE("after a failed flush an erase gets its own attempt to reclaim space before it uses the reserve") {
+    ManagedDisk managed;
+    REQUIRE(managed.put().value());
+    managed.world.set_capacity(managed.world.used_bytes());
+    const auto erase = [&] { return managed.space.handle_full_memtables(managed, managed.usage, 100, false).value(); };
+    managed.space.note_flush_failed();
+    CHECK(!managed.space.has_waiting_erase());
+    managed.reclaim(false);
+    CHECK(!erase());
+    CHECK(managed.space.has_waiting_erase());
+    managed.reclaim(false);
+    CHECK(erase());
+}
+
 TEST_CASE("a put does not wait forever if the free space is overestimated") {
     ManagedDisk managed;
     managed.world.inject({.kind = CallKind::reserve, .os_code = EDQUOT, .for_ever = true});

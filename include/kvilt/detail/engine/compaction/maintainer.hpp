@@ -316,7 +316,7 @@ public:
         }
         state_.space.end_reclaiming(writer.usage());
         // `wanted_bytes` include a margin. If the writes fit without it and then lose the space again, they may retry.
-        const bool writes_fit = state_.space.has_waiting_writes() && state_.space.has_enough(writer.usage());
+        const bool writes_fit = state_.space.has_waiting_writes() && writer.waiting_writes_fit();
         lock.unlock();
         if (tries) note_attempt(!has_free(wanted_bytes) && !writes_fit);
         return done;

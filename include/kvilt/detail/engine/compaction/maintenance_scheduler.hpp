@@ -346,7 +346,7 @@ private:
 
     bool waiting_writes_fit() KVILT_EXCLUDES(writer_lock) {
         const detail::MutexLock lock(state_.writer);
-        return (writer_.may_freeze() || !writer_.memtable_full()) && state_.space.has_enough(writer_.usage());
+        return writer_.waiting_writes_fit();
     }
 
     void note_stall() noexcept { state_.counters.stalls.fetch_add(1, std::memory_order_relaxed); }

@@ -120,7 +120,7 @@ public:
     // ---- reclamation; the caller also holds the maintainer lock
 
     // Asks for all garbage to be reclaimed, because a flush had no room.
-    void note_flush_failed() noexcept { want(unlimited, 0, false); }
+    void note_flush_failed() noexcept { want(unlimited, 0, true); }
 
     // The free space at which reclamation for the waiting writes may stop.
     std::size_t wanted_bytes() const noexcept { return wanted_bytes_; }

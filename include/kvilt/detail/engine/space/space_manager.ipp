@@ -83,6 +83,11 @@ KVILT_DECL Result<bool> SpaceManager::start_segment(Wal& wal, const Usage& usage
 KVILT_DECL Result<bool> SpaceManager::handle_full_memtables(Wal& wal, const Usage& usage, std::size_t body_bytes,
                                                             bool grows) {
     if (state() != SpaceState::exhausted) return false;
+    // An attempt that is not worth making for a put may still be for an erase.
+    if (!grows && !has_waiting_erase_) {
+        want(unlimited, 0, false);
+        return false;
+    }
     if (!grows && start_segment_for_erase(wal, usage, body_bytes)) return true;
     note_verdict(false);
     return failure(Errc::full, "flush", disk_.directory + ": free some disk space", detail::os::no_space);

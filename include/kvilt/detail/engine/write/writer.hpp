@@ -320,6 +320,11 @@ public:
         return active.log_bytes + active.index.bytes_used() >= memtable_bytes_max() || too_many_entries();
     }
 
+    // Whether the writes that are waiting for disk space are known to succeed now.
+    bool waiting_writes_fit() const KVILT_REQUIRES(writer_lock) {
+        return (may_freeze() || !memtable_full()) && state_.space.has_enough(usage());
+    }
+
     // Ends the active segment and starts a new one.
     Result<void> begin_segment() KVILT_REQUIRES(writer_lock) {
         if constexpr (P::tables) {
