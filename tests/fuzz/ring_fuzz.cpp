@@ -110,6 +110,7 @@ using Names = std::vector<const char*>;
 const Names recovery_records{"peers", "clock", "witness",  "unsettled", "listed",
                              "swept", "marks", "unlogged", "log/1",     "log/1-resume"};
 const Names absence_records{"missed", "mounts"};
+const Names commit_records{"committed/1", "committed/0", "committed/2"};
 
 // The metadata records come first, then the time of each hint, then the keys and values of the logs and indexes.
 ring::EngineBatch edit_records(fuzz::Input input, const Names& names, const ring::NodeEngine& node) {
@@ -218,14 +219,14 @@ void edit_messages(fuzz::Input& input) {
 
 } // namespace
 
-// The first byte chooses the state, and the second the part of it to edit.
+// The first byte chooses the state, and the second the part of it to edit. Adding 8 to it selects the commit records.
 int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     enum State : std::uint8_t { leaderless, mirror, interrupted, backup, pairs, messages };
     static const World lagging_mirror = lagging(Kind::mirror);
     static const World valid[]{lagging(Kind::leaderless), lagging_mirror->kill(), catching_up(*lagging_mirror),
                                backed_up(*lagging_mirror), lagging(Kind::pairs)};
     fuzz::Input input(data, size);
-    const std::size_t state = input.number(1) % (messages + 1), part = input.number(1) % 8;
+    const std::size_t state = input.number(1) % (messages + 1), choice = input.number(1), part = choice % 8;
     if (state == messages) return edit_messages(input), 0;
     const bool intact = input.empty(), edits_absences = state != backup && part == 4;
     const Kind kind = state == leaderless ? Kind::leaderless : state == pairs ? Kind::pairs : Kind::mirror;
@@ -233,7 +234,8 @@ int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     if (state == backup) {
         if (!edit_backup(input, *world, part)) return require(!intact), 0;
     } else if (part < 5) { // one node, or the same edits on all
-        const Names& names = edits_absences ? absence_records : recovery_records;
+        const bool edits_commits = choice % 16 >= 8 && kind != Kind::leaderless;
+        const Names& names = edits_commits ? commit_records : edits_absences ? absence_records : recovery_records;
         for (std::size_t node = 0; node < 3; ++node)
             if (part == node || part >= 3)
                 Ring::edit_node(*world, kind, node + 1, std::bind_front(edit_records, input, std::cref(names)));
