@@ -197,7 +197,10 @@ Result<std::uint64_t> verify_rows(const StoreReader& store, const Collection& co
     };
     KVILT_TRY(for_each(collection.scan(store, kvilt::prefix(collection.prefix)), check));
     for (std::size_t n = 0; n < expected.size(); ++n)
-        if (expected[n] && collection.indexes[n].is_complete())
+        if (!collection.indexes[n].is_complete())
+            std::cerr << "kvilt: the index " << collection.indexes[n].members << " of " << collection.entry.name
+                      << " is not built; your program builds it when it opens the table for writing\n";
+        else if (expected[n])
             KVILT_TRY(verify_index(store, collection, collection.indexes[n], *expected[n]));
         else
             std::cerr << "kvilt: only your program can verify the index " << collection.indexes[n].members << " of "

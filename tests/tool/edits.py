@@ -132,12 +132,13 @@ def check_older_schemas():
 
 def check_computed_index():
     tool("get notes --by length 2", '"nn"')
+    tool("verify", "only your program can verify")
     refuse(("set notes 1 text=long", "pass --rebuild-indexes"))
     change(f"set notes 3 @expires_at={LATER}")
     need(sum("32472144000000001" in line for line in stored()) == 2, "a computed entry must expire with its row")
     change("erase notes --by length 3")
     tool("set notes 1 text=xx --rebuild-indexes", "will rebuild")
-    tool("verify", "} of notes")
+    tool("verify", "} of notes is not built")
     tool("get notes --by length 2", "is not built", 1)
     run([PROGRAM], "length", 1)
     change("set notes 1 text=long")
