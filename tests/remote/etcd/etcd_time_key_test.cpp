@@ -212,34 +212,94 @@ TEST_CASE("a client that has just found no time key dates its writes once the st
     }
 }
 
-TEST_CASE("a write on etcd does not need the time key") {
+TEST_CASE("a full etcd cluster accepts erases, and no snapshot then guesses their time") {
     if (!EtcdServers::installed()) return;
     EtcdServers servers({.members = 1});
-    Etcd store = open_at(servers.address(0));
-    for (const char* key : {"a", "b"}) store.put(key, "", {.expires_in = 1h}).value();
-    SUBCASE("if the cluster is full") {
-        Etcd other = open_at(servers.address(0));
+    FaultyProxy proxy(servers.address(0));
+    proxy.start();
+    SetClock clock;
+    Etcd store = open_at(servers.address(0), &clock), other = open_at(servers.address(0), &clock);
+    for (const int n : {1, 2, 3, 4, 5, 6})
+        store.put("expires " + std::to_string(n), "", {.expires_in = 10min * n}).value();
+    for (const char* key : {"a", "b", "c"}) store.put(key, "").value();
+    const auto restart = [&](std::size_t quota) {
         servers.kill(0);
-        servers.set_quota(1);
+        servers.set_quota(quota);
         servers.start(0);
-        for (const Etcd* client : {&store, &other}) CHECK(client->contains("a").value()); // reconnects
-        CHECK(store.erase("a"));
-        CHECK(other.erase("b")); // has not seen the latest revision
-        CHECK(keys_in(store.scan()).empty());
+        for (const Etcd* client : {&store, &other}) client->contains("a").value(); // reconnects
+    };
+    // Both attempts of the first read see a value expire, and then the write.
+    const auto shows_expired_beside = [&](const std::function<void()>& write) {
+        Etcd reader = open_at(proxy.address(), &clock);
+        int attempts = 0;
+        proxy.set_filter([&](bool to_server, std::string& bytes) {
+            if (!to_server || !bytes.contains("first read")) return FaultyProxy::Fate::pass;
+            clock.minutes += 10;
+            if (++attempts == 2) write();
+            return FaultyProxy::Fate::pass;
+        });
+        auto transaction = begin_transaction(reader).value();
+        transaction.contains("first read").value();
+        proxy.set_filter({});
+        return transaction.contains("expires " + std::to_string(clock.minutes / 10));
+    };
+    restart(1);
+    CHECK(store.put("d", "").error() == Errc::full);
+    Result<bool> shows = true;
+    SUBCASE("of one key") {
+        shows = shows_expired_beside([&] { CHECK(other.erase("a")); });
     }
-    SUBCASE("if the user may not write it") {
-        for (const std::string user : {"root", "ann"}) {
-            servers.etcdctl({"role", "add", user});
-            servers.etcdctl({"user", "add", user + ":sesame"});
-            servers.etcdctl({"user", "grant-role", user, user});
-        }
-        servers.etcdctl({"role", "grant-permission", "ann", "--prefix", "read", "shop/"});
-        servers.etcdctl({"role", "grant-permission", "ann", "--prefix", "write", "shop/a"});
-        servers.etcdctl({"auth", "enable"});
-        Etcd limited = open_at(servers.address(0), nullptr, "shop/", "ann");
-        CHECK(limited.put("a1", "", {.expires_in = 2h}));
-        CHECK(limited.compare_and_set("a1", "", "1").value());
-        CHECK(limited.erase("a1"));
-        CHECK(limited.put("b", "").error().os_code == EACCES);
+    SUBCASE("of a range") {
+        shows = shows_expired_beside([&] { CHECK(other.erase_range(range("a", "c"))); });
     }
+    SUBCASE("where etcd refuses to raise the time key, as 3.4.16 does") {
+        Etcd raw = open_at(servers.address(0), nullptr, "");
+        shows = shows_expired_beside([&] {
+            CHECK(raw.erase("shop/a"));
+            CHECK(raw.erase("shop/\xffkvilt:m\xff"
+                            "ftime"));
+        });
+        CHECK(!shows.ok());
+    }
+    CHECK((shows.ok() ? !*shows : shows.error() == Errc::unavailable));
+    CHECK(!store.contains("a").value());
+
+    restart(1_GiB);
+    servers.etcdctl({"alarm", "disarm"});
+    CHECK(!shows_expired_beside([&] { CHECK(other.put("d", "")); }).value());
+}
+
+TEST_CASE("a user of etcd who may not write the time key makes no undated write to a store with TTLs") {
+    if (!EtcdServers::installed()) return;
+    EtcdServers servers({.members = 1});
+    open_at(servers.address(0)).put("a", "").value();
+    for (const std::string user : {"root", "ann"}) {
+        servers.etcdctl({"role", "add", user});
+        servers.etcdctl({"user", "add", user + ":sesame"});
+        servers.etcdctl({"user", "grant-role", user, user});
+    }
+    servers.etcdctl({"role", "grant-permission", "ann", "--prefix", "read", "shop/"});
+    servers.etcdctl({"role", "grant-permission", "ann", "--prefix", "write", "shop/a"});
+    servers.etcdctl({"auth", "enable"});
+    Etcd limited = open_at(servers.address(0), nullptr, "shop/", "ann");
+    CHECK(limited.put("a1", ""));
+    CHECK(limited.compare_and_set("a1", "", "1").value());
+    CHECK(limited.erase("a1"));
+    CHECK(limited.put("b", "").error().os_code == EACCES);
+    CHECK(limited.put("a1", "", {.expires_in = 2h}).error().os_code == EACCES);
+
+    open_at(servers.address(0), nullptr, "shop/", "root").put("b", "", {.expires_in = 1h}).value();
+    // Some releases of etcd do not check the permissions of a nested transaction, so they let the write raise the key.
+    auto& driver = kvilt::detail::BackendAccess::backend(limited).driver();
+    const auto check_dated_or_refused = [&](auto write) {
+        std::this_thread::sleep_for(30ms); // for which the client may remember that there were no TTLs
+        const Deadline began = driver.now();
+        const auto written = write();
+        remote::etcd::detail::Driver::Snapshot at;
+        driver.snapshot(at).value();
+        CHECK((written.ok() ? driver.last_commit_time(at).value() >= began : written.error().os_code == EACCES));
+    };
+    check_dated_or_refused([&] { return limited.put("a1", ""); });
+    check_dated_or_refused([&] { return limited.compare_and_set("a", "", "1"); });
+    check_dated_or_refused([&] { return limited.erase("a"); });
 }

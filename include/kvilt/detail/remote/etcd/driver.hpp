@@ -127,7 +127,7 @@ public:
 
     Result<bool> commit(const Guards& guards, Mutations writes, const Snapshot* at) const {
         for (const Mutation& write : writes.keys) KVILT_TRY(keys_.check_key(write.key));
-        if (!guards.expired.empty()) KVILT_TRY(time_key_.raise(false)); // each expiry is a commit of its own
+        if (!guards.expired.empty()) KVILT_TRY(time_key_.raise()); // each expiry is a commit of its own
         for (const Deadline deadline : guards.expired) KVILT_TRY(DeadlineLease(keys_, deadline).expire());
         const TimeLimit::Clock::time_point begin = TimeLimit::Clock::now();
         KVILT_TRY(leases_.assign(guards, writes, begin));
@@ -207,7 +207,7 @@ private:
         return first;
     }
 
-    // The time key must not be the reason why a commit fails, so a refused commit is sent again without it.
+    // A commit that is refused because of the time key is sent again without it, if TimeKey's invariants allow that.
     Result<bool> commit_dated(const Guards& guards, const Mutations& writes, const Snapshot* at) const {
         const bool is_single = is_plain(guards, writes), has_ttl = first_deadline(writes) != no_deadline;
         const auto undated = [&] {
@@ -218,16 +218,14 @@ private:
             return undated();
         const bool only_erases = std::ranges::none_of(writes.keys, [](const Mutation& one) { return !!one.value; });
         if (is_single && only_erases) { // on a full cluster, a transaction could leave its outcome unknown
-            KVILT_TRY(time_key_.raise(false));
+            KVILT_TRY(time_key_.raise());
             return undated();
         }
         Result<bool> committed = transact(guards, writes, at, true);
         if (committed.ok()) return committed;
         const Error& error = committed.error();
-        if (error == Errc::invalid_argument) // too large
-            KVILT_TRY(time_key_.raise(has_ttl));
-        else if (error.os_code != os::access_denied && !(error == Errc::full && only_erases))
-            return committed;
+        const bool is_too_large = error == Errc::invalid_argument;
+        KVILT_TRY(is_too_large || (error == Errc::full && only_erases) ? time_key_.raise() : time_key_.excuse(error));
         return undated();
     }
 
