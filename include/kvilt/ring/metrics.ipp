@@ -58,6 +58,7 @@ KVILT_DECL void RingMetrics::write_nodes(detail::PrometheusText& text) const {
     each("node_hints_dropped_total", "Hints rejected for lack of room.", &NodeStatus::hints_dropped);
     each("node_superseded_writes_total", "Writes discarded for a newer version.", &NodeStatus::superseded_writes);
     each("node_corruption_errors_total", "Requests that encountered corrupt data.", &NodeStatus::corruption_errors);
+    each("node_undone_files", "Files of writes that were undone after a restart.", &NodeStatus::undone_files);
 }
 
 } // namespace kvilt::inline KVILT_ABI

@@ -53,6 +53,9 @@ struct NodeStatus {
     std::uint64_t hints_dropped = 0;     ///< Hints rejected because `hint_bytes_max` was reached.
     std::uint64_t superseded_writes = 0; ///< Writes discarded because a newer version was already stored.
     std::uint64_t corruption_errors = 0; ///< Requests that encountered corrupt data.
+    /// The number of files named `KVILT-UNDONE-...` that the node has found in its directory at its start, or has
+    /// written while catching up. They hold last writes that the other nodes lacked: see docs/guides/ring_recovery.md.
+    std::uint64_t undone_files = 0;
 };
 
 } // namespace kvilt::inline KVILT_ABI

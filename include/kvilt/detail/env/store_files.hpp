@@ -27,7 +27,7 @@ enum class FileKind : std::uint8_t {
     clock,
     owner,
     lineage,
-    reserved, // KVILT-CATALOGUE, KVILT-DIRECTORIES, KVILT-LOADING, KVILT-MOVING, KVILT-REBUILDING, KVILT-RESTORED
+    reserved, // KVILT-CATALOGUE and the other names that start like it
     lock,
     ballast,
     probe
@@ -44,6 +44,8 @@ inline std::string restored_as(std::uint32_t node) { return "node " + std::to_st
 inline constexpr const char* rebuilding_name = "KVILT-REBUILDING";         // see ring::NodeDirectories
 inline constexpr const char* moving_name = "KVILT-MOVING";                 // see ring::DirectoryMove
 inline constexpr const char* directory_history_name = "KVILT-DIRECTORIES"; // see engine::DirectoryHistory
+inline constexpr const char* undone_prefix = "KVILT-UNDONE-";              // see ring::UndoneFile
+inline bool is_undone_file(Bytes name) noexcept { return name.starts_with(undone_prefix) && !name.ends_with(".new"); }
 
 // Returns whether `name` is `prefix` followed by at least `digits` digits, and nothing else.
 KVILT_DECL bool is_numbered(Bytes name, Bytes prefix, std::size_t digits) noexcept;

@@ -144,6 +144,7 @@ KVILT_DECL std::optional<FileKind> kind_of_file(Bytes name) noexcept {
     if (name == "CLOCK") return FileKind::clock;
     if (name == "KVILT-CATALOGUE" || name == "KVILT-LOADING" || name == restored_name) return FileKind::reserved;
     if (name == moving_name || name == rebuilding_name || name == directory_history_name) return FileKind::reserved;
+    if (name.starts_with(undone_prefix)) return FileKind::reserved;
     if (name == "OWNER") return FileKind::owner;
     if (name == "latency-probe") return FileKind::probe;
     return std::nullopt;

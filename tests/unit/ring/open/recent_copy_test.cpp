@@ -12,15 +12,21 @@ using Files = FileContents;
 template <class S>
 struct RecentCopy : MovableDisks<S> {
     void forget_writes(Bytes durability, bool has_voted) {
+        const auto write = [&] {
+            for (int count = 0; count < (durability == "unsynced" ? 1 : 2); ++count) {
+                this->store->put("key", "new", {.sync = durability == "synced"}).value();
+                if (durability == "sync()") this->store->sync().value();
+            }
+        };
+        forget(durability, has_voted, write);
+    }
+    void forget(Bytes durability, bool has_voted, const std::function<void()>& write) {
         this->unplug(1);
         this->world.files().sync_directory("/disk1").value();
         this->open();
         if (has_voted) this->store->put("key", "old").value();
         const Files old = this->read(this->path(0));
-        for (int write = 0; write < (durability == "unsynced" ? 1 : 2); ++write) {
-            this->store->put("key", "new", {.sync = durability == "synced"}).value();
-            if (durability == "sync()") this->store->sync().value();
-        }
+        write();
         next = durability == "unsynced" ? this->world.kill()
                                         : this->world.crash(durability == "synced" || durability == "sync()"
                                                                 ? CrashChoice::nothing_unsynced()
@@ -51,6 +57,14 @@ struct RecentCopy : MovableDisks<S> {
         reopen();
         CHECK(this->store->cluster().health().empty());
         CHECK(this->store->get("key").value() == "new");
+    }
+    // The contents of the node's files of undone writes.
+    std::string undone(std::uint32_t node) {
+        std::string lines;
+        const auto names = next->files().list(this->path(node)).value();
+        for (const std::string& name : names)
+            if (name.starts_with("KVILT-UNDONE-")) lines += next->contents(this->path(node) + "/" + name).value();
+        return lines;
     }
     ~RecentCopy() { this->store.reset(); }
 
@@ -124,6 +138,160 @@ TEST_CASE_FIXTURE(RecentCopy<presets::Mirrored>,
     move_disk(2, "-away", "");
     CHECK(!store->cluster().start(NodeId{2}));
     CHECK(down_reason(2) == Errc::conflict);
+}
+
+// After a power loss, the last commit has no record, so it looks like a write that was never acknowledged.
+TEST_CASE_TEMPLATE("a returning disk saves its last commit before anything undoes it", S, presets::DynamoDb,
+                   presets::Mirrored) {
+    for (const std::string how :
+         {"start", "open", "rebuild", "open and rebuild", "start and rebuild", "rebuild at once"}) {
+        CAPTURE(how);
+        RecentCopy<S> disks;
+        disks.forget("synced", true, [&] { disks.store->put("key", "n\"ew\xff\n", {.sync = true}).value(); });
+        if (how != "rebuild at once") disks.store->put("key", "other").value();
+        disks.move_disk(2, "-away", "");
+        if (how.starts_with("open")) disks.reopen();
+        if (how.starts_with("start")) disks.store->cluster().start(NodeId{2}).value();
+        if (how.contains("rebuild")) disks.store->cluster().rebuild(NodeId{2}).value();
+        disks.maintain();
+        CHECK(disks.undone(2) == R"({"key":"key","value":"n\u0022ew\udcff\u000a"})"
+                                 "\n");
+        CHECK(disks.undone(0) + disks.undone(1) == "");
+        CHECK(disks.store->cluster().nodes()[2].undone_files == 1);
+        CHECK(disks.store->get("key", level::all).value() == (how == "rebuild at once" ? "old" : "other"));
+        CHECK(disks.store->cluster().health().empty());
+    }
+}
+
+TEST_CASE_FIXTURE(RecentCopy<presets::Mirrored>, "undone writes include erases, ranges and TTLs") {
+    forget("sync()", true, [&] {
+        store->put("b1", "erased with its range").value();
+        store->erase_range(range("b", "c")).value();
+        store->put("b2", "kept").value();
+        store->erase("key").value();
+        store->put("ttl", "", {.expires_at = WallTime(4'000'000'000s)}).value();
+        store->sync().value();
+    });
+    store->put("key", "other").value();
+    move_disk(2, "-away", "");
+    store->cluster().start(NodeId{2}).value();
+    maintain();
+    CHECK(undone(2) == R"({"erase_from":"b","to":"c"}
+{"erase":"b1"}
+{"key":"b2","value":"kept"}
+{"erase":"key"}
+{"key":"ttl","value":"","expires_at":4000000000000000}
+)");
+}
+
+TEST_CASE_FIXTURE(RecentCopy<presets::Mirrored>, "undone writes are saved even if the key log has been truncated") {
+    constexpr int keys = 3'000;
+    forget("sync()", true, [&] {
+        for (int key = 0; key < keys; ++key) store->put(std::string(1'000, 'k') + std::to_string(key), "new").value();
+        store->sync().value();
+    });
+    store->put("key", "other").value();
+    move_disk(2, "-away", "");
+    store->cluster().start(NodeId{2}).value();
+    maintain();
+    CHECK(undone(2).contains(R"({"missing":"erases"})"));
+    CHECK(std::ranges::count(undone(2), '\n') == keys + 1);
+}
+
+TEST_CASE_FIXTURE(RecentCopy<presets::Mirrored>, "a disk undoes nothing until its last commit is durably saved") {
+    forget("synced", true, [&] { store->put("key", "new", {.sync = true}).value(); });
+    store->put("key", "other").value();
+    move_disk(2, "-away", "");
+    CallKind failing = CallKind::write;
+    SUBCASE("if a write fails") {}
+    SUBCASE("if a sync fails") { failing = CallKind::sync; }
+    next->inject({.kind = failing, .for_ever = true, .path = "KVILT-UNDONE-"});
+    (void)store->cluster().start(NodeId{2});
+    store->put("more", "", {.sync = true}).value();
+    maintain();
+    CHECK(undone(2) == "");
+    CHECK(!store->cluster().health().empty());
+    next->clear_faults();
+    maintain();
+    CHECK(store->cluster().health().empty());
+    store->sync().value();
+    auto after = next->crash(CrashChoice::nothing_unsynced());
+    store.reset();
+    next = std::move(after);
+    CHECK(undone(2) == "{\"key\":\"key\",\"value\":\"new\"}\n");
+}
+
+// Node 2 has the only copy of one commit, and has not returned yet.
+struct LostCommit : RecentCopy<presets::Mirrored> {
+    LostCommit() {
+        forget("synced", true, [&] { store->put("key", "new", {.sync = true}).value(); });
+        store->put("key", "other").value();
+    }
+    static constexpr Bytes line = "{\"key\":\"key\",\"value\":\"new\"}\n";
+};
+
+TEST_CASE_FIXTURE(LostCommit, "a disk saves its last commit before it leaves, and its directory can be used again") {
+    next->files().create_directory("/disk3").value();
+    move_disk(2, "-away", "");
+    reopen();
+    store->cluster().join({.directory = "/disk3/node"}).value();
+    store->cluster().leave(NodeId{2}).value();
+    const std::string saved = undone(2);
+    CHECK(saved.starts_with(line)); // a group that has split saves its part again
+    CHECK(!saved.contains("missing"));
+    store->cluster().join({.directory = path(2)}).value();
+    CHECK(undone(2) == saved);
+}
+
+TEST_CASE_FIXTURE(RecentCopy<presets::Mirrored>, "a disk saves its last commit if it leaves before any election") {
+    forget("synced", true, [&] { store->put("key", "new", {.sync = true}).value(); });
+    next->files().create_directory("/disk3").value();
+    move_disk(2, "-away", "");
+    reopen();
+    store->cluster().join({.directory = "/disk3/node"}).value();
+    store->cluster().leave(NodeId{2}).value();
+    CHECK((store->get("key").value() == "new" || undone(2).contains(LostCommit::line)));
+}
+
+TEST_CASE_FIXTURE(LostCommit, "a rebuild saves the last commit on any disk that has room, or needs consent") {
+    move_disk(2, "-away", "");
+    SUBCASE("if another disk has room") {
+        next->inject({.kind = CallKind::sync, .for_ever = true, .path = path(2) + "/KVILT-UNDONE-"});
+        store->cluster().rebuild(NodeId{2}).value();
+        CHECK(undone(0) == line);
+    }
+    SUBCASE("if none has") {
+        next->inject({.kind = CallKind::write, .os_code = ENOSPC, .for_ever = true, .path = "KVILT-UNDONE-"});
+        CHECK(store->cluster().rebuild(NodeId{2}).error() == Errc::full);
+        store->cluster().rebuild(NodeId{2}, DataLoss::accept).value();
+    }
+}
+
+TEST_CASE_FIXTURE(LostCommit, "a disk saves its last commit even if the others have forgotten its term") {
+    for (int run = 0; run < 1'030; ++run) {
+        reopen();
+        store->put("key", "other").value();
+    }
+    move_disk(2, "-away", "");
+    store->cluster().start(NodeId{2}).value();
+    maintain();
+    CHECK(undone(2) == line);
+}
+
+TEST_CASE_FIXTURE(RecentCopy<presets::Mirrored>, "a disk that has only missed writes saves nothing") {
+    open();
+    store->put("key", "new", {.sync = true}).value();
+    next = world.crash(CrashChoice::nothing_unsynced());
+    for (const std::uint32_t node : {0U, 1U, 2U}) {
+        store.reset();
+        move_disk(node, "", "-away");
+        reopen();
+        store->put("key", "other").value();
+        move_disk(node, "-away", "");
+        node == 1 ? void(store->cluster().rebuild(NodeId{node}).value()) : store->cluster().start(NodeId{node}).value();
+        maintain();
+        CHECK(undone(node) == "");
+    }
 }
 
 } // namespace recent_copy

@@ -34,6 +34,7 @@ struct NodeCounters {
     std::uint64_t hints = 0, hint_bytes = 0, dropped_hints = 0;
     std::uint64_t device_errors = 0;
     std::uint64_t forced_tears = 0; // undo logs given up although no majority was known to be ahead
+    std::uint64_t undone_files = 0; // including those of earlier runs
 
     std::uint64_t damage_errors() const noexcept { return corruption_errors + device_errors; }
 };

@@ -9,6 +9,7 @@
 #include <kvilt/detail/ring/leader/group_state.hpp>
 #include <kvilt/detail/ring/leader/leader_order.hpp>
 #include <kvilt/detail/ring/leader/replica_pin.hpp>
+#include <kvilt/detail/ring/leader/undone_writes.hpp>
 #include <kvilt/detail/ring/protocol/payload.hpp>
 #include <kvilt/env/message.hpp>
 
@@ -40,6 +41,8 @@ struct GroupSettings {
 // 6. An erase leaves no cell. An absent key therefore counts as written by the latest erase, which is noted before it
 //    becomes visible.
 // 7. A node never undoes a write that it knows to be committed, even if its leader lacks that write.
+// 8. Its last writes before a restart may have been committed without its knowledge, so it saves them before it undoes
+//    them.
 //
 // Thread-safe under threads::Many; calls are serialized by one mutex, and none of them sends messages.
 template <class P>
@@ -53,8 +56,9 @@ public:
     GroupParticipant(NodeId self, bool is_replica, std::span<const ShardId> shards, GroupId group,
                      ReplicaStore<P>& replica_store, NodeMetadata& metadata, const GroupSettings& settings,
                      typename GroupState<P>::Commits commits = {})
-        : self_(self), is_replica_(is_replica), shards_(shards), replica_store_(replica_store), settings_(settings),
-          incarnation_(metadata.incarnation()), state_(replica_store, metadata, group, commits),
+        : self_(self), group_(group), is_replica_(is_replica), shards_(shards), replica_store_(replica_store),
+          storage_(metadata.engine()), settings_(settings), incarnation_(metadata.incarnation()),
+          state_(replica_store, metadata, group, commits),
           log_(replica_store, state_, group, own_, settings.log_bytes_min, settings.groups) {
         lose_keys();
     }
@@ -313,6 +317,9 @@ public:
         const std::lock_guard lock(mutex_);
         return state_.incomplete() || state_.position() < offered_;
     }
+
+    // Returns whether the node has acted on invariant 8 since the last call. Lock-free.
+    bool take_has_saved() noexcept { return has_saved_.exchange(false); }
 
     // The size of the writes that this follower has rejected for lack of space. It needs them before any later write.
     std::size_t owed_bytes() const noexcept { return owed_bytes_.load(std::memory_order_relaxed); }
@@ -622,9 +629,19 @@ private:
             return failure(Errc::conflict, "catch up",
                            "it has committed writes that the other nodes have lost: stop() and start() it to see how "
                            "to choose a history");
+        KVILT_TRY(save_writes_after(state_.history().shared_until(state_.position(), common))); // invariant 8
         auto session = make_session(common, false);
         KVILT_TRY(session->resume(theirs, offer.to));
         return keep_session(std::move(session));
+    }
+
+    Result<void> save_writes_after(std::uint64_t shared) {
+        const Position last = state_.position();
+        if (!state_.may_have_unrecorded_commits() || state_.history().last_write(last) <= shared) return {};
+        if (detail::NoWait::is_active()) return detail::would_wait();
+        KVILT_TRY(save_undone_writes(storage_, {group_, shared, last}, own_, *storage_.disk()));
+        has_saved_.store(true);
+        return {};
     }
 
     // The session is out of its place meanwhile, so that any error or exception ends it.
@@ -672,9 +689,11 @@ private:
     static constexpr std::size_t waiting_pins_max = 256; // a follower that lags this far is of little use to a snapshot
 
     NodeId self_;
+    GroupId group_;
     bool is_replica_;
     std::span<const ShardId> shards_;
     ReplicaStore<P>& replica_store_;
+    NodeEngine& storage_;
     const GroupSettings& settings_;
     std::uint32_t incarnation_;
     RangeSet own_{}; // the stored keys of the shards
@@ -691,6 +710,7 @@ private:
     std::uint64_t too_far_ = 0; // a follower before this sequence number needs more than one chunk
     typename P::Threads::template Atomic<std::uint64_t> last_erase_{unknown}; // an upper bound
     typename P::Threads::template Atomic<std::size_t> owed_bytes_{0};
+    typename P::Threads::template Atomic<bool> has_saved_{false};
     typename P::Threads::template Atomic<bool> is_taking_{false}; // take() holds the lock
     typename P::Threads::template Atomic<std::uint64_t> leading_term_{0};
     typename P::Threads::template Atomic<std::uint64_t> last_sequence_{0}, term_start_{0};

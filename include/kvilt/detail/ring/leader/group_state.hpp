@@ -49,6 +49,10 @@ public:
     bool incomplete() const noexcept { return incomplete_; }
     const TermHistory& history() const noexcept { return history_; }
     Position committed() const noexcept { return commit_record_.binding(position_, history_, commits_.boot_id); }
+    // Whether the node is still where an earlier run has left it, in a ring whose leaders must have all commits.
+    bool may_have_unrecorded_commits() const noexcept {
+        return P::on_disk && commits_.leases != nullptr && !incomplete_ && position_ == position_at_open_;
+    }
 
     // Reads the position from the engine, so any thread may call it. Returns the zero position if the node is
     // incomplete, or on error.
@@ -229,6 +233,8 @@ private:
         }));
         if (!valid)
             return failure(Errc::corruption, "open node", "the stored vote, log position or term history is malformed");
+        if (!position_at_open_)
+            position_at_open_ = !incomplete_ ? position_ : fallback_ ? fallback_->position : Position();
         loaded_ = true;
         return {};
     }
@@ -241,6 +247,7 @@ private:
     std::string terms_name_;
     Leader voted_for_{0, NodeId{0}};
     Position position_{};
+    std::optional<Position> position_at_open_{};
     bool incomplete_ = false;
     TermHistory history_{};
     CommitRecord commit_record_{};

@@ -11,16 +11,36 @@
 
 namespace kvilt::inline KVILT_ABI::detail::ring {
 
+// The stamp is: u64 term | u64 sequence | u64 deadline, if the value has a TTL | u8 flags, 1 for a tombstone.
+struct LeaderStamp {
+    static constexpr std::size_t stamp_bytes = Position::bytes + 1;
+
+    static Position position(const Cell& cell) noexcept {
+        return {coding::load<std::uint64_t>(cell.stamp.data()), coding::load<std::uint64_t>(cell.stamp.data() + 8)};
+    }
+    static Deadline deadline(const Cell& cell) noexcept {
+        if (cell.stamp.size() != stamp_bytes + sizeof(Deadline)) return no_deadline;
+        return coding::load<Deadline>(cell.stamp.data() + Position::bytes);
+    }
+    static bool erased(const Cell& cell) noexcept { return cell.stamp.back() != 0; }
+
+    static bool well_formed(const Cell& cell) noexcept {
+        if (cell.kind != RecordKind::put) return false;
+        if (cell.stamp.size() != stamp_bytes && (deadline(cell) == no_deadline || erased(cell))) return false;
+        if (position(cell).term == 0 || position(cell).sequence == 0) return false;
+        const auto flags = static_cast<std::uint8_t>(cell.stamp.back());
+        return flags == 0 ? cell.value.size() <= value_bytes_max : flags == 1 && cell.value.empty();
+    }
+};
+
 // Replaces the store's conflict policy C in the engines of such a ring. A single node orders the writes to a key, so
 // there are no concurrent writes to merge. C determines only whether a write must name the version that it replaces,
 // and that check is exact. The engines drop expired values themselves, so there is no expired(): see
-// DeadlineFormat.
-// - Stamp: u64 term | u64 sequence | u64 deadline, if the value has a TTL | u8 flags, 1 for a tombstone.
-// - Context: the first 16 bytes of the stamp of a value.
+// DeadlineFormat. A context is the first 16 bytes of the stamp of a value.
 //
 // Tombstones occur only in messages, and in the files of releases before 0.29.
 template <ConflictPolicy C>
-struct LeaderOrder {
+struct LeaderOrder : LeaderStamp {
     using Options = typename C::Options;
     static constexpr Slot slot = Slot::conflict;
     static constexpr std::string_view name = C::name;
@@ -28,16 +48,11 @@ struct LeaderOrder {
     static constexpr Capabilities provides{Capability::expires};
     static constexpr Capabilities needs{Capability::leader};
     static constexpr bool total_order = true;
-    static constexpr std::size_t stamp_bytes = Position::bytes + 1;
     static constexpr bool compares = C::total_order && requires { requires C::needs_current_value; };
     static constexpr bool needs_current_value = compares;
     static Result<void> validate(const Options& options) { return C::validate(options); }
 
     static constexpr bool marks_first_ttl = true;
-    static Deadline deadline(const Cell& cell) noexcept {
-        if (cell.stamp.size() != stamp_bytes + sizeof(Deadline)) return no_deadline;
-        return coding::load<Deadline>(cell.stamp.data() + Position::bytes);
-    }
 
     static Cell join(const Cell& a, const Cell& b, std::string&) noexcept { return covers(a, b) ? a : b; }
     static bool covers(const Cell& a, const Cell& b) noexcept { return position(a) >= position(b); }
@@ -52,17 +67,6 @@ struct LeaderOrder {
         return compares && !erased(cell) ? std::string(named(cell)) : std::string();
     }
     static std::uint64_t time(const Cell&) noexcept { return 0; }
-    static Position position(const Cell& cell) noexcept {
-        return {coding::load<std::uint64_t>(cell.stamp.data()), coding::load<std::uint64_t>(cell.stamp.data() + 8)};
-    }
-
-    static bool well_formed(const Cell& cell) noexcept {
-        if (cell.kind != RecordKind::put) return false;
-        if (cell.stamp.size() != stamp_bytes && (deadline(cell) == no_deadline || erased(cell))) return false;
-        if (position(cell).term == 0 || position(cell).sequence == 0) return false;
-        const auto flags = static_cast<std::uint8_t>(cell.stamp.back());
-        return flags == 0 ? cell.value.size() <= value_bytes_max : flags == 1 && cell.value.empty();
-    }
 
     // Checks that a write with this context may replace `current`. Returns Errc::conflict on a version mismatch.
     static Result<void> check(const Cell* current, Bytes context) {
@@ -103,7 +107,6 @@ struct LeaderOrder {
 
 private:
     static Bytes named(const Cell& cell) noexcept { return cell.stamp.substr(0, Position::bytes); }
-    static bool erased(const Cell& cell) noexcept { return cell.stamp.back() != 0; }
 
     // For example, "7 of term 2".
     static std::string describe(Bytes context) {

@@ -28,6 +28,7 @@ public:
 
     Result<void> open() {
         if (metadata_.is_first_run()) (void)replica_store_.drop_old_tombstones(); // records that an empty node has none
+        undone_files_.store(count_undone_files(metadata_.engine()));
         return join_groups();
     }
 
@@ -75,6 +76,7 @@ public:
     std::uint64_t corruption_errors() const noexcept { return base_.corruption_errors(); }
     std::uint64_t device_errors() const noexcept { return base_.device_errors(); }
     std::uint64_t forced_tears() const noexcept { return forced_tears_.load(); }
+    std::uint64_t undone_files() const noexcept { return undone_files_.load(); }
     std::uint64_t failed_writes() const noexcept { return base_.failed_writes(); }
     bool can_write() const noexcept { return base_.can_write(); }
     std::uint64_t leading_term(ShardId shard) {
@@ -409,6 +411,7 @@ private:
             reserve.emplace(engine::ReserveScope::like_erases);
         std::string wanted;
         const auto taken = group.take(leader_of(request), *chunk, wanted, may_be_torn);
+        if (group.take_has_saved()) undone_files_.store(count_undone_files(metadata_.engine()));
         group.note_outcome(request, taken);
         KVILT_TRY_ASSIGN(status, taken);
         reply.payload = wanted;
@@ -433,7 +436,7 @@ private:
     Coordinator& coordinator_;
     Members& members_;
     GroupSettings settings_;
-    typename P::Threads::template Atomic<std::uint64_t> forced_tears_{0};
+    typename P::Threads::template Atomic<std::uint64_t> forced_tears_{0}, undone_files_{0};
     PlacementVersion joined_version_ = 0;
     std::vector<std::unique_ptr<Group>> groups_{}; // null for groups that this node is not in
 };

@@ -83,6 +83,16 @@ public:
         return end.sequence;
     }
 
+    // Returns the sequence number after which another replica may lack this one's writes, given the result of common().
+    // If that is unknown, nearly all of them have survived, so only the last ones of the last term count.
+    std::uint64_t shared_until(Position end, std::optional<Position> common) const noexcept {
+        constexpr std::uint64_t doubtful_max = 4'096;
+        if (common) return common->sequence;
+        const std::uint64_t last = last_write(end);
+        const auto later = std::ranges::upper_bound(terms_, last, {}, &Position::sequence);
+        return std::max(later == terms_.begin() ? 0 : std::prev(later)->sequence, last - std::min(last, doubtful_max));
+    }
+
     // Returns the position with this sequence number, or the earliest that the history still shows.
     Position position_of(std::uint64_t sequence) const noexcept {
         for (std::size_t n = terms_.size(); n-- != 0;)

@@ -151,6 +151,7 @@ struct ControlPlane::Parts {
         status.hint_bytes = state.counters().hint_bytes;
         status.hints_dropped = state.counters().dropped_hints;
         status.superseded_writes = state.counters().superseded_writes;
+        status.undone_files = state.counters().undone_files;
         status.corruption_errors = state.counters().damage_errors();
         return status;
     }

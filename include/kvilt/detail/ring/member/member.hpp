@@ -137,8 +137,11 @@ public:
     ReplicaStore<P>& replica_store() noexcept { return replica_store_; }
     Hints<P>& hints() noexcept { return hints_; }
     NodeCounters counters() const noexcept override {
-        std::uint64_t forced_tears = 0;
-        if constexpr (Ring::has_leader) forced_tears = request_handler_.forced_tears();
+        std::uint64_t forced_tears = 0, undone_files = 0;
+        if constexpr (Ring::has_leader) {
+            forced_tears = request_handler_.forced_tears();
+            undone_files = request_handler_.undone_files();
+        }
         return {request_handler_.failed_writes(),
                 request_handler_.corruption_errors(),
                 request_handler_.superseded_writes(),
@@ -146,7 +149,8 @@ public:
                 hints_.bytes(),
                 hints_.dropped(),
                 request_handler_.device_errors(),
-                forced_tears};
+                forced_tears,
+                undone_files};
     }
     bool can_write() const noexcept override { return request_handler_.can_write(); }
     bool has_long_stamps() const noexcept override { return hints_.has_long_stamps(); }

@@ -16,6 +16,7 @@ public:
     virtual ~NodeEngine() = default;
 
     virtual Result<bool> view(Bytes key, detail::FunctionRef<void(Bytes)> use) const = 0;
+    virtual Result<bool> view_cell(Bytes key, detail::FunctionRef<void(const Cell&)> use) const = 0;
     // Verifies each record first, because a copy gets a new checksum.
     virtual Result<void> scan(const Range& range, UseRecord use) const = 0;
     // 0 without SSTables, or after an error.
@@ -61,6 +62,9 @@ public:
 
     Result<bool> view(Bytes key, detail::FunctionRef<void(Bytes)> use) const override {
         return detail::view_value(*engine_, key, {}, use);
+    }
+    Result<bool> view_cell(Bytes key, detail::FunctionRef<void(const Cell&)> use) const override {
+        return engine_->read_newest(key, [&](const Record& record) { use(record.cell); });
     }
     Result<void> scan(const Range& range, UseRecord use) const override {
         auto cursor = engine_->cursor(range, {}, KeySpace::all);

@@ -3,7 +3,7 @@
 #pragma once
 
 #include <kvilt/detail/ring/leader/commit_record.hpp>
-#include <kvilt/detail/ring/node/group_records.hpp>
+#include <kvilt/detail/ring/leader/undone_writes.hpp>
 
 #include <map>
 
@@ -23,11 +23,13 @@ public:
             const std::string id = name.substr(terms_prefix.size());
             const auto position = records.find(std::string(position_prefix) + id);
             const auto commits = records.find(std::string(commit_prefix) + id);
-            if (position != records.end() && commits != records.end()) {
+            if (position != records.end()) {
                 coding::Reader reader(position->second);
-                const Position at = Position::decode(reader);
-                group.committed = CommitRecord::decode(commits->second).binding(at, group.terms, boot_id);
+                group.position = Position::decode(reader);
+                group.is_complete = reader.fixed<std::uint8_t>() == 0 && reader.done();
             }
+            if (position != records.end() && commits != records.end())
+                group.committed = CommitRecord::decode(commits->second).binding(group.position, group.terms, boot_id);
             groups_.emplace(id, std::move(group));
         }
     }
@@ -60,10 +62,31 @@ public:
         });
     }
 
+    // Returns the writes that this node has in the group, and maybe none of the others. With `only_replaced`, one of
+    // those must also have begun a later term.
+    std::optional<GroupTail> tail_missing_from(const std::vector<GroupHistories>& others, GroupId id,
+                                               bool only_replaced) const {
+        const auto own = groups_.find(std::to_string(id));
+        if (own == groups_.end() || !own->second.is_complete) return std::nullopt;
+        const Group& group = own->second;
+        std::optional<Position> common;
+        bool is_due = false;
+        for (const GroupHistories& other : others)
+            if (const auto theirs = other.groups_.find(own->first); theirs != other.groups_.end()) {
+                const Group& peer = theirs->second;
+                common = std::max(common, group.terms.common(group.position, peer.terms, peer.position));
+                is_due |= !only_replaced || peer.position.term > group.position.term;
+            }
+        const std::uint64_t shared = group.terms.shared_until(group.position, common);
+        if (!is_due || group.terms.last_write(group.position) <= shared) return std::nullopt;
+        return GroupTail{id, shared, group.position};
+    }
+
 private:
     struct Group {
         TermHistory terms{};
-        Position committed{};
+        Position position{}, committed{};
+        bool is_complete = false;
     };
 
     std::map<std::string, Group> groups_{};

@@ -208,7 +208,7 @@ public:
         KVILT_TRY_ASSIGN(names, files->list(of(node)));
         return std::all_of(names.begin(), names.end(), [](const std::string& name) {
             return MembersFile::matches_file_name(name) || name.starts_with(engine::NodeOwner::file_name) ||
-                   name == detail::rebuilding_name || detail::is_made_by_system(name) ||
+                   name == detail::rebuilding_name || detail::is_made_by_system(name) || detail::is_undone_file(name) ||
                    name == "LOCK"; // left in an empty directory by a failed open
         });
     }
@@ -269,6 +269,7 @@ public:
         const auto lock = files->lock(of(node), LockMode::exclusive);
         if (!lock && lock.error() == Errc::locked) return std::unexpected(lock.error());
         KVILT_TRY_ASSIGN(names, engine::list_store_files(*files, of(node)));
+        std::erase_if(names, detail::is_undone_file); // no other node has these writes
         if (removal == Removal::for_rebuild) {
             KVILT_TRY(mark_rebuilding(node, *files));
             std::erase_if(names, [](Bytes name) { return name == "CURRENT" || name == detail::rebuilding_name; });

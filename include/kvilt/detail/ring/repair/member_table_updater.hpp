@@ -1,6 +1,7 @@
 // The steps of a membership change: replaces the member table on the running nodes, and has them copy their shards.
 #pragma once
 
+#include <kvilt/detail/ring/repair/last_writes.hpp>
 #include <kvilt/detail/ring/repair/replica_repairer.hpp>
 #include <kvilt/ring/reports.hpp>
 
@@ -36,6 +37,8 @@ public:
     Result<ChangedMembers> change_members(const MemberChange& change, std::size_t moves_max,
                                           const std::vector<NodeId>& lost = {}) {
         const std::vector<ShardMove> moves = ring_.placement().members().moves;
+        if (const Result<void> saved = LastWrites(*this).save_before_moves(); change.kind == MemberChange::Kind::none)
+            KVILT_TRY(saved); // the other changes may be needed to end moves that cannot finish
         Result<ChangedMembers> changed = replace_table(change, moves_max, lost);
         Result<void> saved;
         if (changed && changed->table.version != 0 && opener_.root())

@@ -358,6 +358,8 @@ private:
             const bool goes_to_successor = keeps_files && !handed_over.ok() && handed_over.error() == Errc::full;
             if (!goes_to_successor) KVILT_TRY(handed_over);
             KVILT_TRY_ASSIGN(plan, plan_refill(node, keeps_files, handed_over.value_or(true)));
+            if (!keeps_files && storage != nullptr && loss_ == DataLoss::refuse)
+                KVILT_TRY(LastWrites(*this).save(node, *storage, /*only_replaced=*/old != nullptr));
             for (const NodeId other : plan.lost) KVILT_TRY(lifecycle_.kill(other));
             if (plan.undoes_moves)
                 KVILT_TRY(tables_.change_members(undo_moves_change(ring_.placement().members(), node), 0, plan.lost));
