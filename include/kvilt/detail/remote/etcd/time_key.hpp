@@ -9,8 +9,7 @@
 //      leaves a permanent marker, from which on every commit creates the key if it is missing.
 //   3. The key is lowered only if it is `lead_max_us` ahead, so that a wrong clock does no lasting harm.
 //   4. A client that has found neither may ignore them for `grace`. No value expires that soon after the key was
-//   created,
-//      unless it is also written later.
+//      created, unless it is also written later.
 //   5. Otherwise, a commit that cannot raise the key fails or first erases it. Without the key, the time is unknown.
 // docs/formats/remote.md
 #pragma once
