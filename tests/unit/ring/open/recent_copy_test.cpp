@@ -25,6 +25,7 @@ struct RecentCopy : MovableDisks<S> {
         this->world.files().sync_directory("/disk1").value();
         this->open();
         if (has_voted) this->store->put("key", "old").value();
+        before_copy();
         const Files old = this->read(this->path(0));
         write();
         next = durability == "unsynced" ? this->world.kill()
@@ -66,8 +67,19 @@ struct RecentCopy : MovableDisks<S> {
             if (name.starts_with("KVILT-UNDONE-")) lines += next->contents(this->path(node) + "/" + name).value();
         return lines;
     }
+    void damage(std::uint32_t node, Bytes text) {
+        const auto names = next->files().list(this->path(node)).value();
+        int count = 0;
+        for (const std::string& name : names) {
+            const std::string file = this->path(node) + "/" + name;
+            if (const std::size_t at = next->contents(file).value().find(text); at != name.npos)
+                next->flip(file, at, 1).value(), ++count;
+        }
+        REQUIRE(count > 0);
+    }
     ~RecentCopy() { this->store.reset(); }
 
+    std::function<void()> before_copy = [] {};
     std::unique_ptr<MemoryWorld> next{};
 };
 
@@ -253,12 +265,78 @@ TEST_CASE_FIXTURE(RecentCopy<presets::Mirrored>, "a disk saves its last commit i
     CHECK((store->get("key").value() == "new" || undone(2).contains(LostCommit::line)));
 }
 
+TEST_CASE_FIXTURE(RecentCopy<presets::DynamoDb>, "a stopped disk saves its last commit before it is removed") {
+    world.files().create_directory("/disk3").value();
+    open();
+    store->cluster().join({.directory = "/disk3/node"}).value();
+    std::string key = "k";
+    while (std::ranges::max(store->cluster().owners(key)) != NodeId{2}) key += "k";
+    store->put(key, "old").value();
+    close();
+    forget("synced", true, [&] { store->put(key, "new", {.sync = true}).value(); });
+    store->put(key, "other").value();
+    move_disk(2, "-away", "");
+    reopen();
+    store->cluster().stop(NodeId{2}).value();
+    REQUIRE(undone(2) == "");
+    store->cluster().remove(NodeId{2}).value();
+    CHECK(undone(2).contains("{\"key\":\"" + key + "\",\"value\":\"new\"}"));
+}
+
+TEST_CASE_TEMPLATE("a damaged disk saves its last commit before it is repaired", S, presets::DynamoDb,
+                   presets::Mirrored) {
+    for (const std::string damaged : {"in an SSTable", "in the WAL", "next to the metadata"})
+        for (const std::string how : {"maintain", "rebuild", "rebuild without room for a copy"}) {
+            CAPTURE(damaged + ", " + how);
+            RecentCopy<S> disks;
+            disks.before_copy = [&] {
+                for (const char* key : {"table0", "table1", "table2"})
+                    if (!damaged.contains("metadata"))
+                        disks.store->put(key, std::string(20'000, ' ') + (key[5] == '1' ? "in an SSTable" : ""))
+                            .value();
+                if (damaged.contains("metadata")) disks.store->put("a", damaged).value();
+                disks.store->flush().value();
+                disks.store->put("log", "in the WAL", {.sync = true}).value();
+                disks.store->put("later", "", {.sync = true}).value();
+            };
+            Batch last;
+            last.put("key", "new");
+            if (std::same_as<S, presets::Mirrored>) last.erase("gone"); // elsewhere, it would be a second commit
+            disks.forget("synced", true, [&] { disks.store->apply(last, {.sync = true}).value(); });
+            disks.store->put("key", "other").value();
+            disks.move_disk(2, "-away", "");
+            disks.damage(2, damaged);
+            if (how.contains("room"))
+                disks.next->inject({.kind = CallKind::write, .os_code = ENOSPC, .for_ever = true, .path = "-REPAIR"});
+            how == "maintain" ? disks.reopen() : void(disks.store->cluster().rebuild(NodeId{2}).value());
+            disks.maintain();
+            const std::string saved = disks.undone(0) + disks.undone(1) + disks.undone(2);
+            CAPTURE(saved);
+            CHECK(saved.contains(LostCommit::line));
+            CHECK(saved.contains(R"(:"gone"})") == std::same_as<S, presets::Mirrored>); // erased or unreadable
+            CHECK(disks.store->get("key", level::all).value() == "other");
+            CHECK(disks.store->cluster().health().empty());
+        }
+}
+
 TEST_CASE_FIXTURE(LostCommit, "a rebuild saves the last commit on any disk that has room, or needs consent") {
     move_disk(2, "-away", "");
     SUBCASE("if another disk has room") {
         next->inject({.kind = CallKind::sync, .for_ever = true, .path = path(2) + "/KVILT-UNDONE-"});
         store->cluster().rebuild(NodeId{2}).value();
         CHECK(undone(0) == line);
+    }
+    SUBCASE("if its own disk is too full to be opened") {
+        next->inject({.kind = CallKind::write, .os_code = ENOSPC, .for_ever = true, .path = path(2)});
+        CHECK(!store->cluster().rebuild(NodeId{2}));
+        CHECK(undone(0).contains(line));
+    }
+    SUBCASE("if writing fails on all of them") {
+        next->inject({.kind = CallKind::write, .os_code = EIO, .for_ever = true, .path = "KVILT-UNDONE-"});
+        CHECK(store->cluster().rebuild(NodeId{2}).error() == Errc::io);
+        next->clear_faults();
+        store->cluster().rebuild(NodeId{2}).value();
+        CHECK(undone(2) == line);
     }
     SUBCASE("if none has") {
         next->inject({.kind = CallKind::write, .os_code = ENOSPC, .for_ever = true, .path = "KVILT-UNDONE-"});

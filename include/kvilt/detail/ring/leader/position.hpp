@@ -44,6 +44,8 @@ struct Position {
 // sequence number, in ascending order.
 class TermHistory {
 public:
+    static constexpr std::uint64_t doubtful_max = 4'096; // see shared_until()
+
     void begin(std::uint64_t term, std::uint64_t first) {
         if (terms_.empty() || terms_.back().term < term) terms_.push_back({term, first});
         if (terms_.size() > terms_max) terms_.erase(terms_.begin());
@@ -86,7 +88,6 @@ public:
     // Returns the sequence number after which another replica may lack this one's writes, given the result of common().
     // If that is unknown, nearly all of them have survived, so only the last ones of the last term count.
     std::uint64_t shared_until(Position end, std::optional<Position> common) const noexcept {
-        constexpr std::uint64_t doubtful_max = 4'096;
         if (common) return common->sequence;
         const std::uint64_t last = last_write(end);
         const auto later = std::ranges::upper_bound(terms_, last, {}, &Position::sequence);

@@ -21,6 +21,16 @@ struct GroupTail {
 KVILT_DECL Result<void> save_undone_writes(NodeEngine& engine, const GroupTail& tail, const RangeSet& own,
                                            const engine::StoreDirectory& disk, Bytes suffix = {});
 
+// Reads a damaged node; see ReplicaSource.
+struct DamagedRecords {
+    FunctionRef<Result<void>(const std::vector<Range>&, UseRecord)> read;
+    FunctionRef<bool(const Range&)> is_intact;
+};
+
+// Like the other overload, but each read may take a pass over the node's files, so there are only two.
+KVILT_DECL Result<void> save_undone_writes(const DamagedRecords& records, const GroupTail& tail, const RangeSet& own,
+                                           const engine::StoreDirectory& disk, Bytes suffix);
+
 // Returns the number of such files in the engine's directory, or 0 if it cannot be listed.
 KVILT_DECL std::uint64_t count_undone_files(const NodeEngine& engine);
 

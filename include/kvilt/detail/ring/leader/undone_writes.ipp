@@ -13,7 +13,7 @@ class UndoneFile {
 public:
     // The name depends only on the writes.
     UndoneFile(const engine::StoreDirectory& disk, const GroupTail& tail, Bytes suffix)
-        : files_(*disk.environment.files), directory_(disk.directory),
+        : files_(*disk.environment.files), after_(tail.after), directory_(disk.directory),
           path_(join_path(directory_, undone_prefix + std::to_string(tail.group) + "-" +
                                           std::to_string(tail.last.term) + "-" + std::to_string(tail.last.sequence) +
                                           std::string(suffix))) {}
@@ -25,6 +25,11 @@ public:
         field("{\"key\":", StoredKey::key_of_data(key));
         field(",\"value\":", value);
         end_line(deadline == no_deadline ? "" : ",\"expires_at\":" + std::to_string(deadline));
+    }
+    void cell(Bytes key, const Cell& stored) {
+        if (!LeaderStamp::well_formed(stored)) return unreadable(key);
+        if (LeaderStamp::position(stored).sequence <= after_) return;
+        LeaderStamp::erased(stored) ? erase(key) : put(key, stored.value, LeaderStamp::deadline(stored));
     }
     void erase(Bytes key) { field("{\"erase\":", StoredKey::key_of_data(key)), end_line(); }
     void erase_range(Bytes from, Bytes to) {
@@ -87,49 +92,89 @@ private:
     static constexpr std::size_t buffer_bytes = 256_KiB;
 
     FileSystem& files_;
+    std::uint64_t after_;
     std::string directory_, path_, lines_{};
     std::unique_ptr<File> file_{};
     std::uint64_t bytes_ = 0;
     Result<void> written_{};
 };
 
-// Erased ranges come first, so applying the changes in order has the effect of the writes.
-inline Result<void> list_undone_writes(NodeEngine& engine, const GroupTail& tail, const RangeSet& own,
-                                       UndoneFile& file) {
-    const auto list_cell = [&](Bytes key, const Cell& cell) {
-        if (!LeaderStamp::well_formed(cell)) return file.unreadable(key);
-        if (LeaderStamp::position(cell).sequence <= tail.after) return;
-        LeaderStamp::erased(cell) ? file.erase(key) : file.put(key, cell.value, LeaderStamp::deadline(cell));
-    };
+inline Range key_log_of(const GroupTail& tail) {
     const auto entry_after = [&](std::uint64_t sequence) {
         return std::string(Bytes(StoredKey::key_log(tail.group, log_entry_after(sequence))));
     };
+    return {entry_after(tail.after), entry_after(tail.last.sequence)};
+}
+
+// `floor` is the group's log_record().
+inline bool is_logged(const GroupTail& tail, Bytes floor) {
+    coding::Reader reader(floor);
+    return reader.fixed<std::uint64_t>() <= tail.after && reader.done();
+}
+
+// Erased ranges come first, so applying the changes in order has the effect of the writes.
+inline Result<void> list_undone_writes(NodeEngine& engine, const GroupTail& tail, const RangeSet& own,
+                                       UndoneFile& file) {
     KeySet named;
-    const Result<void> logged = engine.scan({entry_after(tail.after), entry_after(tail.last.sequence)},
-                                            [&](const Record& entry) { return named.add_list(entry.cell.value); });
+    const Result<void> logged =
+        engine.scan(key_log_of(tail), [&](const Record& entry) { return named.add_list(entry.cell.value); });
     if (!logged && logged.error() != Errc::corruption) return logged;
     for (const auto& [from, to] : named.ranges.within(own)) file.erase_range(from, to);
     for (const std::string& key : named.keys) {
         if (!own.contains(key)) continue;
-        const Result<bool> exists = engine.view_cell(key, [&](const Cell& cell) { list_cell(key, cell); });
+        const Result<bool> exists = engine.view_cell(key, [&](const Cell& cell) { file.cell(key, cell); });
         if (!exists.ok() && exists.error() != Errc::corruption) return std::unexpected(exists.error());
         if (!exists.ok()) file.unreadable(key); // a catch-up can still replace the value
         if (!exists.value_or(true)) file.erase(key);
     }
-    KVILT_TRY_ASSIGN(encoded, NodeMetadata(engine).read_text(log_record(tail.group)));
-    coding::Reader floor(encoded);
-    if (logged && floor.fixed<std::uint64_t>() <= tail.after && floor.done()) return {};
+    KVILT_TRY_ASSIGN(floor, NodeMetadata(engine).read_text(log_record(tail.group)));
+    if (logged && is_logged(tail, floor)) return {};
     // Unless it is damaged, the key log is truncated only once these writes rival the data in size.
     file.note_missing("erases");
     for (const auto& [from, to] : own) {
         const Result<void> read = engine.scan({from, to}, [&](const Record& record) -> Result<void> {
-            if (!named.keys.contains(record.key)) list_cell(record.key, record.cell);
+            if (!named.keys.contains(record.key)) file.cell(record.key, record.cell);
             return {};
         });
         if (!read && read.error() != Errc::corruption) return read;
         if (!read) file.note_missing("damaged data");
     }
     return {};
+}
+
+inline Result<void> list_undone_writes(const DamagedRecords& records, const GroupTail& tail, const RangeSet& own,
+                                       UndoneFile& file) {
+    const std::string floor_key(Bytes(StoredKey::own(log_record(tail.group))));
+    KeySet named;
+    bool has_floor = false, is_well_formed = true;
+    KVILT_TRY(records.read({{floor_key, floor_key + '\0'}, key_log_of(tail)}, [&](const Record& record) {
+        if (record.key == floor_key)
+            has_floor = is_logged(tail, record.cell.value);
+        else if (!named.add_list(record.cell.value))
+            is_well_formed = false;
+        return Result<void>();
+    }));
+    const bool has_all_keys = has_floor && is_well_formed && records.is_intact(key_log_of(tail));
+    if (!has_all_keys) file.note_missing("erases");
+    for (const auto& [from, to] : named.ranges.within(own)) file.erase_range(from, to);
+    std::vector<Range> ranges;
+    for (const auto& [from, to] : own) ranges.push_back({from, to});
+    KVILT_TRY(records.read(ranges, [&](const Record& record) {
+        named.keys.erase(std::string(record.key));
+        file.cell(record.key, record.cell);
+        return Result<void>();
+    }));
+    for (const std::string& key : named.keys)
+        if (own.contains(key)) records.is_intact({key, key + '\0'}) ? file.erase(key) : file.unreadable(key);
+    if (!has_all_keys && !std::ranges::all_of(ranges, records.is_intact)) file.note_missing("damaged data");
+    return {};
+}
+
+KVILT_DECL Result<void> save_undone_writes(const DamagedRecords& records, const GroupTail& tail, const RangeSet& own,
+                                           const engine::StoreDirectory& disk, Bytes suffix) {
+    UndoneFile file(disk, tail, suffix);
+    if (file.exists()) return disk.environment.files->sync_directory(disk.directory);
+    return file.finish(list_undone_writes(records, tail, own, file));
 }
 
 KVILT_DECL Result<void> save_undone_writes(NodeEngine& engine, const GroupTail& tail, const RangeSet& own,

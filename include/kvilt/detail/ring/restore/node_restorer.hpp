@@ -94,6 +94,12 @@ public:
         if (plan.shards_empty != 0)
             return failure(Errc::unavailable, "remove node",
                            "some of its shards have no replica to copy: rebuild() or replace() it instead");
+        if (const ReplicaState state = ring_.slot(node).read_state();
+            ring_.traits().has_leader && !ring_.is_running(node) && state.phase() != NodePhase::stalled) {
+            const auto storage =
+                state.files() == NodeFiles::intact ? opener_.reopen_engine(node).value_or(nullptr) : nullptr;
+            KVILT_TRY(save_last_writes(node, storage.get(), /*only_replaced=*/false));
+        }
         for (const NodeId other : plan.lost) KVILT_TRY(lifecycle_.kill(other));
         return plan.lost;
     }
@@ -358,8 +364,7 @@ private:
             const bool goes_to_successor = keeps_files && !handed_over.ok() && handed_over.error() == Errc::full;
             if (!goes_to_successor) KVILT_TRY(handed_over);
             KVILT_TRY_ASSIGN(plan, plan_refill(node, keeps_files, handed_over.value_or(true)));
-            if (!keeps_files && storage != nullptr && loss_ == DataLoss::refuse)
-                KVILT_TRY(LastWrites(*this).save(node, *storage, /*only_replaced=*/old != nullptr));
+            if (!keeps_files) KVILT_TRY(save_last_writes(node, storage, /*only_replaced=*/old != nullptr));
             for (const NodeId other : plan.lost) KVILT_TRY(lifecycle_.kill(other));
             if (plan.undoes_moves)
                 KVILT_TRY(tables_.change_members(undo_moves_change(ring_.placement().members(), node), 0, plan.lost));
@@ -378,6 +383,15 @@ private:
             KVILT_TRY(done ? lifecycle_.share_generations() : done);
             return plan;
         });
+    }
+
+    // `storage` is null if the node cannot be opened.
+    Result<void> save_last_writes(NodeId node, NodeEngine* storage, bool only_replaced) const {
+        if (!ring_.traits().has_leader || loss_ == DataLoss::accept) return {};
+        if (storage != nullptr) return LastWrites(*this).save(node, *storage, only_replaced);
+        const NodeFiles files = ring_.slot(node).read_state().files(); // an intact node may be too full to open
+        if (ring_.is_running(node) || (files != NodeFiles::damaged && files != NodeFiles::intact)) return {};
+        return LastWrites(*this).save_from_files(node, [](GroupId) { return false; });
     }
 
     // Such a peer cannot take the place of an intact node in a majority. If the copy then failed, for example because

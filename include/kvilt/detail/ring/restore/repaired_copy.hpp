@@ -10,6 +10,7 @@
 #include <kvilt/detail/ring/leader/key_set.hpp>
 #include <kvilt/detail/ring/open/node_lifecycle.hpp>
 #include <kvilt/detail/ring/open/staged_files.hpp>
+#include <kvilt/detail/ring/repair/last_writes.hpp>
 #include <kvilt/detail/ring/repair/throttle.hpp>
 #include <kvilt/detail/ring/restore/restore_plan.hpp>
 
@@ -62,6 +63,7 @@ public:
             std::max(plan.shards_short + plan.shards_empty, checked.shards_short + checked.shards_empty);
         plan.shards_empty = 0; // they have lost only some keys
         KVILT_TRY(write_metadata(plan, metadata));
+        if (const Result<void> saved = save_last_writes(plan); facts.loss == DataLoss::refuse) KVILT_TRY(saved);
         for (const auto& [group, keys] : unordered_) { // the start of a key log, which spares the node a full copy
             const std::uint64_t sequence = plan.groups[group].position.sequence;
             KVILT_TRY(storage->put(StoredKey::key_log(group, log_entry_after(sequence)), keys.to_list()));
@@ -159,6 +161,16 @@ private:
             for (const Range& part : parts) unordered_[id].ranges.add(part.from, *part.to);
         }
         return has_any;
+    }
+
+    Result<void> save_last_writes(RestorePlan& plan) {
+        const auto keeps = [&](GroupId group) {
+            const auto before = GroupProgress::of(own(), group);
+            return before && plan.groups[group].history.contains(before->position, plan.groups[group].position);
+        };
+        const LastWrites writes(*this);
+        const bool withholds = own().has_lost_commits() || own().is_distrusted();
+        return withholds ? writes.save_from_files(node_, keeps) : writes.save(own(), keeps);
     }
 
     // The copy gets a new incarnation, because it may lack stamps that the node has issued.
