@@ -4,6 +4,8 @@
 #include <kvilt/detail/table/cache/block_cache.hpp>
 #include <kvilt/detail/table/file_parts.hpp>
 
+#include <algorithm>
+#include <bit>
 #include <memory>
 
 namespace kvilt::inline KVILT_ABI::detail::sstable {
@@ -60,6 +62,7 @@ public:
             pin = std::move(cached);
             return pin.view();
         }
+        read_behind(parts, block);
         KVILT_TRY_ASSIGN(view, verify(parts, block, pin));
         if (use == sstable::CacheUse::bypass) return view;
         pin = cache_->insert(key, std::move(pin), view);
@@ -119,11 +122,28 @@ public:
     }
 
 private:
+    // The kernel reads ahead only forwards. If misses move backwards, one large read therefore brings the next blocks
+    // into the page cache, more of them the longer that lasts. The counters are hints, so updates may be lost.
+    void read_behind(const FileParts& parts, std::size_t block) const {
+        constexpr std::size_t streak_min = 8, streak_step = 64;
+        constexpr std::uint64_t bytes_max = 1_MiB;
+        const bool is_before = last_miss_.load(std::memory_order_relaxed) == block + 1;
+        last_miss_.store(block, std::memory_order_relaxed);
+        const std::size_t streak = is_before ? streak_.load(std::memory_order_relaxed) + 1 : 0;
+        streak_.store(streak, std::memory_order_relaxed);
+        if (streak < streak_min || (streak % streak_step != 0 && !std::has_single_bit(streak))) return;
+        const std::uint64_t begin = parts.index.handle(block - std::min({block, streak, streak_step})).offset;
+        const std::uint64_t bytes = parts.index.handle(block).offset - begin;
+        if (bytes == 0 || bytes > bytes_max) return; // such blocks are large reads themselves
+        (void)file_->read_at(begin, allocate(bytes).get(), bytes);
+    }
+
     std::shared_ptr<Cache> cache_;
     std::unique_ptr<File> file_;
     const compression::Codecs* codecs_ = nullptr; // FileParts has checked that it has the file's algorithm
     std::uint64_t file_bytes_ = 0;
     Buffer tail_;
+    mutable typename Threads::template Atomic<std::size_t> last_miss_{0}, streak_{0};
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::sstable
