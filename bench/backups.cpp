@@ -15,7 +15,7 @@ using namespace kvilt::ext;
 
 namespace {
 
-using Shop = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
+using Shop = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<reads::Mapped>>;
 
 std::string key_of(std::size_t number) { return "row " + std::to_string(1'000'000'000 + number); }
 

@@ -14,7 +14,7 @@ using namespace kvilt::ext;
 
 namespace {
 
-using Series = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
+using Series = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<reads::Mapped>>;
 
 std::string key_of(std::size_t number) { return "2025-" + std::to_string(1'000'000'000 + number); }
 

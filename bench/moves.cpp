@@ -20,8 +20,8 @@ using namespace kvilt::ext;
 namespace {
 
 template <class Partition>
-using RingOf = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, Partition, replication::Quorum<3, 2, 2>,
-                     conflict::LastWriteWins<>>;
+using RingOf = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<reads::Mapped>, Partition,
+                     replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
 using Ring = RingOf<partition::Slots<>>;
 
 constexpr double key_bytes = 16, value_bytes = 100;

@@ -13,7 +13,7 @@
 #include <vector>
 
 using namespace kvilt;
-using Tree = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
+using Tree = Store<memtable::Art<>, log::Mapped, table::Lsm<reads::Mapped>>;
 using Keys = std::vector<std::string>;
 
 namespace {

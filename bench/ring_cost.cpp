@@ -21,10 +21,10 @@ using bench::median;
 namespace {
 
 template <class Threads>
-using AloneOf = Store<memtable::Art<Threads>, log::Mapped, table::Lsm<>>;
+using AloneOf = Store<memtable::Art<Threads>, log::Mapped, table::Lsm<reads::Mapped>>;
 template <class Threads>
-using RingOf = Store<memtable::Art<Threads>, log::Mapped, table::Lsm<>, partition::Ring<>, replication::Quorum<3, 2, 2>,
-                     conflict::LastWriteWins<>>;
+using RingOf = Store<memtable::Art<Threads>, log::Mapped, table::Lsm<reads::Mapped>, partition::Ring<>,
+                     replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
 
 constexpr int rounds = 3;
 

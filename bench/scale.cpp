@@ -17,7 +17,7 @@ template <class Log, class Table>
 using RingOf =
     Store<memtable::Art<>, Log, Table, partition::Slots<>, replication::Quorum<3, 2, 2>, conflict::LastWriteWins<>>;
 using MemoryRing = RingOf<log::None, table::None>;
-using DiskRing = RingOf<log::Mapped, table::Lsm<>>;
+using DiskRing = RingOf<log::Mapped, table::Lsm<reads::Mapped>>;
 
 constexpr int rounds = 5;
 constexpr std::size_t value_bytes = 1'000;

@@ -54,8 +54,11 @@ using SharedTree = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>
 using SharedWrittenTree = Store<memtable::Art<threads::Many>, log::Written, table::Lsm<>>;
 // Only a flush makes writes durable.
 using UnloggedTree = Store<memtable::Art<>, log::None, table::Lsm<>>;
+// Reads its files in place.
+using MappedTree = Store<memtable::Art<>, log::Mapped, table::Lsm<reads::Mapped>>;
 // A flush sorts the memtable. Also has the log, the compaction and the filter that no other tree here has.
-using HashTree = Store<memtable::Hash<>, log::Buffered, table::Lsm<compaction::Leveled, filter::Bloom<10>>>;
+using HashTree =
+    Store<memtable::Hash<>, log::Buffered, table::Lsm<compaction::Leveled, filter::Bloom<10>, reads::Mapped>>;
 // Compactions drop expired values, and reads go through the block cache.
 using ExpiringTree = assemble<memtable::Art<>, log::Mapped, table::Lsm<reads::Cached>, conflict::Expiring>;
 // Every capability at once, including the change feed.

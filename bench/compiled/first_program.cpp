@@ -3,7 +3,7 @@
 
 #include <iostream>
 
-using Ledger = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
+using Ledger = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Written, kvilt::table::Lsm<>>;
 
 int main() {
     auto ledger = Ledger::open("ledger"); // Result<Ledger>: a store or an Error

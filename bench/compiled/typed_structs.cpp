@@ -20,7 +20,7 @@ struct Event {
     BOOST_HANA_DEFINE_STRUCT(Event, (std::uint8_t, kind), (double, at), (std::vector<std::uint64_t>, orders));
 };
 
-using Shop = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
+using Shop = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Written, kvilt::table::Lsm<>>;
 using UserKey = std::tuple<std::string, std::uint64_t>; // "user", number; orders and events alike
 
 int main() {

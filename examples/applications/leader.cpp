@@ -16,7 +16,7 @@ Store open(const std::string& where) { return Store::open({.endpoints = {where},
 #else
 
 using Store =
-    kvilt::assemble<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::conflict::Expiring>;
+    kvilt::assemble<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Written, kvilt::conflict::Expiring>;
 Store open(const std::string& where) { return Store::open(where).value(); }
 
 #endif

@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <thread>
 
-using Bank = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>,
+using Bank = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Written, kvilt::table::Lsm<>,
                           kvilt::partition::ScatterGather<kvilt::partition::HashMod>>;
 
 struct Transfer {

@@ -15,13 +15,13 @@ Store open(const std::string& where) { return Store::open({.endpoints = {where},
 #elif defined(ON_THREE_DISKS)
 #include <kvilt/ring.hpp>
 
-using Store = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Mapped, kvilt::table::None, kvilt::partition::Single,
+using Store = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Written, kvilt::table::None, kvilt::partition::Single,
                            kvilt::replication::LeaderFollower<3>>;
 Store open(const std::string& where) { return Store::open(where, {.partition = {.nodes = 3}}).value(); }
 
 #else
 
-using Store = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Mapped>;
+using Store = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Written>;
 Store open(const std::string& where) { return Store::open(where).value(); }
 
 #endif

@@ -4,7 +4,7 @@
 #include <iostream>
 
 // A thread-safe memtable, a write-ahead log (WAL) and an LSM tree of SSTables.
-using Bank = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
+using Bank = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Written, kvilt::table::Lsm<>>;
 
 struct Account {
     std::string owner;

@@ -1,6 +1,6 @@
 // A store with several shards in one process. Writes to different shards run in parallel, and a scan still returns all
 // keys in order.
-#include <kvilt/log/mapped.hpp>
+#include <kvilt/log/written.hpp>
 #include <kvilt/partition/range.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
@@ -11,7 +11,7 @@
 
 using namespace kvilt;
 
-using Events = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<compaction::Tiered>, partition::Range>;
+using Events = Store<memtable::Art<threads::Many>, log::Written, table::Lsm<compaction::Tiered>, partition::Range>;
 
 int main() {
     std::filesystem::remove_all("events"); // left over from an earlier run

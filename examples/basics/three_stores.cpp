@@ -10,7 +10,7 @@ using namespace kvilt;
 // In memory, with eviction
 using Cache = Store<memtable::Cache<>>;
 // On disk: a write-ahead log and an LSM tree
-using Durable = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
+using Durable = Store<memtable::Art<threads::Many>, log::Written, table::Lsm<>>;
 // Three copies of each key on the disks of one machine, replicated as in Dynamo
 using Ring = Store<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, // on each node
                    partition::Ring<>, replication::Quorum<3, 2, 2>, conflict::VectorClock<>>;

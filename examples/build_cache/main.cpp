@@ -3,7 +3,7 @@
 //     build_cache DIRECTORY put KEY [LIMIT_MIB] < FILE
 //     build_cache DIRECTORY get KEY > FILE              exits with 1 on a miss
 #include <kvilt/codec/value_codec.hpp>
-#include <kvilt/log/mapped.hpp>
+#include <kvilt/log/written.hpp>
 #include <kvilt/secondary.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
@@ -18,7 +18,7 @@ using namespace std::chrono_literals;
 namespace {
 
 // The keys are "data/<id>" for a value, "entry/<id>" for its Entry, "key/<key>" for its id, and "totals".
-using Cache = Store<memtable::Art<>, log::Mapped, table::Lsm<>>;
+using Cache = Store<memtable::Art<>, log::Written, table::Lsm<>>;
 
 struct Entry {
     std::string key;

@@ -1,6 +1,6 @@
 // Shards a store with the custom partition policy in by_tenant.hpp, and inspects the resulting composition.
 #include <kvilt/compose/describe.hpp>
-#include <kvilt/log/mapped.hpp>
+#include <kvilt/log/written.hpp>
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/store.hpp>
@@ -25,6 +25,6 @@ int main() {
     static_assert(!Mailboxes::has<Capability::scans>); // so mailboxes.scan() does not compile
 
     std::puts(describe<Mailboxes>().c_str()); // one line per slot: the policy and its capabilities
-    constexpr auto broken_rules = explain<memtable::Cache<>, log::Mapped>(); // takes policies in any order
+    constexpr auto broken_rules = explain<memtable::Cache<>, log::Written>(); // takes policies in any order
     static_assert(broken_rules[0].name == "evicting_memtable_stands_alone");
 }

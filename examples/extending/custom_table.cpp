@@ -1,5 +1,5 @@
 // Checks the table policy in sorted_file.hpp against the laws of its slot, uses it in a store, and crashes that store.
-#include <kvilt/log/mapped.hpp>
+#include <kvilt/log/written.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/testing/laws/table.hpp>
 #include <kvilt/testing/memory_world.hpp>
@@ -11,7 +11,7 @@
 using namespace kvilt;
 using sorted_file::SortedFile;
 
-using Dictionary = assemble<kvilt::log::Mapped, SortedFile>;
+using Dictionary = assemble<kvilt::log::Written, SortedFile>;
 
 void check_laws() {
     testing::MemoryWorld world;

@@ -5,7 +5,7 @@
 // It replaces DB::Open(), DestroyDB() and RepairDB(). Status, WriteBatch and the rest still come from LevelDB.
 // docs/guides/leveldb.md
 #include <kvilt/destroy.hpp>
-#include <kvilt/log/mapped.hpp>
+#include <kvilt/log/written.hpp>
 #include <kvilt/salvage.hpp>
 #include <kvilt/store.hpp>
 #include <kvilt/table/lsm.hpp>
@@ -29,7 +29,7 @@ using kvilt::Errc;
 using leveldb::Slice;
 using leveldb::Status;
 
-using Store = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
+using Store = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Written, kvilt::table::Lsm<>>;
 
 Bytes bytes_of(const Slice& slice) { return {slice.data(), slice.size()}; }
 Slice slice_of(Bytes bytes) { return {bytes.data(), bytes.size()}; }

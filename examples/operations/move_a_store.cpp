@@ -25,7 +25,7 @@ kvilt::Database open_new_shop() { return kvilt::open_mirrored("new shop", three_
 
 #else
 
-using Shards = kvilt::assemble<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>,
+using Shards = kvilt::assemble<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Written, kvilt::table::Lsm<>,
                                kvilt::partition::ScatterGather<kvilt::partition::HashMod>, kvilt::conflict::Expiring>;
 kvilt::Database open_new_shop() { return Shards::open("new shop").value(); }
 

@@ -12,8 +12,8 @@ namespace {
 using namespace kvilt;
 
 using InMemory = Store<memtable::Hash<>>;
-using Bitcask = Store<memtable::Hash<>, log::Mapped>;
-using Shards = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, partition::HashMod>;
+using Bitcask = Store<memtable::Hash<>, log::Written>;
+using Shards = Store<memtable::Art<threads::Many>, log::Written, table::Lsm<>, partition::HashMod>;
 
 // Writes all packages to a map, reads them back in a different order, and prints the throughput and the disk usage.
 // Returns the number of packages that were read back correctly.

@@ -15,7 +15,7 @@
 
 namespace {
 
-using Store = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
+using Store = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Written, kvilt::table::Lsm<>>;
 using Packages = kvilt::Table<Package, kvilt::PrimaryKey<&Package::name>,
                               kvilt::Index<&Package::section, &Package::installed_kib>, Store>;
 using Dependencies = kvilt::Table<Dependency, kvilt::PrimaryKey<&Dependency::package, &Dependency::needs>,

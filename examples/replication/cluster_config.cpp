@@ -9,7 +9,7 @@
 using namespace kvilt;
 
 using Config =
-    Store<memtable::Art<>, log::Mapped, table::None, partition::Single, replication::LeaderFollower<3, Ack::majority>>;
+    Store<memtable::Art<>, log::Written, table::None, partition::Single, replication::LeaderFollower<3, Ack::majority>>;
 
 int main() {
     std::filesystem::remove_all("config");

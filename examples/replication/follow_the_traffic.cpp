@@ -10,7 +10,7 @@
 using namespace kvilt;
 using namespace kvilt::testing;
 
-using Shop = Store<memtable::Art<>, log::Mapped, table::None, partition::Slots<256>, replication::Quorum<3, 2, 2>,
+using Shop = Store<memtable::Art<>, log::Written, table::None, partition::Slots<256>, replication::Quorum<3, 2, 2>,
                    conflict::LastWriteWins<>>;
 
 int main() {

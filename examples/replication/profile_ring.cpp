@@ -9,7 +9,7 @@
 
 using namespace kvilt;
 
-using Profiles = Store<memtable::Art<>, log::Mapped, table::Lsm<>, partition::Slots<>, replication::Quorum<3, 2, 2>,
+using Profiles = Store<memtable::Art<>, log::Written, table::Lsm<>, partition::Slots<>, replication::Quorum<3, 2, 2>,
                        conflict::LastWriteWins<>>;
 
 int main() {

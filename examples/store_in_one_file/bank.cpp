@@ -3,7 +3,7 @@
 
 #include <kvilt/kvilt.hpp>
 
-// Like the default store, but its WAL calls write() instead of memory-mapping its files.
+// Like the default store, but without the code for metrics, compression and the change feed.
 using MyStore = kvilt::assemble<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Written, kvilt::table::Lsm<>,
                                 kvilt::conflict::Expiring>;
 

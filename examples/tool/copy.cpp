@@ -158,7 +158,7 @@ struct Place {
 
 // Creates an LSM store with a WAL. To copy into a different kind of store, create the empty store beforehand.
 Result<void> create_if_absent(const std::string& directory, kvilt::detail::engine::StorePermissions permissions) {
-    using Empty = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
+    using Empty = kvilt::Store<kvilt::memtable::Art<>, kvilt::log::Written, kvilt::table::Lsm<>>;
     kvilt::FileSystem& files = *kvilt::Environment::system().files;
     KVILT_TRY_ASSIGN(there, files.exists(directory));
     if (there) return {};

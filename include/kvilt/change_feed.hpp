@@ -46,7 +46,7 @@ struct CanSubscribe {
     static_assert(
         detail::collections::Has<S, Capability::replicated> || detail::collections::Has<S, ext::Trait::type_erased> ||
             requires { requires S::Composition::Log::Implementation::keeps_history; },
-        "kvilt: this store's log keeps no history for subscribers. Use log::WithHistory<log::Mapped>.");
+        "kvilt: this store's log keeps no history for subscribers. Use log::WithHistory<log::Written>.");
     using Feed = ChangeFeed<collections::BackendOf<S>>;
 };
 

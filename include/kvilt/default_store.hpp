@@ -20,8 +20,8 @@ namespace kvilt::inline KVILT_ABI {
 
 /// The store type that Database::open() uses: a thread-safe LSM store with a write-ahead log and TTLs.
 ///
-/// Its options turn on metrics and events, the change feed and compression at run time. With all of them off, it writes
-/// the same files as `assemble<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, conflict::Expiring>`.
+/// Its options turn on metrics and events, the change feed, compression and memory mapping at run time. With all of
+/// them off, it works like `assemble<memtable::Art<threads::Many>, log::Written, table::Lsm<>, conflict::Expiring>`.
 using DefaultStore = Store<detail::MonitoredMemTable<memtable::Art<threads::Many>, detail::OptionalHook>,
                            log::WithHistory<log::Mapped, false>, table::Lsm<compression::Selectable, reads::Mixed>,
                            partition::Single, replication::None, conflict::Expiring>;
@@ -38,7 +38,7 @@ typename S::Options store_options(const DatabaseOptions& options, const compress
         .memory_bytes_max = options.memory_bytes_max,
         .on_event = options.on_event,
         .metrics = options.metrics};
-    chosen.log.map_files = chosen.table.map_files = options.map_files;
+    chosen.table.map_files = chosen.log.map_files = options.map_files;
     if (options.sync_interval.count() != 0) {
         chosen.log.sync = Sync::interval;
         chosen.log.sync_interval = options.sync_interval;

@@ -4,7 +4,7 @@
 
 #include <kvilt/detail/core/hide_macros.def>
 
-#include <kvilt/log/mapped.hpp>
+#include <kvilt/log/written.hpp>
 #include <kvilt/memtable/cache.hpp>
 #include <kvilt/memtable/hash.hpp>
 #include <kvilt/partition/hash_mod.hpp>
@@ -36,16 +36,18 @@ struct FrozenAt : MemTable {
 /// The textbook LSM store: a write-ahead log, a memtable of 1,000 entries, and SSTables with Bloom filters.
 ///
 /// The memtable size is an option: `SimpleKv::open("course", {.memtable = {.entries_max = 3}})`.
-using SimpleKv = Store<FrozenAt<memtable::Art<>, 1000>, log::Mapped, table::Lsm<filter::Bloom<10>>>;
+using SimpleKv = Store<FrozenAt<memtable::Art<>, 1000>, log::Written, table::Lsm<filter::Bloom<10>>>;
 
 /// An in-memory hash table with a size limit that evicts entries that have not been used recently, like Memcached.
 using Memcached = Store<memtable::Cache<>>;
 
 /// An in-memory hash index over an append-only log, like Bitcask. Log cleaning reclaims the space of old records.
-using Bitcask = Store<memtable::Hash<>, log::Mapped>;
+///
+/// Unlike Bitcask, it also keeps the values in memory. With log::Mapped instead, the kernel can evict them.
+using Bitcask = Store<memtable::Hash<>, log::Written>;
 
 /// A thread-safe LSM store with a write-ahead log, leveled compaction and Bloom filters, like LevelDB.
-using LevelDb = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<compaction::Leveled, filter::Bloom<10>>>;
+using LevelDb = Store<memtable::Art<threads::Many>, log::Written, table::Lsm<compaction::Leveled, filter::Bloom<10>>>;
 
 } // namespace kvilt::inline KVILT_ABI::presets
 

@@ -55,7 +55,7 @@ class ClusterAdmin;
 /// becomes read-only until resume() succeeds. See docs/reference/errors.md.
 ///
 /// @tparam MemTable The in-memory index, such as memtable::Art. It also selects the threading model.
-/// @tparam Log The WAL, such as log::Mapped, or log::None for no WAL.
+/// @tparam Log The WAL, such as log::Written, or log::None for no WAL.
 /// @tparam Table The on-disk structure: table::Lsm for an LSM tree, or table::None to keep all data in memory.
 /// @tparam Partition How keys are distributed over shards or nodes.
 /// @tparam Replication How data is replicated between nodes. Replication requires `<kvilt/ring.hpp>`.

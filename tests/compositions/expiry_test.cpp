@@ -34,7 +34,7 @@ TEST_CASE("expired values never reappear in an LSM tree") {
 }
 
 TEST_CASE("expired values never reappear in a multi-run LSM tree with a worker and no WAL") {
-    check<Expires<memtable::SkipList<threads::Many>, table::Lsm<compaction::Tiered>>>(
+    check<Expires<memtable::SkipList<threads::Many>, table::Lsm<compaction::Tiered, reads::Mapped>>>(
         {.memtable = {.entries_max = 40}, .table = {.file_bytes_max = 4_KiB, .level_bytes_base = 8_KiB}});
 }
 

@@ -7,7 +7,7 @@
 //   Art       Written   One      Leveled, Bloom                  Single        Levels
 //   Art       Buffered  Many     Tiered, Locator, Lz4, Cached    Range         in history_art_test.cpp
 //   Hash      None      One      Tiered, no filter               Single        in history_hash_test.cpp
-//   Hash      Mapped    One      -                               Single        presets::Bitcask
+//   Hash      Mapped    One      -                               Single        MappedHashLog
 //   Hash      Written   Many     -                               Range         RangeShards<SharedHashLog>
 //   Hash      Buffered  Many     Leveled, Bloom, Zstd, Cached    hashed        ZstdShards
 //   SkipList  None      Many     -                               Range         RangeShards<SharedInMemory>
@@ -27,9 +27,10 @@
 
 namespace kvilt::test_stores {
 
-using Levels = Store<memtable::Art<>, log::Written, table::Lsm<compaction::Leveled, filter::Bloom<10>>>;
+using Levels = Store<memtable::Art<>, log::Written, table::Lsm<compaction::Leveled, filter::Bloom<10>, reads::Mapped>>;
 using RingOfTrees = Partitioned<Tree, partition::ScatterGather<partition::Ring<>>>::type;
 using SlotsInMemory = Partitioned<SharedInMemory, partition::ScatterGather<partition::Slots<>>>::type;
+using MappedHashLog = Store<memtable::Hash<>, log::Mapped>;
 using HashedLogs = Store<memtable::SkipList<>, log::Written, table::None, partition::HashMod>;
 
 #if __has_include(<zstd.h>)

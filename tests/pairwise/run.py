@@ -28,7 +28,7 @@ CHOICES = [
     ["threads::One", "threads::Many"],
     ["log::None", "log::Mapped", "log::Written", "log::Buffered", "extending::BoundedLog<4096>"],
     ["table::None", "table::Lsm<>", "table::Lsm<compaction::Tiered, filter::Bloom<10>, reads::Cached>",
-     "table::Lsm<compaction::Leveled, filter::None>", "sorted_file::SortedFile"],
+     "table::Lsm<compaction::Leveled, filter::None, reads::Mapped>", "sorted_file::SortedFile"],
     ["partition::Single", "partition::HashMod", "partition::Range", "partition::Ring<>", "partition::Slots<>",
      "partition::RedisSlots", "partition::ScatterGather<partition::HashMod>"],
     ["replication::None", "replication::Quorum<3, 2, 2>", "replication::Quorum<3, 2, 2, QuorumMode::sloppy>",

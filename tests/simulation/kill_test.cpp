@@ -136,7 +136,7 @@ TEST_CASE("acknowledged writes survive a kill: written WAL and leveled SSTables"
 }
 
 TEST_CASE("acknowledged writes survive a kill: mapped log with cleaning") {
-    kill_repeatedly<presets::Bitcask>({.log = small_segments}, 24'000);
+    kill_repeatedly<test_stores::MappedHashLog>({.log = small_segments}, 24'000);
 }
 
 TEST_CASE("acknowledged writes survive a kill: written log with cleaning") {

@@ -33,6 +33,9 @@ public:
         serve(Phase::second, quarter);
         if (cell_.has_event()) {
             cause_event();
+            // The store inspects each file of the backlog and then rewrites it. These files have so few rows that the
+            // inspection reads nearly all of them, and the machine has no page cache.
+            if (cell_.has("purge") || cell_.has("shrink")) serve(Phase::third, 2 * backlog_read_seconds());
             for (int waited = 0; waited < recovery_seconds_max && !is_healthy(); waited += seconds_per_sample)
                 serve(Phase::third, seconds_per_sample);
         }
@@ -150,6 +153,11 @@ private:
     bool has_backlog() const { return cell_.has("purge") || cell_.has("shrink") || cell_.has("drain"); }
     int backlog_rows() const { return (cell_.has("drain") ? 10'000 : 3'000) * cell_.size; }
     int backlog_row_bytes() const { return cell_.has("drain") ? 100 : 50'000; }
+
+    int backlog_read_seconds() const {
+        const double bytes = static_cast<double>(backlog_rows()) * backlog_row_bytes();
+        return static_cast<int>(bytes / machine_.read_bytes_per_second / seconds_per_sample + 1) * seconds_per_sample;
+    }
 
     void clear_backlog() {
         for (int row = 0; row < backlog_rows() / 100 * 99; ++row) {

@@ -14,8 +14,9 @@ namespace {
 
 using namespace std::chrono_literals;
 
-using ExpiringStore = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>,
-                                   kvilt::partition::Single, kvilt::replication::None, kvilt::conflict::Expiring>;
+using ExpiringStore = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped,
+                                   kvilt::table::Lsm<kvilt::reads::Mapped>, kvilt::partition::Single,
+                                   kvilt::replication::None, kvilt::conflict::Expiring>;
 
 // The clock of the system, which can be turned forward.
 class TurnedClock final : public kvilt::Clock {

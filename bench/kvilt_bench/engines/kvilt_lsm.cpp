@@ -28,11 +28,12 @@ std::unique_ptr<Engine> open_cached(const EngineOptions& options) {
 } // namespace
 
 std::vector<Candidate> kvilt_lsm_candidates() {
-    Candidate many{.description = kvilt_description(
-                       "kvilt-lsm",
-                       "memtable::Art<threads::Many>, log::Mapped, table::Lsm<>, all options as they come; "
-                       "compressed: table::Lsm<compression::Lz4, reads::Cached>, cache larger than data"),
-                   .open = open_many};
+    Candidate many{
+        .description = kvilt_description(
+            "kvilt-lsm",
+            "memtable::Art<threads::Many>, log::Mapped, table::Lsm<reads::Mapped>, all options as they come; "
+            "compressed: table::Lsm<compression::Lz4, reads::Cached>, cache larger than data"),
+        .open = open_many};
     many.description.expiry = true;
     many.description.loads = true;
     Candidate one{.description = kvilt_description("kvilt-lsm-one", "the same with threads::One; never compressed"),

@@ -10,7 +10,8 @@ namespace bench {
 
 namespace {
 
-using Lsm = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
+using Lsm = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped,
+                         kvilt::table::Lsm<kvilt::reads::Mapped>>;
 
 class KviltLoad final : public LoadSession {
 public:

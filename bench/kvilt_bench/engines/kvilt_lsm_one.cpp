@@ -8,8 +8,8 @@
 namespace bench {
 
 std::unique_ptr<Engine> open_lsm_one(const EngineOptions& options) {
-    return open_kvilt<kvilt::Store<kvilt::memtable::Art<kvilt::threads::One>, kvilt::log::Mapped, kvilt::table::Lsm<>>>(
-        options);
+    return open_kvilt<kvilt::Store<kvilt::memtable::Art<kvilt::threads::One>, kvilt::log::Mapped,
+                                   kvilt::table::Lsm<kvilt::reads::Mapped>>>(options);
 }
 
 } // namespace bench

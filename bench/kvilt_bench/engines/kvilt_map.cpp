@@ -10,7 +10,8 @@ namespace bench {
 
 namespace {
 
-using Shop = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped, kvilt::table::Lsm<>>;
+using Shop = kvilt::Store<kvilt::memtable::Art<kvilt::threads::Many>, kvilt::log::Mapped,
+                          kvilt::table::Lsm<kvilt::reads::Mapped>>;
 
 // The raw operations, made through a typed map.
 class KviltMapSession final : public Session {

@@ -93,7 +93,7 @@ private:
         constexpr Capabilities missing = Backend::required - Real::provides;
         static_assert(movable, "kvilt: a database owns its store, so pass the store with std::move().");
         if constexpr (std::same_as<Backend, detail::DatabaseBackend> && missing.has(Capability::durable)) {
-            static_assert(sizeof(S) == 0, "kvilt: this database needs a write-ahead log, so add log::Mapped to the "
+            static_assert(sizeof(S) == 0, "kvilt: this database needs a write-ahead log, so add log::Written to the "
                                           "store, or call Database::open_in_memory().");
         } else if constexpr (!missing.empty()) {
             static_cast<void>(sizeof(detail::StoreLacks<detail::first_of(missing)>));

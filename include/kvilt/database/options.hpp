@@ -42,11 +42,11 @@ struct DatabaseOptions {
     ///
     /// A larger memtable reduces compaction work, but uses more memory and lengthens recovery.
     std::size_t memtable_bytes_max = 64_MiB;
-    /// A budget in bytes for the memtables, the WAL and bulk loads, of at least 1 MiB. With 0, the sizes that were left
+    /// A budget in bytes for the memtables, WAL, block cache and bulk loads, of at least 1 MiB. With 0, the sizes left
     /// at their defaults are fitted into half of the container's or machine's memory.
     ///
-    /// It caps the memtable at a twelfth of the budget, and `cache_bytes_max` at a quarter. SSTables are read through
-    /// the kernel's page cache, which the budget does not cover.
+    /// It caps the memtable at a twelfth of the budget, and `cache_bytes_max` at a quarter. The SSTables' indexes can
+    /// exceed it, and it does not cover the kernel's page cache.
     std::size_t memory_bytes_max = 0;
     /// The algorithm that compresses new SSTables, which must be one of compression::Linked.
     ///
@@ -54,15 +54,18 @@ struct DatabaseOptions {
     /// Existing SSTables keep their algorithm until a compaction, or compact(), rewrites them. Compression saves disk
     /// space, but a read that misses the cache has to decompress a block of 16 KiB.
     std::optional<compression::Kind> compression{};
-    /// The memory in bytes for the blocks of SSTables that are compressed or not mapped, at least 64 KiB.
-    std::size_t cache_bytes_max = 64_MiB;
-    /// If false, files are read with system calls instead of memory mappings. An unreadable sector or a removed drive
-    /// then yields Errc::io, where a mapping ends the process with `SIGBUS`. Use it on removable and network drives.
+    /// The memory in bytes for the verified blocks, filters and indexes of SSTables, at least 64 KiB.
     ///
-    /// Each commit then makes a system call, and blocks, filters and indexes share `cache_bytes_max`. Lookups are
-    /// fastest if that has 17 bytes for each entry. The store does not record this option. On POSIX systems, the note
-    /// on descriptors at reads::Cached applies.
-    bool map_files = true;
+    /// A read that misses this cache makes a system call, so raise it for data that fits in memory. Indexes (about 1%
+    /// of the data) stay in memory even if they exceed it. On POSIX systems, see the note on descriptors at
+    /// reads::Cached.
+    std::size_t cache_bytes_max = 64_MiB;
+    /// If true, files are memory-mapped, which speeds up reads and, on ext4 and NTFS, unsynced writes, but trusts the
+    /// disk. Data is then verified only on its first read, so later damage can yield wrong bytes, and an unreadable
+    /// sector or a removed drive ends the process with `SIGBUS` instead of yielding Errc::io.
+    ///
+    /// Only the blocks of compressed SSTables then use `cache_bytes_max`. The store does not record this option.
+    bool map_files = false;
     /// If true, turns on the change feed for subscribe(), unless `read_only` is set.
     ///
     /// The store records this, so the feed stays on however it is opened later, even with false, until

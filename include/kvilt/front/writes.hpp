@@ -263,7 +263,7 @@ public:
     [[nodiscard]] Result<void> sync() {
         constexpr bool syncs = ext::Provides<Derived, Capability::syncs>;
         static_assert(syncs, "kvilt: there is nothing to sync here: call sync() on a store with a write-ahead log, "
-                             "such as log::Mapped, or pass {.sync = true} to transact().");
+                             "such as log::Written, or pass {.sync = true} to transact().");
         KVILT_TRY(detail::BackendAccess::check(self()));
         if constexpr (syncs) return backend().sync();
     }

@@ -64,7 +64,7 @@ consteval bool is_log_policy() {
         return false;
     } else {
         KVILT_REQUIRE("this policy belongs in another slot: the second policy of a Store is the log, such as "
-                      "log::Mapped. kvilt::assemble takes policies in any order.",
+                      "log::Written. kvilt::assemble takes policies in any order.",
                       L::slot == Slot::log)
         KVILT_REQUIRE(
             "a log policy must derive from kvilt::ext::FileLog, which is in <kvilt/log/file_log.hpp>.",

@@ -18,8 +18,9 @@ namespace kvilt::inline KVILT_ABI::log {
 /// ext4, tmpfs and NTFS. On Btrfs, XFS, ZFS, APFS and unknown file systems, each commit makes a write call, like
 /// log::Written.
 ///
-/// If the disk fails to read a mapped page, the process receives `SIGBUS` (on Windows, `EXCEPTION_IN_PAGE_ERROR`)
-/// instead of an error. Use log::Written if that is a concern.
+/// Unlike log::Written, this policy trusts the disk. Reads use records in place, so damage to a page that the kernel
+/// has evicted can yield wrong bytes. If the disk fails to read such a page, the process receives `SIGBUS` (on Windows,
+/// `EXCEPTION_IN_PAGE_ERROR`) instead of an error.
 struct Mapped : ext::FileLog {
     /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "log::Mapped";

@@ -35,8 +35,7 @@ struct Options {
     /// store reserves for recovering from a full disk.
     std::size_t spare_bytes_max = 64_MiB;
 
-    /// If false, log::Mapped works like log::Written, so a failed read returns an error instead of raising `SIGBUS`.
-    /// Subscribers of log::WithHistory then copy one segment at a time instead of mapping it.
+    /// If false, log::Mapped works like log::Written. The other policies never map their files, and ignore this.
     bool map_files = true;
 
     /// If true, opening the store for writing deletes the history that log::WithHistory has kept, and its subscribers

@@ -25,7 +25,7 @@ struct BasicHistoryOptions {
     std::size_t segment_bytes_min = 64_KiB; ///< The size of the first segment; see Options::segment_bytes_min.
     std::size_t segment_bytes_max = 64_MiB; ///< The size of the largest segments; see Options::segment_bytes_max.
     std::size_t spare_bytes_max = 64_MiB;   ///< The space kept for reusable files; see Options::spare_bytes_max.
-    bool map_files = true;                  ///< Whether files may be memory-mapped; see Options::map_files.
+    bool map_files = on_by_default;         ///< Whether files may be memory-mapped; see Options::map_files.
 
     /// The amount of history to retain for each shard, in bytes. Beyond this limit the oldest changes are deleted, and
     /// a subscriber that still needs them receives `Errc::history_unavailable`. Raising it lets subscribers fall
@@ -70,8 +70,7 @@ public:
         }
         const HistorySettings settings{.bytes_max = options.history_bytes_max,
                                        .is_claimed = context.is_new_store || (options.keep_history && !on_by_default),
-                                       .is_copied = !on_by_default,
-                                       .map_files = options.map_files};
+                                       .is_copied = !on_by_default};
         return std::unique_ptr<HistoryLog>(new HistoryLog(context, options.rest(), settings));
     }
 
@@ -155,19 +154,39 @@ public:
     Result<void> discard_history() { return history_.discard(); }
     std::uint64_t identity() const noexcept { return this->context().identity; }
 
-    // A live or retained segment. Its bytes remain valid even if the segment is deleted while this object exists.
+    // A live or retained segment. It remains readable even if the segment is deleted while this object exists.
     class Part {
     public:
         SegmentNumber number = 0; // 0 if there is no such segment
-        Bytes bytes() const noexcept {
-            if (kept_ != nullptr) return kept_->view().substr(0, end_);
-            return {segment_->memory.data(), segment_->end.load(std::memory_order_acquire)};
+        std::uint32_t end() const noexcept { return kept_ ? end_ : segment_->end.load(std::memory_order_acquire); }
+
+        // Returns bytes from `offset`, which is below end(), that include the whole frame there if it is intact. They
+        // are valid until the next call. A retained segment is read piecemeal, because there may be many subscribers.
+        Result<Bytes> from(std::uint32_t offset) {
+            if (!kept_) return Bytes(segment_->memory.data(), end()).substr(offset);
+            KVILT_TRY_ASSIGN(head, read(offset, Frame::header_bytes));
+            if (head.size() < Frame::header_bytes) return head;
+            return read(offset, Frame::header_bytes + kvilt::detail::coding::load<std::uint32_t>(head.data() + 4));
         }
 
     private:
         friend HistoryLog;
+
+        Result<Bytes> read(std::size_t offset, std::size_t bytes) {
+            if (offset < window_at_ || offset + bytes > window_at_ + window_.size()) {
+                std::vector<char> next(std::min<std::size_t>(std::max<std::size_t>(bytes, 64_KiB), end_ - offset));
+                KVILT_TRY_ASSIGN(count, kept_->read_at(offset, next.data(), next.size()));
+                next.resize(count);
+                window_ = std::move(next);
+                window_at_ = offset;
+            }
+            return Bytes(window_.data(), window_.size()).substr(offset - window_at_);
+        }
+
         std::shared_ptr<const Segment> segment_{};
-        std::unique_ptr<Mapping> kept_{};
+        std::unique_ptr<File> kept_{};
+        std::vector<char> window_{};
+        std::size_t window_at_ = 0;
         std::uint32_t end_ = 0;
     };
 
@@ -184,16 +203,17 @@ public:
         }
         for (SealedSegment kept = history_.find_from(from);; kept = history_.find_from(kept.number + 1)) {
             if (kept.number == 0 || (part.number != 0 && part.number <= kept.number)) return part;
-            auto mapping = history_.map(kept);
-            if (mapping) {
-                part.kept_ = std::move(*mapping);
+            auto file = history_.open(kept);
+            if (file) {
+                part.kept_ = std::move(*file);
+                part.kept_->keep_open();
                 part.end_ = kept.end;
                 part.number = kept.number;
                 return part;
             }
             // Windows has other errors for a file that is being deleted.
-            if (mapping.error() != Errc::not_found && history_.find_from(kept.number).number == kept.number)
-                return std::unexpected(std::move(mapping).error());
+            if (file.error() != Errc::not_found && history_.find_from(kept.number).number == kept.number)
+                return std::unexpected(std::move(file).error());
         }
     }
 
@@ -227,12 +247,12 @@ private:
 /// discard_history().
 ///
 /// @tparam L A log that uses files: log::Mapped, log::Written, log::Buffered or a custom policy.
-/// @tparam on_by_default The default of the option `keep_history`. With false, the type also opens stores that have no
-///     feed and leaves them so, which is how Database works.
+/// @tparam on_by_default The default of the options `keep_history` and `map_files`. With false, the type also opens
+///     stores that have no feed and leaves them so, which is how Database works.
 template <detail::CheckedLog L, bool on_by_default = true>
 struct WithHistory {
     static_assert(std::is_base_of_v<ext::FileLog, L>,
-                  "kvilt: log::WithHistory requires a log that uses files. Use log::WithHistory<log::Mapped>.");
+                  "kvilt: log::WithHistory requires a log that uses files. Use log::WithHistory<log::Written>.");
 
     /// The options of `L`, plus the retention settings.
     using Options = BasicHistoryOptions<on_by_default>;

@@ -12,9 +12,9 @@ namespace kvilt::inline KVILT_ABI::log {
 /// A write-ahead log (WAL) that writes each commit with one system call. It works on any file system.
 ///
 /// A commit survives a process crash immediately, and survives a power loss once it has been synced. Unlike
-/// log::Mapped, this policy reports a failed disk read as an error rather than a signal, but it keeps its segments in
-/// anonymous memory in addition to the page cache. The file format is shared with log::Mapped and log::Buffered, so you
-/// can switch between these policies when you reopen a store.
+/// log::Mapped, this policy is safe from later damage to its files, because it keeps its segments in
+/// anonymous memory, in addition to the page cache. The file format is shared with log::Mapped and log::Buffered, so
+/// you can switch between these policies when you reopen a store.
 struct Written : ext::FileLog {
     /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "log::Written";

@@ -19,7 +19,7 @@ namespace kvilt::inline KVILT_ABI::table {
 /// | Compaction | compaction::Lazy | compaction::Leveled, compaction::Tiered, compaction::Fluid |
 /// | Filter | filter::Locator | filter::Bloom, filter::None |
 /// | Compression | compression::None | compression::Lz4, compression::Zstd, compression::Selectable |
-/// | Reads | reads::Mapped | reads::Cached, reads::Mixed; compression requires one of these |
+/// | Reads | reads::Cached | reads::Mapped, which excludes compression; reads::Mixed |
 ///
 /// The options are table::Options. The components are a closed set, because the file format records them. For another
 /// format, write a table policy: see ext::TablePolicy.

@@ -33,8 +33,8 @@ struct Options {
     std::size_t block_bytes = 0;
 
     /// The memory budget for SSTable blocks, filters and indexes in bytes, at least 64 KiB. A larger budget trades
-    /// memory for fewer disk reads and less decompression. reads::Mapped ignores this option, and
-    /// reads::Mixed applies it only to the blocks of compressed SSTables.
+    /// memory for fewer disk reads and less decompression. reads::Mapped ignores this option. With `map_files`, it
+    /// applies only to the blocks of compressed SSTables.
     ///
     /// Filters that do not fit in half of the budget are read in pages, like blocks. Indexes (about 1% of the data)
     /// always stay in memory, so a budget that is too small for them is exceeded; Stats::cache_bytes shows this.
@@ -57,8 +57,9 @@ struct Options {
     /// for none. The set must outlive the store.
     const compression::Codecs* codecs = nullptr;
 
-    /// If false, reads::Mixed works like reads::Cached. reads::Mapped refuses false.
-    bool map_files = true;
+    /// Whether reads::Mixed maps its files. By default it does not, and works like reads::Cached. False with
+    /// reads::Mapped and true with reads::Cached yield Errc::invalid_option.
+    std::optional<bool> map_files{};
 };
 
 /// Checks the options of the LSM tree.

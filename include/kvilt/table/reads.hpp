@@ -37,11 +37,11 @@ concept ReadsPolicy = requires {
 
 namespace kvilt::inline KVILT_ABI::reads {
 
-/// Memory-maps SSTables and reads them in place, relying on the kernel's page cache. This is the default.
+/// Memory-maps SSTables and reads them in place, relying on the kernel's page cache.
 ///
-/// Each block's checksum is verified when the block is first read, or earlier by an idle background worker. Compression
-/// is not supported. If the disk fails to read a page, the process receives `SIGBUS` instead of an error; use
-/// reads::Cached if that is a concern.
+/// This is the fastest policy, but it trusts the disk. Each block's checksum is verified only when the block is first
+/// read, or earlier by an idle background worker, so later damage can yield wrong bytes. If the disk fails to read a
+/// page, the process receives `SIGBUS` instead of an error. Compression is not supported.
 struct Mapped {
     /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "reads::Mapped";
@@ -55,10 +55,10 @@ struct Mapped {
     using Blocks = detail::sstable::MappedBlocks;
 };
 
-/// Reads SSTable blocks with system calls and keeps them, verified and decompressed, in a block cache.
+/// Reads SSTable blocks with system calls and keeps them, verified and decompressed, in a block cache. The default.
 ///
-/// table::Options::cache_bytes_max limits the memory for blocks, filters and indexes together. The cache uses SIEVE
-/// eviction, so a scan does not displace frequently read blocks. This policy supports compression, and it reports a
+/// table::Options::cache_bytes_max is shared by blocks, filters and indexes; only indexes exceed it. With SIEVE
+/// eviction, a scan does not displace frequently read blocks. This policy supports compression, and it reports a
 /// failed disk read as `Errc::io`. SSTables beyond the budget of File::keep_open() are read through a mapping, for
 /// which that report needs Linux 5.14 or later.
 struct Cached {
@@ -74,14 +74,14 @@ struct Cached {
     using Blocks = detail::sstable::CachedBlocks<Compression, Threads>;
 };
 
-/// Reads uncompressed SSTables like reads::Mapped, and the blocks of compressed SSTables like reads::Cached.
+/// Works like reads::Cached, unless table::Options::map_files is true.
 ///
-/// Filters and indexes are mapped too, and the cache stays empty in a store without compressed SSTables, unless
-/// table::Options::map_files is false.
+/// In that case it reads filters, indexes and uncompressed SSTables like reads::Mapped, and only the blocks of
+/// compressed SSTables through the cache.
 struct Mixed {
     /// The name of this policy in diagnostics.
     static constexpr std::string_view name = "reads::Mixed";
-    /// By default, every file is memory-mapped.
+    /// Files may be memory-mapped.
     static constexpr bool mapped = true;
     /// The cache of decompressed blocks, which all SSTables of an engine share.
     template <ext::ThreadsTag Threads>

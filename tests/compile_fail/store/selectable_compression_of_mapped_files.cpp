@@ -3,4 +3,4 @@
 
 using namespace kvilt;
 
-table::Lsm<compression::Selectable> refused;
+table::Lsm<compression::Selectable, reads::Mapped> refused;

@@ -8,7 +8,7 @@ using namespace kvilt;
 using namespace kvilt::test_stores;
 
 TEST_CASE("a hash table over a mapped log matches std::map") {
-    history::check<presets::Bitcask>({.log = {.segment_bytes_min = 4_KiB}});
+    history::check<test_stores::MappedHashLog>({.log = {.segment_bytes_min = 4_KiB}});
 }
 
 TEST_CASE("range-sharded hash tables over written logs match std::map") {

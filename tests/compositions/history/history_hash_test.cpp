@@ -17,7 +17,7 @@ TEST_CASE("three hash tables with buffered WALs and leveled Zstandard SSTables m
 #endif
 
 TEST_CASE("a hash table with unfiltered tiered SSTables and no WAL matches std::map") {
-    history::check<Store<memtable::Hash<>, log::None, table::Lsm<compaction::Tiered, filter::None>>>(
+    history::check<Store<memtable::Hash<>, log::None, table::Lsm<compaction::Tiered, filter::None, reads::Mapped>>>(
         {.memtable = {.bytes_max = 64_KiB, .entries_max = 50},
          .log = {.segment_bytes_min = 4_KiB},
          .table = {.file_bytes_max = 32_KiB, .level_bytes_base = 64_KiB, .block_bytes = 512}});

@@ -16,7 +16,7 @@ TEST_CASE("a radix tree with a mapped WAL and SSTables matches std::map on real 
 }
 
 TEST_CASE("a hash table over a mapped log matches std::map on real files") {
-    history::check<presets::Bitcask>({.log = {.segment_bytes_min = 4_KiB}}, World::posix);
+    history::check<test_stores::MappedHashLog>({.log = {.segment_bytes_min = 4_KiB}}, World::posix);
 }
 
 #if __has_include(<zstd.h>)

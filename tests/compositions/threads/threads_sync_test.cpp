@@ -13,7 +13,7 @@ using namespace kvilt;
 using namespace kvilt::testing;
 
 TEST_CASE("group commit shares syncs among eight writers and loses no synced put on power loss") {
-    using Ledger = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>;
+    using Ledger = Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<reads::Mapped>>;
     constexpr std::size_t writers = 8;
     constexpr std::size_t writes = 50;
     MemoryWorld world;

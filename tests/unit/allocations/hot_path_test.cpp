@@ -20,6 +20,7 @@ TEST_CASE("put and view of 16/100 bytes do not allocate; get allocates only its 
         auto store = test_stores::Tree::open(directory / "store", {.log = {.segment_bytes_min = 1_MiB}}).value();
         hot_path::count(store);
         store.flush().value();
+        for (unsigned i = 0; i < 1000; ++i) store.view(Key(i), [](Bytes) {}).value(); // fills the block cache
         const std::size_t before = allocations_of_thread;
         for (unsigned i = 0; i < 1000; ++i) CHECK(store.view(Key(i), [](Bytes) {}).value());
         CHECK(allocations_of_thread - before == 0);

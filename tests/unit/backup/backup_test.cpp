@@ -310,7 +310,7 @@ TEST_CASE("removing a backup follows no symbolic link") {
 
 TEST_CASE_ON(disk, "a WAL segment with a corrupt header is not backed up") {
     MemoryWorld& world = site.simulate();
-    Database store = site.open();
+    Database store = site.open("store", {.map_files = true}); // otherwise, the backup copies intact memory
     store.put("key", "value").value();
     world.flip("store/log-000001", 16, 1).value();
     Backups backups("backups", world.environment());

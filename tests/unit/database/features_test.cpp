@@ -73,7 +73,8 @@ void with_each_option(void (*check)(const DatabaseOptions&)) {
         {},
         {.compression = Algorithm::lz4},
         {.change_feed = true},
-        {.map_files = false},
+        {.map_files = true},
+        {.compression = Algorithm::lz4, .map_files = true, .change_feed = true},
         {.metrics = true},
         {.compression = Algorithm::lz4, .change_feed = true, .on_event = [](const Event&) {}}};
     if (Available::codecs.has(Algorithm::zstd)) all.push_back({.compression = Algorithm::zstd});
@@ -149,14 +150,11 @@ bool has_towns(Database& db) {
 } // namespace
 
 TEST_SUITE("database features") {
-    TEST_CASE("without mappings, a removed drive yields errors, and loses nothing once it is back") {
+    TEST_CASE("a removed drive yields errors, and loses nothing once it is back") {
         MemoryWorld world;
         const Environment environment = world.environment();
-        const DatabaseOptions options{.memtable_bytes_max = 64_KiB,
-                                      .cache_bytes_max = 64_KiB,
-                                      .map_files = false,
-                                      .change_feed = true,
-                                      .environment = &environment};
+        const DatabaseOptions options{
+            .memtable_bytes_max = 64_KiB, .cache_bytes_max = 64_KiB, .change_feed = true, .environment = &environment};
         auto db = Database::open("db", options).value();
         auto feed = subscribe(db).value();
         fill(db);
@@ -193,7 +191,7 @@ TEST_SUITE("database features") {
         }
     }
 
-    TEST_CASE("without mappings the filters and indexes count against the cache") {
+    TEST_CASE("the filters and indexes count against the cache") {
         constexpr int count = 20'000;
         MemoryWorld world;
         Database db = open_in(world).value();
@@ -203,7 +201,7 @@ TEST_SUITE("database features") {
         db.close().value();
         for (const std::size_t limit : {std::size_t{64_KiB}, std::size_t{1_MiB}}) {
             CAPTURE(limit);
-            db = open_in(world, {.cache_bytes_max = limit, .map_files = false}).value();
+            db = open_in(world, {.cache_bytes_max = limit}).value();
             for (int n = 0; n < count; n += 100) CHECK(!db.get(std::to_string(100'001 + 2 * n)).value());
             CHECK(db.stats().cache_bytes <= limit);
             if (limit == 1_MiB) CHECK(db.stats().cache_bytes > 4 * count); // the whole filter
@@ -353,7 +351,7 @@ TEST_SUITE("database features") {
         Database db = open_in(world, {.memtable_bytes_max = 64_KiB}).value();
         fill(db);
         CHECK(is_filled(db));
-        CHECK(db.stats().cache_bytes == 0);
+        CHECK(!is_compressed(db));
         CHECK(error_of(subscribe(db)) == Errc::invalid_option);
         CHECK(discard_history(db));
         CHECK(thrown_by([&] { (void)metrics_of(db); }) == Errc::invalid_option);

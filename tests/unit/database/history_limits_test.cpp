@@ -171,3 +171,29 @@ TEST_CASE("history takes between an eighth and three quarters of the space that 
         CHECK(files_left(0) == 11);
     }
 }
+
+TEST_CASE("a subscriber reads the history piecemeal, and continues after a failed read") {
+    StoreWithFeed store({.file_bytes_max = 64_MiB}, 1_GiB);
+    const std::string first = store.position();
+    constexpr std::size_t count = 300;
+    const auto value_of = [](std::size_t n) { return std::string(n % 50 == 7 ? 200'000 : 31 * n, char('a' + n % 26)); };
+    for (std::size_t n = 0; n < count; ++n) store.db.put("key", value_of(n)).value();
+    store.db.flush().value();
+    store.write(10'000);
+    store.write(10'000);
+    auto feed = subscribe(store.db, first).value();
+    std::size_t failures = 0;
+    for (std::size_t n = 0; n < count; ++n) {
+        store.world.inject({.kind = CallKind::read, .for_ever = true, .path = "history-"});
+        auto commit = feed.next();
+        store.world.clear_faults();
+        if (!commit.ok()) {
+            CHECK(commit.error() == Errc::io);
+            ++failures;
+            commit = feed.next();
+        }
+        REQUIRE(commit.value().has_value());
+        for (const auto& change : **commit) CHECK(change.value == value_of(n));
+    }
+    CHECK(failures > 2 * store.history_sizes().size());
+}

@@ -1,4 +1,5 @@
 // Runs background maintenance concurrently with writers, and checks that no writer waits longer than necessary.
+#include <kvilt/default_store.hpp>
 #include <kvilt/env/thread_executor.hpp>
 #include <kvilt/testing/memory_world.hpp>
 
@@ -53,7 +54,7 @@ private:
 
 std::string name(int i) { return "key" + std::to_string(i); }
 
-void fill(Many& store, int first, int last, std::size_t bytes = 500) {
+void fill(auto& store, int first, int last, std::size_t bytes = 500) {
     for (int i = first; i < last; ++i) store.put(name(i), std::string(bytes, 'v')).value();
 }
 
@@ -191,9 +192,9 @@ TEST_CASE("a thread that keeps retaking a lock does not starve another thread") 
     }
 }
 
-TEST_CASE("the worker verifies flushed files before the first read") {
+TEST_CASE("the worker verifies mapped files before the first read") {
     MemoryWorld world;
-    auto store = Many::open("store", {}, world.environment()).value();
+    auto store = DefaultStore::open("store", {.table = {.map_files = true}}, world.environment()).value();
     fill(store, 0, 100);
     store.flush().value();
     const auto names = world.files().list("store").value();

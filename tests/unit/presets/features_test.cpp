@@ -27,7 +27,8 @@ bool readme_defines(const std::string& name, std::string type) {
 TEST_CASE("the tests use the very types that the README shows") {
 #define CHECK_ALIAS(name, Tested, ...) CHECK((std::same_as<Tested, __VA_ARGS__> && readme_defines(name, #__VA_ARGS__)))
     CHECK_ALIAS("Cache", presets::Memcached, Store<memtable::Cache<>>);
-    CHECK_ALIAS("Durable", test_stores::SharedTree, Store<memtable::Art<threads::Many>, log::Mapped, table::Lsm<>>);
+    CHECK_ALIAS("Durable", test_stores::SharedWrittenTree,
+                Store<memtable::Art<threads::Many>, log::Written, table::Lsm<>>);
     CHECK_ALIAS("Ring", documented::ReadmeRing,
                 Store<memtable::Art<threads::Many>, log::Written, table::Lsm<reads::Cached>, partition::Ring<>,
                       replication::Quorum<3, 2, 2>, conflict::VectorClock<>>);
@@ -39,7 +40,7 @@ TEST_CASE("the presets page lists the capabilities of each ready-made store") {
         features_of<Database>("`Database`"),
         features_of<Store<>>("`Store<>`"),
         features_of<presets::Memcached>("README: `Cache`"),
-        features_of<test_stores::SharedTree>("README: `Durable`"),
+        features_of<test_stores::SharedWrittenTree>("README: `Durable`"),
         features_of<documented::ReadmeRing>("README: `Ring`"),
         features_of<presets::SimpleKv>("`SimpleKv`"),
         features_of<presets::Memcached>("`Memcached`"),

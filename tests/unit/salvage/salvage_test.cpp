@@ -21,7 +21,7 @@ using namespace kvilt::testing;
 
 namespace {
 
-using test_stores::Tree;
+using Tree = test_stores::MappedTree; // a block cache would hide damage to what has been read
 using MappedLog = test_stores::ArtLog;
 using Bitcask = test_stores::HashLog;
 using Shards = test_stores::MergedShards<test_stores::SharedExpiringLog>;

@@ -231,7 +231,7 @@ TEST_CASE("requesting a sync from an in-memory store is an error") {
     const auto refused = store.put("a", "b", {.sync = true});
     REQUIRE(!refused);
     CHECK(refused.error() == Errc::invalid_option);
-    CHECK(message_contains(refused.error(), "log::Mapped"));
+    CHECK(message_contains(refused.error(), "log::Written"));
     CHECK(!store.get("a").value());
 }
 

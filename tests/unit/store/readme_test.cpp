@@ -6,7 +6,7 @@
 namespace readme_local {
 
 using namespace kvilt;
-using Durable = test_stores::SharedTree;
+using Durable = test_stores::SharedWrittenTree;
 using Cache = presets::Memcached;
 
 TEST_CASE("the README's claims hold for Durable") {

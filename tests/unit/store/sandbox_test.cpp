@@ -56,15 +56,16 @@ TEST_CASE("a store survives a filter that forbids mincore() even if it is instal
 
 TEST_CASE("a sync needs no free descriptor, and covers the WAL segments that have none") {
     if (!has_seccomp()) return;
-    for (const bool fails : {false, true}) {
+    for (const int variant : {0, 1, 2}) {
+        const bool maps = variant >= 1, fails = variant == 2;
         const TemporaryDirectory directory;
         CHECK(exited_cleanly(fork_child([&] {
-            auto db = Database::open(directory / "db").value();
+            auto db = Database::open(directory / "db", {.map_files = maps}).value();
             for (int n = 0; n < 200; ++n) db.put(std::to_string(n), std::string(1'000, 'v')).value();
-            const bool has_mapped_writes = Environment::system()
-                                               .files->open(directory / "db/log-000001", OpenMode::read)
-                                               .value()
-                                               ->overwrites_in_place();
+            const bool has_mapped_writes = maps && Environment::system()
+                                                       .files->open(directory / "db/log-000001", OpenMode::read)
+                                                       .value()
+                                                       ->overwrites_in_place();
             restrict_call(SYS_openat, SECCOMP_RET_ERRNO | EMFILE);
             if (fails) restrict_call(SYS_msync, SECCOMP_RET_ERRNO | EIO);
             return db.sync().has_value() == !(fails && has_mapped_writes);

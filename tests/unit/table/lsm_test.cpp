@@ -153,7 +153,7 @@ void check_laws(std::uint64_t rounds) {
 
 TEST_CASE("the parts of Lsm can be given in any order and result in the same type") {
     static_assert(TablePolicy<table::Lsm<>>);
-    static_assert(std::is_same_v<table::Lsm<>, table::Lsm<reads::Mapped, compaction::Fluid<8, 3, 1>>>);
+    static_assert(std::is_same_v<table::Lsm<>, table::Lsm<reads::Cached, compaction::Fluid<8, 3, 1>>>);
     static_assert(std::is_same_v<table::Lsm<filter::Bloom<10>, compaction::Tiered, reads::Cached>,
                                  table::Lsm<reads::Cached, compaction::Tiered, filter::Bloom<10>>>);
     static_assert(table::Lsm<reads::Cached>::provides ==
@@ -417,7 +417,7 @@ TEST_CASE("only new files are verified in advance and corruption is reported onc
         while (tables.check_ahead(1_KiB).value()) ++count;
         return count;
     };
-    TablesFixture<table::Lsm<>, threads::Many> fixture;
+    TablesFixture<table::Lsm<reads::Mapped>, threads::Many> fixture;
     CHECK(slices(*fixture.tables) == 1);
     fixture.flush(0, 200);
     CHECK(fixture.tables->check_ahead(1_KiB).value());

@@ -176,7 +176,7 @@ Result<void> erase_ranges_in_shard(B& backend, [[maybe_unused]] std::size_t shar
 // ---- writing
 
 [[KVILT_COLD]] inline std::unexpected<Error> no_log_to_sync() {
-    return failure(Errc::invalid_option, "write", "{.sync = true} requires a durable log, such as log::Mapped");
+    return failure(Errc::invalid_option, "write", "{.sync = true} requires a durable log, such as log::Written");
 }
 
 // Completes a call with {.sync = true} that has found nothing to write. The backend makes the earlier writes durable,

@@ -65,7 +65,7 @@ struct StoreLacks {
                                                     "rings other than presets::Mirrored lack, so use a BasicDatabase "
                                                     "without Capability::snapshots and Capability::transactions.");
     static_assert(missing != Capability::durable && missing != Capability::syncs,
-                  "kvilt: this database needs a write-ahead log, so add log::Mapped to the store, or use a "
+                  "kvilt: this database needs a write-ahead log, so add log::Written to the store, or use a "
                   "BasicDatabase without Capability::durable and Capability::syncs.");
     static_assert(missing != Capability::threads_many,
                   "kvilt: this database must be thread-safe, so give the store's memtable threads::Many, or use a "

@@ -872,7 +872,7 @@ private:
 
     [[KVILT_COLD, KVILT_NOINLINE]] static std::unexpected<Error> cannot_sync() {
         return failure(Errc::invalid_option, "write",
-                       "{.sync = true} requires a durable log; use log::Mapped instead of " +
+                       "{.sync = true} requires a durable log; use log::Written instead of " +
                            std::string(P::LogKind::name));
     }
 

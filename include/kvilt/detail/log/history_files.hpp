@@ -41,7 +41,6 @@ struct HistorySettings {
     std::optional<std::size_t> bytes_max{}; // overrides the recorded limit
     bool is_claimed = false;                // see HistoryFiles::claim()
     bool is_copied = false;                 // see HistoryFiles::copy_settings_to()
-    bool map_files = true;
 };
 
 // Thread-safe. Archiving is best effort and never stops the store: if a segment cannot be kept, subscribers see a gap.
@@ -244,11 +243,8 @@ public:
         return first == kept_.end() ? SealedSegment() : *first;
     }
 
-    Result<std::unique_ptr<Mapping>> map(const SealedSegment& segment) const {
-        KVILT_TRY_ASSIGN(file, files().open(path_of(segment), OpenMode::read));
-        if (settings_.map_files) return file->map(MapMode::read);
-        KVILT_TRY_ASSIGN(bytes, file->size());
-        return HeapMapping::of(*file, std::min<std::size_t>(bytes, segment.end), true);
+    Result<std::unique_ptr<File>> open(const SealedSegment& segment) const {
+        return files().open(path_of(segment), OpenMode::read);
     }
 
     std::size_t bytes() const noexcept {

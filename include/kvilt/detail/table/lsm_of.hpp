@@ -17,7 +17,7 @@ template <CompactionPolicy Compaction_, filter::detail::FilterPolicy Filter_, Co
           sstable::ReadsPolicy Reads_>
 struct LsmOf : BuiltIn {
     static_assert(!std::same_as<Compression_, compression::Selectable> || !std::same_as<Reads_, reads::Mapped>,
-                  "kvilt: compression::Selectable needs a block cache. Add reads::Mixed to table::Lsm.");
+                  "kvilt: compression::Selectable needs a block cache. Remove reads::Mapped from table::Lsm.");
 
     using Compaction = Compaction_;
     using Filter = Filter_;
@@ -41,9 +41,11 @@ struct LsmOf : BuiltIn {
     static Result<void> validate(const Options& options) {
         if (!std::same_as<Compression, compression::Selectable> && (options.compression || options.codecs != nullptr))
             return failure(Errc::invalid_option, "table options",
-                           "compression and codecs need table::Lsm<compression::Selectable, reads::Mixed>");
-        if (std::same_as<Reads, reads::Mapped> && !options.map_files)
+                           "compression and codecs need table::Lsm<compression::Selectable>");
+        if (std::same_as<Reads, reads::Mapped> && options.map_files == false)
             return failure(Errc::invalid_option, "table options", "map_files = false needs table::Lsm<reads::Cached>");
+        if (std::same_as<Reads, reads::Cached> && options.map_files == true)
+            return failure(Errc::invalid_option, "table options", "map_files = true needs table::Lsm<reads::Mapped>");
         return check_options(options);
     }
 
@@ -91,18 +93,18 @@ struct LsmParts {
     using type = LsmOf<typename Chosen<compaction::Lazy, IsCompaction, Parts...>::type,
                        typename Chosen<filter::Locator, IsFilter, Parts...>::type,
                        typename Chosen<compression::None, IsCompression, Parts...>::type,
-                       typename Chosen<reads::Mapped, IsReads, Parts...>::type>;
+                       typename Chosen<reads::Cached, IsReads, Parts...>::type>;
 };
 
 template <ThreadsTag Threads, class Kept = Retention>
-using DefaultDirectory = TableDirectory<filter::Locator, compression::None, reads::Mapped, Threads, Kept>;
+using DefaultDirectory = TableDirectory<filter::Locator, compression::None, reads::Cached, Threads, Kept>;
 template <ThreadsTag Threads>
-using DefaultReader = sstable::TableReader<filter::Locator, compression::None, reads::Mapped, Threads>;
+using DefaultReader = sstable::TableReader<filter::Locator, compression::None, reads::Cached, Threads>;
 
 // The instantiations used by Lsm<>.
-KVILT_PRECOMPILED(Tables<compaction::Lazy, filter::Locator, compression::None, reads::Mapped, threads::One, Retention>);
+KVILT_PRECOMPILED(Tables<compaction::Lazy, filter::Locator, compression::None, reads::Cached, threads::One, Retention>);
 KVILT_PRECOMPILED(
-    Tables<compaction::Lazy, filter::Locator, compression::None, reads::Mapped, threads::Many, Retention>);
+    Tables<compaction::Lazy, filter::Locator, compression::None, reads::Cached, threads::Many, Retention>);
 KVILT_PRECOMPILED(CompactionJob<DefaultDirectory<threads::One>>);
 KVILT_PRECOMPILED(CompactionJob<DefaultDirectory<threads::Many>>);
 KVILT_PRECOMPILED(RunWriter<DefaultDirectory<threads::One>>);
@@ -116,8 +118,8 @@ KVILT_PRECOMPILED(RunCursor<DefaultReader<threads::Many>>);
 
 // The same with TTLs, as in the nodes of a ring.
 using WithTtls = ExpiringRetention<kvilt::detail::ExpiringReadPoints>;
-KVILT_PRECOMPILED(Tables<compaction::Lazy, filter::Locator, compression::None, reads::Mapped, threads::One, WithTtls>);
-KVILT_PRECOMPILED(Tables<compaction::Lazy, filter::Locator, compression::None, reads::Mapped, threads::Many, WithTtls>);
+KVILT_PRECOMPILED(Tables<compaction::Lazy, filter::Locator, compression::None, reads::Cached, threads::One, WithTtls>);
+KVILT_PRECOMPILED(Tables<compaction::Lazy, filter::Locator, compression::None, reads::Cached, threads::Many, WithTtls>);
 KVILT_PRECOMPILED(CompactionJob<DefaultDirectory<threads::One, WithTtls>>);
 KVILT_PRECOMPILED(CompactionJob<DefaultDirectory<threads::Many, WithTtls>>);
 KVILT_PRECOMPILED(RunWriter<DefaultDirectory<threads::One, WithTtls>>);
@@ -126,6 +128,6 @@ KVILT_PRECOMPILED(RunWriter<DefaultDirectory<threads::Many, WithTtls>>);
 } // namespace kvilt::inline KVILT_ABI::table::detail
 
 KVILT_PRECOMPILED(kvilt::detail::sstable::TableReader<kvilt::filter::Locator, kvilt::compression::None,
-                                                      kvilt::reads::Mapped, kvilt::threads::One>);
+                                                      kvilt::reads::Cached, kvilt::threads::One>);
 KVILT_PRECOMPILED(kvilt::detail::sstable::TableReader<kvilt::filter::Locator, kvilt::compression::None,
-                                                      kvilt::reads::Mapped, kvilt::threads::Many>);
+                                                      kvilt::reads::Cached, kvilt::threads::Many>);

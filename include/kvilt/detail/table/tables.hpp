@@ -209,7 +209,7 @@ public:
     bool has_stable_values() const noexcept
         requires(std::same_as<Compression, compression::Selectable> && Reads::mapped)
     {
-        return !uses_compression_ && options_.map_files;
+        return !uses_compression_ && options_.map_files == true;
     }
 
     // The next Version, built but not yet installed. Every file that the edit adds must either be one that it also
@@ -513,7 +513,7 @@ private:
 
     static TableContext with_options(TableContext context, const Options& options) {
         context.codecs = options.codecs;
-        context.map_files = options.map_files;
+        context.map_files = options.map_files.value_or(std::same_as<Reads, reads::Mapped>);
         return context;
     }
 

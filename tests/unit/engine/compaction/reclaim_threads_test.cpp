@@ -79,15 +79,17 @@ TEST_CASE("under a quota that has stopped the flushes a rejected put does not re
     while (store.put(key(filled), value)) ++filled;
     REQUIRE(store.stats().frozen_memtables == 2);
 
-    // A rejected put tries to flush, which takes 6 calls. An attempt to reclaim space takes about 20 more.
+    // A rejected put tries to flush, which takes 3 calls besides its writes. An attempt to reclaim space takes
+    // many more.
+    const auto calls = [&] { return world.calls() - world.calls(CallKind::write); };
     constexpr std::uint64_t rounds = 40;
     for (const bool erases : {false, true}) {
-        const auto before = world.calls();
+        const auto before = calls();
         for (std::uint64_t round = 0; round < rounds; ++round) {
             if (erases) REQUIRE(store.erase(key(round)));
             REQUIRE_FALSE(store.put(key(filled), value));
         }
-        CHECK(world.calls() - before < 16 * rounds);
+        CHECK(calls() - before < 16 * rounds);
     }
 
     for (std::uint64_t number = rounds; number < filled; ++number) REQUIRE(store.erase(key(number)));

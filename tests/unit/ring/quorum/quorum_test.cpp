@@ -235,8 +235,9 @@ TEST_CASE("a rebuild does not copy a value that was damaged after its node had r
     MemoryWorld world;
     auto store = Strict::open("ring", small<Strict>(3), world.environment()).value();
     put_all(store, 0, 300);
+    std::size_t unseen = 0;
     SUBCASE("in the WAL") {}
-    SUBCASE("in an SSTable") { store.flush().value(); }
+    SUBCASE("in an SSTable, whose block is still in the cache") { store.flush().value(), unseen = 1; }
     store.cluster().repair().value(); // reads everything
     int copied = 177;                 // a key that the rebuild takes from node 0
     while (store.cluster().owners(key(copied))[0] != NodeId{0}) ++copied;
@@ -247,7 +248,9 @@ TEST_CASE("a rebuild does not copy a value that was damaged after its node had r
     store.cluster().stop(NodeId{1}).value();
     lose_disk(world, "ring/node-1");
     store.cluster().rebuild(NodeId{1}).value();
-    CHECK(store.cluster().scrub().value() == 0); // the rebuild has repaired its source
+    for (const std::string& name : std::vector(world.files().list("ring/node-1").value()))
+        CHECK_FALSE(world.contents("ring/node-1/" + name).value().contains("Value-"));
+    CHECK(store.cluster().scrub().value() == unseen); // otherwise, the rebuild has repaired its source
     for (std::uint32_t node = 0; node < 3; ++node)
         for (const std::string& name : std::vector(world.files().list("ring/node-" + std::to_string(node)).value()))
             CHECK_FALSE(world.contents("ring/node-" + std::to_string(node) + "/" + name).value().contains("Value-"));

@@ -46,11 +46,14 @@ public:
     Result<const Frame*> peek(Sequence last) override {
         const auto entered = state_->exclusive_use.enter();
         while (!frame_ && position_.seen < last) {
-            if (part_.number == 0 || position_.log.offset >= part_.bytes().size()) {
+            if (part_.number == 0 || position_.log.offset >= part_.end()) {
                 KVILT_TRY(enter_next_part());
                 continue;
             }
-            const auto frame = frame_at(part_.bytes(), state_->log->identity(), position_.log);
+            KVILT_TRY_ASSIGN(rest, part_.from(position_.log.offset));
+            const auto frame = position_.log.offset % 8 != 0
+                                   ? std::nullopt
+                                   : leading_frame(rest, state_->log->identity(), position_.log);
             if (!frame)
                 return history_gap("segment " + std::to_string(position_.log.number) +
                                    " has no valid frame at offset " + std::to_string(position_.log.offset));
