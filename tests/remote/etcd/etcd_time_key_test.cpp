@@ -281,7 +281,18 @@ TEST_CASE("a user of etcd who may not write the time key makes no undated write 
     servers.etcdctl({"role", "grant-permission", "ann", "--prefix", "read", "shop/"});
     servers.etcdctl({"role", "grant-permission", "ann", "--prefix", "write", "shop/a"});
     servers.etcdctl({"auth", "enable"});
-    Etcd limited = open_at(servers.address(0), nullptr, "shop/", "ann");
+    FaultyProxy proxy(servers.address(0));
+    proxy.start();
+    SUBCASE("if the server does not check nested transactions, like etcd 3.4.23") {}
+    SUBCASE("if it does") {
+        // Only the nested write names the end of the time key's range. Under another prefix, any etcd refuses it.
+        proxy.set_filter([](bool to_server, std::string& bytes) {
+            if (to_server && bytes.contains("ftime,"))
+                for (std::size_t at; (at = bytes.find("shop/")) != bytes.npos;) bytes[at] = 'S';
+            return FaultyProxy::Fate::pass;
+        });
+    }
+    Etcd limited = open_at(proxy.address(), nullptr, "shop/", "ann");
     CHECK(limited.put("a1", ""));
     CHECK(limited.compare_and_set("a1", "", "1").value());
     CHECK(limited.erase("a1"));
@@ -289,7 +300,6 @@ TEST_CASE("a user of etcd who may not write the time key makes no undated write 
     CHECK(limited.put("a1", "", {.expires_in = 2h}).error().os_code == EACCES);
 
     open_at(servers.address(0), nullptr, "shop/", "root").put("b", "", {.expires_in = 1h}).value();
-    // Some releases of etcd do not check the permissions of a nested transaction, so they let the write raise the key.
     auto& driver = kvilt::detail::BackendAccess::backend(limited).driver();
     const auto check_dated_or_refused = [&](auto write) {
         std::this_thread::sleep_for(30ms); // for which the client may remember that there were no TTLs
