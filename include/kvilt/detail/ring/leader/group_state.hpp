@@ -90,11 +90,9 @@ public:
         TermHistory history = history_;
         history.truncate(common);
         EngineBatch records;
-        std::optional<Fallback> fallback = fallback_;
-        if (!incomplete_) {
-            records.put_metadata(StoredKey::own(fallback_record(group_)), position_.encode() + history_.encode());
-            fallback = {position_, history_};
-        }
+        if (incomplete_) return write(records, common, true, &history);
+        Fallback fallback{position_, history_}; // g++ 16 would take a moved optional for uninitialized
+        records.put_metadata(StoredKey::own(fallback_record(group_)), position_.encode() + history_.encode());
         KVILT_TRY(write(records, common, true, &history));
         fallback_ = std::move(fallback);
         return {};
