@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.23) # the presets need 3.25
+cmake_minimum_required(VERSION 3.23...4.4) # the presets need 3.25, which is the version in Debian 12
 
 # The version is defined only in include/kvilt/version.hpp.
 foreach(part MAJOR MINOR PATCH)
@@ -14,6 +14,8 @@ project(kvilt
 
 include(CMakePackageConfigHelpers)
 include(GNUInstallDirs)
+
+set(CMAKE_CXX_SCAN_FOR_MODULES OFF) # kvilt has no modules, and the scan would preprocess every file a second time
 
 # Users who only configure and install kvilt should not need the test framework.
 set(build_tests ${PROJECT_IS_TOP_LEVEL})
@@ -234,6 +236,10 @@ if(KVILT_BUILD_TESTS OR KVILT_BUILD_EXAMPLES OR KVILT_BUILD_BENCH)
         endif()
     endif()
     target_link_libraries(kvilt_compiled PRIVATE kvilt_warnings)
+    find_package(SQLite3 QUIET) # the oracle for queries, and a peer in benchmarks
+    if(SQLite3_FOUND AND NOT TARGET SQLite3::SQLite3) # its name before CMake 4.3
+        add_library(SQLite3::SQLite3 ALIAS SQLite::SQLite3)
+    endif()
     enable_testing()
 endif()
 if(KVILT_BUILD_TESTS)

@@ -22,7 +22,6 @@
 # Each *_test.cpp is one test, named after its path. The first two words of that name are its executable, unless the
 # file includes databases/every_store.hpp or KVILT_TESTS_TOGETHER is on.
 find_package(doctest REQUIRED)
-find_package(SQLite3 QUIET) # the oracle for queries
 
 add_library(kvilt_test_main OBJECT main.cpp)
 target_compile_features(kvilt_test_main PUBLIC cxx_std_23)
@@ -103,7 +102,7 @@ function(kvilt_test_executable name)
         set_target_properties(${name} PROPERTIES KVILT_SMALL_HEAP ON)
         add_dependencies(quick_tests ${name})
     elseif(name STREQUAL "every_store")
-        target_link_libraries(${name} PRIVATE kvilt_test_sites $<TARGET_NAME_IF_EXISTS:SQLite::SQLite3>)
+        target_link_libraries(${name} PRIVATE kvilt_test_sites $<TARGET_NAME_IF_EXISTS:SQLite3::SQLite3>)
     elseif(name MATCHES "^remote")
         foreach(component postgres etcd redis)
             target_link_libraries(${name} PRIVATE $<TARGET_NAME_IF_EXISTS:kvilt::${component}>)
@@ -392,14 +391,14 @@ if(CMAKE_SYSTEM_PROCESSOR MATCHES "x86_64|AMD64" AND CMAKE_OBJDUMP)
 endif()
 
 # Instruction counts for a put, a get, a scan step and the recovery of one record. The expected counts are valid only
-# for g++ 12 with these flags.
+# for g++ 16 with these flags.
 find_package(Python3 COMPONENTS Interpreter QUIET)
 find_program(KVILT_VALGRIND valgrind)
 find_path(KVILT_VALGRIND_INCLUDE_DIR valgrind/callgrind.h)
 mark_as_advanced(KVILT_VALGRIND KVILT_VALGRIND_INCLUDE_DIR)
 if(NOT KVILT_VALGRIND OR NOT KVILT_VALGRIND_INCLUDE_DIR OR NOT Python3_Interpreter_FOUND)
     message(STATUS "Skipping the instruction counts: they need valgrind and python3")
-elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCHES "^12[.]")
+elseif(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCHES "^16[.]")
     add_executable(instructions instructions/main.cpp instructions/database.cpp instructions/rings.cpp)
     # mold adds instructions to each call into a shared library. Listed last, this flag overrides kvilt_warnings.
     target_link_libraries(instructions PRIVATE kvilt::kvilt kvilt_warnings -fuse-ld=bfd)
@@ -423,7 +422,7 @@ if(Python3_Interpreter_FOUND AND KVILT_TESTS_TOGETHER AND CMAKE_CXX_FLAGS STREQU
     kvilt_test(instantiations house 300 Python3::Interpreter -B ${script}.py ${CMAKE_NM} ${script}.txt ${objects})
 endif()
 
-if(Python3_Interpreter_FOUND AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCHES "^12[.]")
+if(Python3_Interpreter_FOUND AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_CXX_COMPILER_VERSION MATCHES "^16[.]")
     add_test(NAME compile_cost COMMAND Python3::Interpreter -B ${CMAKE_CURRENT_SOURCE_DIR}/compile_cost/compare.py
         ${CMAKE_CXX_COMPILER} ${CMAKE_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/compile_cost/expected.txt)
     set_tests_properties(compile_cost PROPERTIES LABELS house TIMEOUT 600 COST 100) # long, so start it early

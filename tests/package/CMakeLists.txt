@@ -3,7 +3,7 @@
 #   components   the installed package with component libraries, through a CMake without file sets and pkg-config
 #   compiled     the installed kvilt::compiled, in a program that also has a header-only file
 #   fetched      a copy of the source, in a project that has its own Boost
-cmake_minimum_required(VERSION 3.20)
+cmake_minimum_required(VERSION 3.20...4.4)
 project(consumer LANGUAGES CXX)
 
 function(must_refuse reason)

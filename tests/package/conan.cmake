@@ -2,7 +2,7 @@
 # needs no network, because stand_in.py replaces kvilt's dependencies.
 # cmake -D CONAN=<conan> -D OUT=<directory> -P conan.cmake
 # With -D MINGW=ON, it builds for Windows instead, and runs the programs under Wine.
-cmake_minimum_required(VERSION 3.23)
+cmake_minimum_required(VERSION 3.23...4.4)
 set(ENV{CONAN_HOME} ${OUT}/home)
 cmake_path(SET root NORMALIZE ${CMAKE_CURRENT_LIST_DIR}/../..)
 

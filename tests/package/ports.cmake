@@ -1,7 +1,7 @@
 # Writes the Conan and vcpkg registry files for this release to OUT/conan and OUT/vcpkg:
 #   cmake -D OUT=ports -D ARCHIVE=file:///path/to/kvilt.tar.gz -P tests/package/ports.cmake
 # ARCHIVE is the URL of a .tar.gz file that holds the source in one top-level directory.
-cmake_minimum_required(VERSION 3.23)
+cmake_minimum_required(VERSION 3.23...4.4)
 cmake_path(GET CMAKE_CURRENT_LIST_DIR PARENT_PATH tests)
 cmake_path(GET tests PARENT_PATH root)
 cmake_path(ABSOLUTE_PATH OUT BASE_DIRECTORY ${CMAKE_CURRENT_BINARY_DIR})

@@ -1,7 +1,7 @@
 # Builds the vcpkg port of this source, and builds header-only and compiled programs against it. The test needs no
 # network, because empty ports stand in for the dependencies, which are installed on the system.
 # cmake -D VCPKG=<vcpkg> -D VCPKG_ROOT=<its directory with ports> -D OUT=<directory> -P vcpkg.cmake
-cmake_minimum_required(VERSION 3.23)
+cmake_minimum_required(VERSION 3.23...4.4)
 cmake_path(SET root NORMALIZE ${CMAKE_CURRENT_LIST_DIR}/../..)
 set(ENV{VCPKG_ROOT} ${VCPKG_ROOT})
 set(ENV{VCPKG_FORCE_SYSTEM_BINARIES} 1) # use the system's CMake

@@ -1,6 +1,6 @@
 # Prints the areas that the quick suite covered and their test cases, because ctest counts only executables.
 # Usage: cmake -D LOG=<build directory>/Testing/Temporary/LastTest.log -P summary.cmake
-cmake_minimum_required(VERSION 3.23)
+cmake_minimum_required(VERSION 3.23...4.4)
 
 set(area_quick_stores "embedded stores: every policy and preset, TTLs, simulated crashes")
 set(area_quick_collections "maps, tables, indexes, schema migrations, transactions")

@@ -1,5 +1,5 @@
 # Builds and runs every program in examples/extending/ against the installed package, in its header-only form.
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.25...4.4)
 project(extending LANGUAGES CXX)
 find_package(kvilt REQUIRED)
 enable_testing()

@@ -1,4 +1,4 @@
-cmake_minimum_required(VERSION 3.15)
+cmake_minimum_required(VERSION 3.15...4.4)
 project(test_package LANGUAGES CXX)
 
 find_package(kvilt REQUIRED CONFIG)
