@@ -38,19 +38,19 @@ class KviltConan(ConanFile):
         basic_layout(self, src_folder="src")
 
     def requirements(self):
-        self.requires("boost/1.83.0", options={"header_only": True})
-        self.requires("xxhash/0.8.2")
+        self.requires("boost/1.93.0", options={"header_only": True})
+        self.requires("xxhash/0.8.4")
         if self.options.with_lz4:
-            self.requires("lz4/1.9.4")
+            self.requires("lz4/1.11.1")
         if self.options.with_zstd:
-            self.requires("zstd/1.5.5")
+            self.requires("zstd/1.6.0")
         if self.options.with_postgres:
-            self.requires("libpq/15.5")
+            self.requires("libpq/17.11")
         if self.options.with_etcd:
-            self.requires("grpc/1.54.3")
+            self.requires("grpc/1.84.0")
             self.requires("protozero/1.7.1")
         if self.options.with_redis:
-            self.requires("hiredis/1.0.2")
+            self.requires("hiredis/1.5.1")
             self.requires("openssl/[>=1.1 <4]")
 
     def package_id(self):
