@@ -30,6 +30,16 @@ install_packages() {
     fi
 }
 
+# The expected costs hold only for one version of g++, and CMake leaves out their tests with any other.
+require_toolchain() {
+    local gcc cmake
+    gcc=$(g++ -dumpfullversion) cmake=$(cmake --version | sed -n '1s/.* //p')
+    [[ $gcc == 16.* ]] && printf '%s\n' 4.4 "$cmake" | sort -CV && return
+    echo "failed: these checks need g++ 16 and CMake 4.4 or newer on the PATH, but found g++ $gcc and CMake $cmake."
+    echo "On Debian 12, .ci/install_toolchain installs them."
+    exit 1
+}
+
 # configure PRESET OPTION...: Ninja keeps all cores busy across targets, and logs the time of each object.
 configure() {
     CMAKE_GENERATOR=Ninja cmake --preset "$@" --log-level=WARNING
