@@ -59,11 +59,10 @@ class HeapMapping final : public Mapping {
 public:
     // Holds the first `bytes` bytes of the file if `loads` is true, and otherwise zeros.
     static Result<std::unique_ptr<Mapping>> of(File& file, std::size_t bytes, bool loads) {
-        auto* const copy = new HeapMapping;
-        std::unique_ptr<Mapping> owner(copy);
+        auto copy = std::make_unique<HeapMapping>(); // as a Mapping, g++ 16 would guess its destructor and warn
         copy->bytes_ = bytes;
         KVILT_TRY(loads ? copy->memory_.load(file, bytes, true) : copy->memory_.create(file, bytes));
-        return owner;
+        return std::unique_ptr<Mapping>(std::move(copy));
     }
 
     char* data() const noexcept override { return memory_.data(); }
