@@ -15,6 +15,7 @@ file(COPY ${root}/include ${root}/LICENSE DESTINATION ${OUT}/kvilt)
 run(${CMAKE_COMMAND} -E tar czf kvilt.tar.gz kvilt)
 run(${CMAKE_COMMAND} -D OUT=${OUT}/ports -D ARCHIVE=file://${OUT}/kvilt.tar.gz -P ${CMAKE_CURRENT_LIST_DIR}/ports.cmake)
 
+file(WRITE $ENV{CONAN_HOME}/settings_user.yml "compiler: {gcc: {version: ['16']}}\n") # Conan 2.26 predates g++ 16
 run(${CONAN} profile detect)
 run(${CONAN} remote disable *)
 set(settings -s compiler.cppstd=23 -s build_type=Debug) # Debug compiles twice as fast
