@@ -35,7 +35,7 @@ require_toolchain() {
     local gcc cmake
     gcc=$(g++ -dumpfullversion) cmake=$(cmake --version | sed -n '1s/.* //p')
     [[ $gcc == 16.* ]] && printf '%s\n' 4.4 "$cmake" | sort -CV && return
-    echo "failed: these checks need g++ 16 and CMake 4.4 or newer on the PATH, but found g++ $gcc and CMake $cmake."
+    echo "failed: these checks need exactly g++ 16, and CMake 4.4 or newer. The PATH has g++ $gcc and CMake $cmake."
     echo "On Debian 12, .ci/install_toolchain installs them."
     exit 1
 }
