@@ -52,6 +52,18 @@ void test_bytes(Suite& suite) {
         erase_key(store, "");
         CHECK(!store.get("").value());
     });
+    // C functions such as memcpy() do not accept a null pointer, and libpq takes it for NULL.
+    suite.test(covers<put>, "a view with a null pointer is an empty key or value", [](auto& store) {
+        const kvilt::Bytes null;
+        CHECK(!store.get(null).value());
+        store.put(null, null).value();
+        CHECK(store.get("").value() == "");
+        CHECK(store.get(null).value() == "");
+        CHECK(store.contains(null).value());
+        CHECK(store.get_many({null, "absent"}).value().front() == "");
+        erase_key(store, null);
+        CHECK(!store.get("").value());
+    });
     suite.test(covers<put>, "a value may have a mebibyte, and a key all that is allowed", [&](auto& store) {
         std::string value(std::size_t{1} << 20, 'a');
         for (std::size_t n = 0; n < value.size(); n += 1'000) value[n] = static_cast<char>(n / 1'000);
@@ -209,6 +221,7 @@ void test_comparisons(Suite& suite) {
         CHECK(!store.compare_and_set("key", "onee", "two").value());
         CHECK(store.compare_and_set("key", "one", "").value());
         CHECK(store.get("key").value() == "");
+        CHECK(store.compare_and_set("key", kvilt::Bytes(), kvilt::Bytes()).value()); // null pointers
         CHECK(store.compare_and_set("key", "", "three").value());
         CHECK(store.get("key").value() == "three");
         store.put("number", 7).value();

@@ -100,6 +100,8 @@ void test_cursors(Suite& suite) {
         CHECK(at(cursor.seek_for_prev("e")) == "e");
         CHECK(at(cursor.seek_for_prev("d")) == "c");
         CHECK(at(cursor.seek(cursor.key())) == "c");
+        CHECK(at(cursor.seek(kvilt::Bytes())) == "a"); // a null pointer
+        CHECK(at(cursor.seek_for_prev(kvilt::Bytes())) == "nothing");
         CHECK(at(cursor.first()) == "a");
         // A step back after running off the start: https://github.com/etcd-io/bbolt/issues/733
         CHECK(at(cursor.prev()) == "nothing");
@@ -128,6 +130,10 @@ void test_cursors(Suite& suite) {
                    erase_key(store, numbered(30));
                    store.compact(some).value();
                    CHECK(keys_of(store.scan(kvilt::all())).size() == 99);
+                   // A key with a null pointer now reaches the SSTables.
+                   CHECK(!store.get(kvilt::Bytes()).value());
+                   CHECK(!store.get_many({kvilt::Bytes()}).value().front());
+                   CHECK(store.cursor().seek(kvilt::Bytes()).value());
                });
 }
 

@@ -48,7 +48,7 @@ constexpr std::uint64_t byte_swap(std::uint64_t value) noexcept { return std::by
     if (key.size() >= 8) [[likely]]
         return byte_swap(load<std::uint64_t>(key.data()));
     std::uint64_t value = 0;
-    std::memcpy(&value, key.data(), key.size());
+    if (!key.empty()) std::memcpy(&value, key.data(), key.size()); // empty input may be a null pointer
     return byte_swap(value);
 }
 

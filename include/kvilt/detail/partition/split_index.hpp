@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <cstdint>
-#include <cstring>
 #include <string>
 #include <vector>
 
@@ -24,14 +23,14 @@ public:
             0, static_cast<std::size_t>(
                    std::mismatch(first.begin(), first.end(), splits.back().begin(), splits.back().end()).first -
                    first.begin()));
-        for (const std::string& split : splits) heads_.push_back(head_of(Bytes(split).substr(common_.size())));
+        for (const std::string& split : splits) heads_.push_back(coding::head(Bytes(split).substr(common_.size())));
     }
 
     // Returns the number of splits that are at most `key`. `splits` must be the keys that the index was built from.
     std::size_t place_of(const std::vector<std::string>& splits, Bytes key) const noexcept {
         if (const int order = key.substr(0, common_.size()).compare(common_); order != 0) [[unlikely]]
             return order < 0 ? 0 : splits.size();
-        const std::uint64_t head = head_of(key.substr(common_.size()));
+        const std::uint64_t head = coding::head(key.substr(common_.size()));
         const std::size_t begin = below(head);
         if (begin == heads_.size() || heads_[begin] != head) [[likely]]
             return begin;
@@ -42,16 +41,6 @@ public:
     }
 
 private:
-    // Returns the first eight bytes as a big-endian number, padded with zeros.
-    static std::uint64_t head_of(Bytes text) noexcept {
-        std::uint64_t head = 0;
-        if (text.size() >= sizeof head) [[likely]]
-            std::memcpy(&head, text.data(), sizeof head);
-        else if (!text.empty())
-            std::memcpy(&head, text.data(), text.size());
-        return coding::byte_swap(head);
-    }
-
     // Counts the heads that are less than `head`. Branch-free, because the branches would be unpredictable.
     std::size_t below(std::uint64_t head) const noexcept {
         const std::uint64_t* begin = heads_.data();
