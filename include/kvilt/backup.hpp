@@ -141,8 +141,9 @@ public:
     /// Reads and verifies every file of every backup. Hard links to one file are read only once. If the directory was
     /// copied without its hard links, every copy is read.
     ///
-    /// If a shared file is missing or damaged in one backup but intact in another, verify() restores it from the intact
-    /// copy. A damaged file is renamed, so that the next add() writes a fresh copy instead of sharing it.
+    /// If a file is missing or damaged in one backup but intact in another, verify() restores it from the intact copy.
+    /// A damaged file is renamed, so that the next add() writes a fresh copy if the store still has the file. The
+    /// verify() after that then repairs the earlier backups.
     ///
     /// @return The number of bytes verified, counting each shared file once.
     /// @retval Errc::corruption Files are damaged or missing. The message lists them and the backups that they affect.
@@ -227,8 +228,13 @@ private:
 
     // Verifies a file that is shared by the backups in `all`. Where the file is missing or damaged, replaces it with
     // an intact copy. Returns the numbers of the backups that could not be repaired.
-    KVILT_DECL Result<std::vector<std::uint64_t>> find_lost(const std::vector<std::uint64_t>& all,
+    KVILT_DECL Result<std::vector<std::uint64_t>> find_lost(const std::vector<Place>& places,
+                                                            const std::vector<std::uint64_t>& all,
                                                             const detail::engine::BackupFile& file);
+
+    // Returns the path of an intact copy of `file` that another backup has written for itself, or an empty string.
+    KVILT_DECL std::string find_separate_copy(const std::vector<Place>& places,
+                                              const detail::engine::BackupFile& file) const;
 
     // Creates `to` as a hard link to `from`, or as a copy on a file system without hard links.
     KVILT_DECL Result<void> link_or_copy(const std::string& from, const std::string& to) const;

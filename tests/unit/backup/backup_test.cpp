@@ -372,6 +372,28 @@ TEST_CASE_ON(disk, "verify repairs a backup on a file system without hard links"
     CHECK(paths_in(world, "backups", "0").size() == 1);
 }
 
+TEST_CASE_ON(disk, "verify repairs earlier backups from the copy that a later backup has written") {
+    auto [world, backups, content] = ThreeBackups(site);
+    const std::string table = paths_in(world, "backups/000001", "table-").front();
+    world.flip(table, 1000, 1).value();
+    check_refused(backups.verify(), Errc::corruption, "so backups 1, 2, 3 cannot be restored");
+    Database store = site.open();
+    backups.add(store).value();
+    SUBCASE("by linking") {}
+    SUBCASE("by copying") { world.inject({.kind = CallKind::link, .os_code = EPERM, .for_ever = true}); }
+    SUBCASE("unless that copy is damaged too") {
+        world.flip(paths_in(world, "backups/000004", "table-").front(), 2000, 1).value();
+        check_refused(backups.verify(), Errc::corruption, "so backups 1, 2, 3 cannot be restored");
+        CHECK_FALSE(world.files().exists(table).value());
+        backups.add(store).value();
+    }
+    backups.verify().value();
+    for (std::uint64_t number = 1; number <= 4; ++number) CHECK(restored(site, backups, world, number) == content);
+    backups.keep_last(1).value();
+    CHECK(paths_in(world, "backups", "0").size() == 1);
+    CHECK(restored(site, backups, world, 0) == content);
+}
+
 TEST_CASE_ON(disk, "verify reads only one of the hard links to a file") {
     ThreeBackups made(site);
     made.world.inject({.kind = CallKind::open, .for_ever = true, .path = "000003/table-"});

@@ -135,7 +135,7 @@ KVILT_DECL Result<std::uint64_t> Backups::verify() {
         for (const detail::engine::BackupFile& file : one.list.files) {
             const std::vector<std::uint64_t>& all = shared[{file.origin, file.path}];
             if (all.front() != one.number) continue; // already checked with an earlier backup
-            KVILT_TRY_ASSIGN(lost, find_lost(all, file));
+            KVILT_TRY_ASSIGN(lost, find_lost(places, all, file));
             bytes += file.bytes;
             if (!lost.empty()) report(path_of(lost.front()), file.path, lost);
         }
@@ -323,7 +323,8 @@ KVILT_DECL bool Backups::is_same_file(const std::string& path, const std::string
     return first && second && *first == *second;
 }
 
-KVILT_DECL Result<std::vector<std::uint64_t>> Backups::find_lost(const std::vector<std::uint64_t>& all,
+KVILT_DECL Result<std::vector<std::uint64_t>> Backups::find_lost(const std::vector<Place>& places,
+                                                                 const std::vector<std::uint64_t>& all,
                                                                  const detail::engine::BackupFile& file) {
     std::vector<std::uint64_t> lost;
     std::string good;
@@ -339,11 +340,24 @@ KVILT_DECL Result<std::vector<std::uint64_t>> Backups::find_lost(const std::vect
             set_aside(path);
         }
     }
+    if (good.empty()) good = find_separate_copy(places, file);
     if (!good.empty())
         std::erase_if(lost, [&](std::uint64_t number) {
             return link_or_copy(good, detail::join_path(path_of(number), file.path)).has_value();
         });
     return lost;
+}
+
+KVILT_DECL std::string Backups::find_separate_copy(const std::vector<Place>& places,
+                                                   const detail::engine::BackupFile& file) const {
+    detail::engine::CopyProgress unseen; // the copy counts when its own backup is verified, which also reports errors
+    for (const Place& one : places)
+        for (const detail::engine::BackupFile& other : one.list.files) {
+            if (other.origin == file.origin || other.hash != file.hash || other.path != file.path) continue;
+            std::string path = detail::join_path(one.directory, other.path);
+            if (is_intact(path, file, unseen).value_or(false)) return path;
+        }
+    return {};
 }
 
 KVILT_DECL Result<void> Backups::link_or_copy(const std::string& from, const std::string& to) const {
