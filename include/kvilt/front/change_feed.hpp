@@ -74,7 +74,9 @@ public:
                 "with {.change_feed = true}");
         if (!has_backlog()) KVILT_TRY(make_durable());
         if (!has_backlog()) return std::optional<Commit>();
-        KVILT_TRY_ASSIGN(records, take_from(choose_shard()));
+        Result<Batch> taken = take_from(choose_shard());
+        for (const auto& reader : *readers_) reader->pause();
+        KVILT_TRY_ASSIGN(records, std::move(taken));
         records.shift_deadlines(-detail::clock_shift(*backend_));
         KVILT_TRY(backend_.check()); // a closed store has no clock
         Commit commit(std::move(records));
@@ -271,7 +273,7 @@ private:
     std::unique_ptr<detail::engine::AnyHistory> history_; // usable only while the backend is open
     Clock* clock_;
     std::size_t shards_;
-    detail::Lease<Readers> readers_; // one for each shard; they keep WAL files open
+    detail::Lease<Readers> readers_; // one for each shard; they keep history files open
     std::string position_{};
     detail::CommitLink link_{};       // for the next commit
     std::vector<Sequence> durable_{}; // per shard, the last sequence number that may be delivered

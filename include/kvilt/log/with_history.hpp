@@ -158,6 +158,7 @@ public:
     class Part {
     public:
         SegmentNumber number = 0; // 0 if there is no such segment
+        bool is_live() const noexcept { return segment_ != nullptr; }
         std::uint32_t end() const noexcept { return kept_ ? end_ : segment_->end.load(std::memory_order_acquire); }
 
         // Returns bytes from `offset`, which is below end(), that include the whole frame there if it is intact. They
@@ -205,6 +206,7 @@ public:
             if (kept.number == 0 || (part.number != 0 && part.number <= kept.number)) return part;
             auto file = history_.open(kept);
             if (file) {
+                part.segment_.reset();
                 part.kept_ = std::move(*file);
                 part.kept_->keep_open();
                 part.end_ = kept.end;
@@ -226,9 +228,8 @@ private:
 
     std::shared_ptr<Segment> shared(SegmentNumber from) const {
         const std::lock_guard lock(this->mutex_);
-        for (const auto& segment : this->segments_)
-            if (segment->number >= from && segment->end.load(std::memory_order_relaxed) > FileHeader::bytes)
-                return segment;
+        for (auto at = this->segments_.begin_from(from); at != this->segments_.end(); ++at)
+            if ((*at)->end.load(std::memory_order_relaxed) > FileHeader::bytes) return *at;
         return nullptr;
     }
 

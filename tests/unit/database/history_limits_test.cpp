@@ -197,3 +197,22 @@ TEST_CASE("a subscriber reads the history piecemeal, and continues after a faile
     }
     CHECK(failures > 2 * store.history_sizes().size());
 }
+
+TEST_CASE("an idle subscriber does not keep a segment that the log has freed") {
+    StoreWithFeed store({.file_bytes_max = 64_MiB}, 1_GiB);
+    const std::string first = store.position();
+    for (const char* value : {"a", "b", "c"}) store.db.put("key", value).value();
+    auto feed = subscribe(store.db, first).value();
+    std::string values;
+    const auto read_one = [&] {
+        const Commit commit = feed.next().value().value();
+        for (const auto& change : commit) values += change.value.value();
+    };
+    SUBCASE("before its first commit") {}
+    SUBCASE("after a commit") { read_one(); }
+    for (int flushes = 0; flushes < 3; ++flushes) store.write(10'000);
+    store.world.inject({.kind = CallKind::read, .path = "history-"});
+    CHECK(error_of(feed.next()) == Errc::io); // it has no copy in memory
+    while (values.size() < 3) read_one();
+    CHECK(values == "abc");
+}

@@ -120,7 +120,7 @@ struct HistoryPosition {
 }
 
 // Reads the commits of one engine in order. Not thread-safe. It holds no lock or epoch pin, so it never blocks the
-// store, but it does keep its current segment readable.
+// store, but it does keep its current segment readable until pause().
 class AnyCommitReader {
 public:
     virtual ~AnyCommitReader() = default;
@@ -129,10 +129,13 @@ public:
     // Appends the timelines that include the commits seen so far.
     virtual void add_timelines(std::vector<std::uint64_t>& to) const = 0;
     // Returns the next frame that contains commits up to `last`, or null if there are none left. The frame stays valid
-    // until advance().
+    // until advance() or pause().
     virtual Result<const Frame*> peek(Sequence last) = 0;
     // Moves past the frame that peek() returned.
     virtual void advance() noexcept = 0;
+    // Lets go of a live segment, whose memory an idle reader would otherwise keep after the log has freed it. The next
+    // peek() finds the segment again, in the log or in the history.
+    virtual void pause() noexcept = 0;
 
 protected:
     HistoryPosition position_{};

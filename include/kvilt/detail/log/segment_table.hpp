@@ -117,6 +117,9 @@ public:
     }
 
     auto begin() const noexcept { return segments_.begin(); }
+    auto begin_from(SegmentNumber number) const noexcept {
+        return segments_.begin() + static_cast<std::ptrdiff_t>(place_of(number));
+    }
     auto end() const noexcept { return segments_.end(); }
     std::size_t size() const noexcept { return segments_.size(); }
     bool empty() const noexcept { return segments_.empty(); }

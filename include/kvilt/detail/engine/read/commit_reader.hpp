@@ -36,6 +36,7 @@ public:
         position.timeline = history.timeline().id;
         std::unique_ptr<AnyCommitReader> reader(new CommitReader(state, position));
         KVILT_TRY(reader->peek(engine.last_sequence())); // detects a gap immediately
+        reader->pause();
         return reader;
     }
 
@@ -68,10 +69,17 @@ public:
         frame_.reset();
     }
 
+    void pause() noexcept override {
+        if (!part_.is_live()) return;
+        frame_.reset();
+        part_ = {};
+    }
+
 private:
     CommitReader(const State<P>& state, const HistoryPosition& position) : state_(&state) { position_ = position; }
 
-    // Moves to the next segment, once the current one has been read to its end.
+    // Moves to the next segment, once the current one has been read to its end. If there is no current one, moves to
+    // that of the position.
     Result<void> enter_next_part() {
         const bool first = part_.number == 0;
         KVILT_TRY_ASSIGN(next, state_->log->find_part(first ? position_.log.number : part_.number + 1));
