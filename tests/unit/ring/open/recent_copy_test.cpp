@@ -283,6 +283,18 @@ TEST_CASE_FIXTURE(RecentCopy<presets::DynamoDb>, "a stopped disk saves its last 
     CHECK(undone(2).contains("{\"key\":\"" + key + "\",\"value\":\"new\"}"));
 }
 
+TEST_CASE_FIXTURE(RecentCopy<presets::DynamoDb>, "a node can be removed if its disk has failed since it was stopped") {
+    world.files().create_directory("/disk3").value();
+    open();
+    store->cluster().join({.directory = "/disk3/node"}).value();
+    store->put("key", "new").value();
+    store->cluster().stop(NodeId{2}).value();
+    for (const CallKind kind : {CallKind::open_directory, CallKind::open, CallKind::list})
+        world.inject({.kind = kind, .os_code = EACCES, .for_ever = true, .path = path(2)});
+    store->cluster().remove(NodeId{2}).value();
+    CHECK(store->get("key", level::all).value() == "new");
+}
+
 TEST_CASE_TEMPLATE("a damaged disk saves its last commit before it is repaired", S, presets::DynamoDb,
                    presets::Mirrored) {
     for (const std::string damaged : {"in an SSTable", "in the WAL", "next to the metadata"})
@@ -354,6 +366,31 @@ TEST_CASE_FIXTURE(LostCommit, "a disk saves its last commit even if the others h
     store->cluster().start(NodeId{2}).value();
     maintain();
     CHECK(undone(2) == line);
+}
+
+TEST_CASE_FIXTURE(RecentCopy<presets::Mirrored>, "a disk whose term is forgotten does not fill up with saved writes") {
+    bool is_rebuilt = false, has_large_end = false;
+    SUBCASE("in a catch-up") {}
+    SUBCASE("in a rebuild, after a large commit") { is_rebuilt = has_large_end = true; }
+    open();
+    for (int n = 0; n < 12; ++n) store->put(std::to_string(n), std::string(100'000, '\xff')).value();
+    store->put("key", has_large_end ? std::string(1_MiB, '\xff') : "new", {.sync = true}).value();
+    next = world.crash(CrashChoice::nothing_unsynced());
+    store.reset();
+    move_disk(2, "", "-away");
+    for (int run = 0; run < 1'030; ++run) {
+        reopen();
+        store->put("key", "other").value();
+    }
+    move_disk(2, "-away", "");
+    is_rebuilt ? void(store->cluster().rebuild(NodeId{2}).value()) : store->cluster().start(NodeId{2}).value();
+    maintain();
+    const std::string saved = undone(2);
+    CHECK(saved.size() <= 4_MiB);
+    CHECK(saved.starts_with(R"({"missing":"earlier writes"})"));
+    CHECK(saved.contains(LostCommit::line) == !has_large_end);
+    CHECK(store->get("key", level::all).value() == "other");
+    CHECK(store->cluster().health().empty());
 }
 
 TEST_CASE_FIXTURE(RecentCopy<presets::Mirrored>, "a disk that has only missed writes saves nothing") {

@@ -629,17 +629,18 @@ private:
             return failure(Errc::conflict, "catch up",
                            "it has committed writes that the other nodes have lost: stop() and start() it to see how "
                            "to choose a history");
-        KVILT_TRY(save_writes_after(state_.history().shared_until(state_.position(), common))); // invariant 8
+        KVILT_TRY(save_writes_after(common)); // invariant 8
         auto session = make_session(common, false);
         KVILT_TRY(session->resume(theirs, offer.to));
         return keep_session(std::move(session));
     }
 
-    Result<void> save_writes_after(std::uint64_t shared) {
+    Result<void> save_writes_after(std::optional<Position> common) {
         const Position last = state_.position();
+        const std::uint64_t shared = state_.history().shared_until(last, common);
         if (!state_.may_have_unrecorded_commits() || state_.history().last_write(last) <= shared) return {};
         if (detail::NoWait::is_active()) return detail::would_wait();
-        KVILT_TRY(save_undone_writes(storage_, {group_, shared, last}, own_, *storage_.disk()));
+        KVILT_TRY(save_undone_writes(storage_, {group_, shared, last, !common}, own_, *storage_.disk()));
         has_saved_.store(true);
         return {};
     }

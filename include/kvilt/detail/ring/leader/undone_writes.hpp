@@ -13,11 +13,12 @@ struct GroupTail {
     GroupId group = 0;
     std::uint64_t after = 0; // the sequence number that precedes them
     Position last{};
+    bool is_guess = false; // whether the histories cannot show that the other replicas lack them
 };
 
 // Durably writes the net effect of the tail to a file on `disk`, unless that exists. `own` has the stored keys of the
 // group. If they may change meanwhile, a `suffix` for the file's name must keep it apart from the one that the catch-up
-// has written.
+// has written. A tail that is only a guess is shortened until the file is small.
 KVILT_DECL Result<void> save_undone_writes(NodeEngine& engine, const GroupTail& tail, const RangeSet& own,
                                            const engine::StoreDirectory& disk, Bytes suffix = {});
 

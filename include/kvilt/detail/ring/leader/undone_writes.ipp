@@ -13,12 +13,13 @@ class UndoneFile {
 public:
     // The name depends only on the writes.
     UndoneFile(const engine::StoreDirectory& disk, const GroupTail& tail, Bytes suffix)
-        : files_(*disk.environment.files), after_(tail.after), directory_(disk.directory),
+        : files_(*disk.environment.files), after_(tail.after), is_guess_(tail.is_guess), directory_(disk.directory),
           path_(join_path(directory_, undone_prefix + std::to_string(tail.group) + "-" +
                                           std::to_string(tail.last.term) + "-" + std::to_string(tail.last.sequence) +
                                           std::string(suffix))) {}
 
     bool exists() const { return files_.exists(path_).value_or(false); }
+    bool is_too_large() const noexcept { return is_guess_ && bytes_ > guess_bytes_max; }
 
     // These take stored keys.
     void put(Bytes key, Bytes value, Deadline deadline) {
@@ -80,7 +81,9 @@ private:
             KVILT_TRY_ASSIGN(created, recreate(files_, path_ + ".new"));
             file_ = std::move(created);
         }
-        return file_->write_at(std::exchange(bytes_, bytes_ + lines_.size()), lines_);
+        const std::uint64_t offset = std::exchange(bytes_, bytes_ + lines_.size());
+        if (is_too_large()) return failure(Errc::full, "save writes", path_ + " would be too large");
+        return file_->write_at(offset, lines_);
     }
     Result<void> publish() {
         KVILT_TRY(file_->sync());
@@ -89,10 +92,11 @@ private:
         return files_.sync_directory(directory_);
     }
 
-    static constexpr std::size_t buffer_bytes = 256_KiB;
+    static constexpr std::size_t buffer_bytes = 256_KiB, guess_bytes_max = 4_MiB;
 
     FileSystem& files_;
     std::uint64_t after_;
+    bool is_guess_;
     std::string directory_, path_, lines_{};
     std::unique_ptr<File> file_{};
     std::uint64_t bytes_ = 0;
@@ -170,18 +174,29 @@ inline Result<void> list_undone_writes(const DamagedRecords& records, const Grou
     return {};
 }
 
+// The other replicas almost certainly have a guessed tail, so its copy must not take the room that the node needs to
+// catch up. The last writes are the likeliest to have been lost.
+Result<void> save_tail(auto& records, GroupTail tail, const RangeSet& own, const engine::StoreDirectory& disk,
+                       Bytes suffix) {
+    for (bool is_cut = false;; is_cut = true) {
+        UndoneFile file(disk, tail, suffix);
+        if (file.exists()) return disk.environment.files->sync_directory(disk.directory); // its key log was no shorter
+        if (is_cut) file.note_missing("earlier writes");
+        const std::uint64_t count = tail.last.sequence - tail.after;
+        Result<void> saved = file.finish(count == 0 ? Result<void>() : list_undone_writes(records, tail, own, file));
+        if (!file.is_too_large()) return saved;
+        tail.after = tail.last.sequence - (count == 1 ? 0 : (count + 7) / 8);
+    }
+}
+
 KVILT_DECL Result<void> save_undone_writes(const DamagedRecords& records, const GroupTail& tail, const RangeSet& own,
                                            const engine::StoreDirectory& disk, Bytes suffix) {
-    UndoneFile file(disk, tail, suffix);
-    if (file.exists()) return disk.environment.files->sync_directory(disk.directory);
-    return file.finish(list_undone_writes(records, tail, own, file));
+    return save_tail(records, tail, own, disk, suffix);
 }
 
 KVILT_DECL Result<void> save_undone_writes(NodeEngine& engine, const GroupTail& tail, const RangeSet& own,
                                            const engine::StoreDirectory& disk, Bytes suffix) {
-    UndoneFile file(disk, tail, suffix);
-    if (file.exists()) return disk.environment.files->sync_directory(disk.directory); // its key log was no shorter
-    return file.finish(list_undone_writes(engine, tail, own, file));
+    return save_tail(engine, tail, own, disk, suffix);
 }
 
 KVILT_DECL std::uint64_t count_undone_files(const NodeEngine& engine) {

@@ -79,7 +79,7 @@ public:
             }
         const std::uint64_t shared = group.terms.shared_until(group.position, common);
         if (!is_due || group.terms.last_write(group.position) <= shared) return std::nullopt;
-        return GroupTail{id, shared, group.position};
+        return GroupTail{id, shared, group.position, !common};
     }
 
 private:

@@ -88,8 +88,9 @@ public:
     // Checks that the ring can do without the node for good. Returns the other nodes that are lost, and stops them.
     Result<std::vector<NodeId>> plan_removal(NodeId node) {
         KVILT_TRY(prepare(node));
-        if (!ring_.is_running(node) && ring_.slot(node).read_state().files() != NodeFiles::intact)
-            (void)lifecycle_.examine(node); // it may be back
+        if (const ReplicaState state = ring_.slot(node).read_state();
+            !ring_.is_running(node) && (state.files() != NodeFiles::intact || state.phase() != NodePhase::stalled))
+            (void)lifecycle_.examine(node); // its disk may have returned or failed since
         KVILT_TRY_ASSIGN(plan, plan_refill(node, /*keeps_files=*/true, /*is_handed_over=*/false));
         if (plan.shards_empty != 0)
             return failure(Errc::unavailable, "remove node",
