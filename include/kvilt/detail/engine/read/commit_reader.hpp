@@ -78,8 +78,8 @@ public:
 private:
     CommitReader(const State<P>& state, const HistoryPosition& position) : state_(&state) { position_ = position; }
 
-    // Moves to the next segment, once the current one has been read to its end. If there is no current one, moves to
-    // that of the position.
+    // Moves to the next segment, once the current one has been read to its end. A new or paused reader has no current
+    // segment, and starts with the one that its position names.
     Result<void> enter_next_part() {
         const bool first = part_.number == 0;
         KVILT_TRY_ASSIGN(next, state_->log->find_part(first ? position_.log.number : part_.number + 1));
