@@ -170,6 +170,9 @@ void edit_and_sign(Input& input, const std::vector<std::string*>& files) {
     const auto word = [](const std::string& file, std::size_t at) {
         return detail::coding::load<std::uint64_t>(file.data() + at);
     };
+    const auto check = [&](const std::string& file, std::uint64_t identity, std::size_t at) {
+        return Manifest::mark_check(identity, word(file, at), static_cast<std::uint32_t>(word(file, at + 8)));
+    };
     struct Mark {
         std::string* file;
         std::uint64_t identity;
@@ -179,13 +182,12 @@ void edit_and_sign(Input& input, const std::vector<std::string*>& files) {
     for (std::string* const file : files)
         if (const auto header = ext::FileHeader::read(*file, "man")) {
             const std::size_t at = file->find_last_not_of('\0') / 8 * 8 + 8 - mark_bytes;
-            if (word(*file, at + 8) == Manifest::mark_check(header->identity, word(*file, at)))
+            if (word(*file, at + 8) == check(*file, header->identity, at))
                 marks.push_back({file, header->identity, at});
         }
     input.edit(files);
     for (const auto& [file, identity, at] : marks)
-        if (at + mark_bytes <= file->size())
-            detail::coding::store(file->data() + at + 8, Manifest::mark_check(identity, word(*file, at)));
+        if (at + mark_bytes <= file->size()) detail::coding::store(file->data() + at + 8, check(*file, identity, at));
 }
 
 template <class S>

@@ -138,7 +138,12 @@ class Manifest:
         edits = list(frames(data, self.identity, number))
         need(edits, f"{name} has a corrupt frame")
         rest = data[edits[-1][2] :]
-        has_mark = len(rest) >= 16 and u64(rest, 8) == mix(self.identity ^ M64, u64(rest, 0))
+        has_mark, self.marked = False, (0, 0)  # a segment, and the offset up to which it was synced
+        if len(rest) >= 16:
+            check, end = mix(self.identity ^ M64, u64(rest, 0)), u32(rest, 8)
+            if u64(rest, 8) == (mix(check, end) << 32 | end) & M64:
+                self.marked = u32(rest, 4), end
+            has_mark = self.marked[0] != 0 or u64(rest, 8) == check
         need(not any(rest[16 * has_mark :]), f"{name} has a corrupt frame")
         for _, records, _ in edits:
             self.apply([(record[3].decode(), record[4]) for record in records])
@@ -191,6 +196,8 @@ def log_frames(directory, manifest):
             data = files[expected][: u32(following, 32)] if following else files[expected]
             found = list(frames(data, manifest.identity, expected))
             counted += found
+            if expected == manifest.marked[0]:
+                need(manifest.marked[1] in [64] + [end for *_, end in found], f"segment {expected} is corrupt")
             if following and (found[-1][2] if found else 64) != u32(following, 32):
                 break  # torn tail: recovery discards everything after it
         expected += 1

@@ -1,4 +1,4 @@
-// An operator "cleans up logs" after the program has ended without close().
+// The program has ended without close(). Then an operator "cleans up logs", or the disk loses the end of the WAL.
 #include <kvilt/detail/engine/manifest.hpp>
 #include <kvilt/detail/log/segment_file.hpp>
 #include <kvilt/salvage.hpp>
@@ -7,6 +7,7 @@
 #include "../../databases/every_store.hpp"
 #include "../env/temporary_directory.hpp"
 #include <filesystem>
+#include <future>
 #include <string>
 #include <vector>
 
@@ -38,6 +39,151 @@ void check_deleted_wal(const MemoryWorld& world, const std::string& last_key,
                 CHECK(!salvage("store", "saved", {.environment = environment}).value().losses.empty());
             }
         }
+}
+
+// Returns the paths of the files in `directory` and its subdirectories whose names start with `prefix`.
+std::vector<std::string> files_named(MemoryWorld& world, const std::string& directory, Bytes prefix) {
+    std::vector<std::string> paths;
+    for (const std::string& name : world.files().list(directory).value_or(std::vector<std::string>())) {
+        if (name.starts_with(prefix)) paths.push_back(directory + "/" + name);
+        if (name.starts_with("shard-") || name.starts_with("disk"))
+            for (std::string& path : files_named(world, directory + "/" + name, prefix)) paths.push_back(path);
+    }
+    return paths;
+}
+
+// Fills the WAL files with `byte`, from the last copy of `value` to their ends. That includes their sync marks.
+void wipe_from(MemoryWorld& world, Bytes value, char byte, std::size_t files_max = 3) {
+    std::size_t wiped = 0;
+    for (const std::string& path : files_named(world, "store", "log-")) {
+        std::string bytes = world.contents(path).value();
+        const std::size_t at = bytes.rfind(value);
+        if (at == bytes.npos || wiped == files_max) continue;
+        world.replace(path, bytes.replace(at, bytes.npos, bytes.size() - at, byte)).value();
+        ++wiped;
+    }
+    REQUIRE(wiped > 0);
+}
+
+TEST_CASE_ON(unreplicated, "damage that wipes out the end of the WAL never loses a synced write silently") {
+    MemoryWorld& world = site.simulate();
+    for (const bool map_files : {true, false}) {
+        Database db = site.open("store", {.map_files = map_files});
+        std::vector<std::string> values;
+        for (int n = 0; n < 10; ++n) {
+            if (n == 5) {
+                db.flush().value();
+                values.clear();
+            }
+            values.push_back("value " + std::to_string(n) + (map_files ? " mapped" : " written"));
+            db.put(values.back(), values.back() + std::string(n % 2 == 0 ? 0 : 40'000, '.'), {.sync = n % 3 != 1})
+                .value();
+            if (n % 3 == 1) db.sync().value();
+            if (n == 7) db.put("ttl", "", {.expires_in = std::chrono::hours(1)}).value(); // rewrites the manifest
+            for (const std::string& value : values)
+                for (const char byte : {'\0', '\xff'}) {
+                    CAPTURE(value);
+                    const auto after = byte == 0 ? world.kill() : world.crash(CrashChoice::everything());
+                    wipe_from(*after, value, byte);
+                    CHECK_THROWS_WITH(site.open_in(*after), doctest::Contains("damage, not a torn tail"));
+                    if (site.kind() != databases::disk) continue;
+                    const Environment environment = after->environment();
+                    const auto secondary = open_secondary("store", {.environment = &environment});
+                    CHECK((!secondary && secondary.error() == Errc::corruption));
+                    CHECK(!salvage("store", "saved", {.environment = environment}).value().losses.empty());
+                }
+        }
+        db.close().value();
+    }
+}
+
+void check_wiping_is_reported(const databases::Site& site, std::unique_ptr<MemoryWorld> after, Bytes value) {
+    wipe_from(*after, value, '\0');
+    CHECK_THROWS_WITH(site.open_in(*after), doctest::Contains("damage, not a torn tail"));
+}
+
+TEST_CASE_ON(disk, "the manifest keeps its mark at every step of an edit or a rewrite") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open();
+    db.put("flushed", "").value();
+    bool is_written = false, is_synced = false;
+    const auto put_once = [&] {
+        if (std::exchange(is_written, true)) return;
+        db.put("key", "synced value", {.sync = true}).value();
+        world.write_back(CrashChoice::everything());
+        is_synced = true;
+    };
+    const auto check = [&](const Call& call) {
+        if (call.path.contains("table-")) put_once();
+        if (!is_synced) return;
+        check_wiping_is_reported(site, world.kill(), "synced value");
+        check_wiping_is_reported(site, world.crash(CrashChoice::nothing_unsynced()), "synced value");
+    };
+    world.on_call(check);
+    db.flush().value();
+    REQUIRE(is_synced);
+    db.put("ttl", "", {.expires_in = std::chrono::hours(1)}).value(); // rewrites the manifest
+    world.on_call({});
+}
+
+TEST_CASE_ON(disk, "a sync that finds the WAL durable still waits for the marks") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open();
+    db.put("first", "", {.sync = true}).value();
+    db.put("key", "synced value").value();
+    std::future<std::unique_ptr<MemoryWorld>> follower;
+    bool has_started = false;
+    world.on_call([&](const Call& call) {
+        if (!call.path.contains("manifest-") || std::exchange(has_started, true)) return;
+        follower = std::async(std::launch::async, [&] {
+            db.sync().value();
+            return world.kill();
+        });
+        follower.wait_for(std::chrono::milliseconds(100)); // gives a follower that does not wait the time to return
+    });
+    db.sync().value();
+    check_wiping_is_reported(site, follower.get(), "synced value");
+    world.on_call({});
+}
+
+TEST_CASE_ON(disk, "salvage reports a last commit that has turned to zeros without a trace") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open();
+    db.put("first", "value", {.sync = true}).value();
+    const std::string path = files_named(world, "store", "log-").at(0), before = world.contents(path).value();
+    db.put("second", "value", {.sync = true}).value();
+    const auto after = world.kill();
+    after->replace(path, before).value(); // as if the disk had dropped the write
+    CHECK_THROWS_WITH(site.open_in(*after), doctest::Contains("damage, not a torn tail"));
+    CHECK(salvage("store", "saved", {.environment = after->environment()}).value().losses.size() == 1);
+    CHECK(site.open_in(*after, "saved").get("first").value() == "value");
+}
+
+TEST_CASE_ON(unreplicated, "the end of the WAL is still a torn tail if it was not synced") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open();
+    db.put("a", "synced", {.sync = true}).value();
+    db.put("a", "only written").value();
+    const auto after = world.kill();
+    wipe_from(*after, "only written", '\0');
+    CHECK(site.open_in(*after).get("a").value() == "synced");
+}
+
+TEST_CASE_ON(mirrored, "a mirror keeps a synced write that is wiped out of its WALs, or reports the loss") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open();
+    for (const char* value : {"first value", "second value"}) db.put("key", value, {.sync = true}).value();
+    for (const std::size_t disks : {1U, 2U, 3U}) {
+        CAPTURE(disks);
+        const auto after = world.kill();
+        wipe_from(*after, "second value", '\0', disks);
+        if (disks == 1)
+            CHECK(site.open_in(*after).get("key").value() == "second value");
+        else if (disks == 2) // the third disk cannot know whether it has every acknowledged write
+            CHECK(site.open_in(*after).get("key").error() == Errc::unavailable);
+        else
+            CHECK_THROWS_WITH(site.open_in(*after), doctest::Contains("damage, not a torn tail"));
+    }
 }
 
 TEST_CASE_ON(disk, "deleting WAL files never loses a synced write silently") {
@@ -144,6 +290,35 @@ TEST_CASE_ON(disk, "the shorter WAL file that resume() writes does not count as 
     world.on_call({});
 }
 
+// Gives the manifest's mark, if there is one, the second word that an earlier release would have written.
+bool replace_mark_check(MemoryWorld& world, std::uint64_t (*check)(std::uint64_t identity, std::uint64_t word)) {
+    bool replaced = false;
+    for (const std::string& path : files_named(world, "store", "manifest-")) {
+        std::string bytes = world.contents(path).value();
+        const auto header = ext::FileHeader::read(bytes, "man");
+        if (!header) continue;
+        const std::size_t at = bytes.find_last_not_of('\0') / 8 * 8;
+        const auto word = detail::coding::load<std::uint64_t>(&bytes[at - 8]);
+        const auto end = detail::coding::load<std::uint32_t>(&bytes[at]);
+        if (detail::coding::load<std::uint64_t>(&bytes[at]) !=
+            detail::engine::Manifest::mark_check(header->identity, word, end))
+            continue;
+        detail::coding::store(&bytes[at], check(header->identity, word));
+        world.replace(path, bytes).value();
+        replaced = true;
+    }
+    return replaced;
+}
+
+TEST_CASE_ON(disk, "the mark of kvilt 0.36 to 0.38 still shows that a WAL file is missing") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open();
+    db.put("synced", "value", {.sync = true}).value();
+    const auto older = world.kill();
+    REQUIRE(replace_mark_check(*older, [](std::uint64_t id, std::uint64_t word) { return detail::mix(~id, word); }));
+    check_deleted_wal(*older, "synced");
+}
+
 TEST_CASE_ON(disk, "a store opens after a crash that followed a resume() by kvilt 0.35") {
     MemoryWorld& world = site.simulate();
     Database db = site.open();
@@ -161,16 +336,10 @@ TEST_CASE_ON(disk, "a store opens after a crash that followed a resume() by kvil
             if (name.starts_with("log-") && bytes.size() > 64 && bytes.size() < 512) {
                 file->resize(bytes.size() - log::detail::trailer_bytes).value();
                 ++converted;
-            } else if (const auto header = ext::FileHeader::read(bytes, "man")) {
-                const std::size_t at = bytes.find_last_not_of('\0') / 8 * 8;
-                const auto word = detail::coding::load<std::uint64_t>(&bytes[at - 8]);
-                if (detail::coding::load<std::uint64_t>(&bytes[at]) !=
-                    detail::engine::Manifest::mark_check(header->identity, word))
-                    continue;
-                detail::coding::store(&bytes[at], detail::mix(header->identity, word));
-                file->write_at(0, bytes).value();
             }
         }
+        replace_mark_check(*after,
+                           [](std::uint64_t identity, std::uint64_t word) { return detail::mix(identity, word); });
         CHECK(site.open_in(*after).get("synced").value() == "value");
     });
     db.resume().value();

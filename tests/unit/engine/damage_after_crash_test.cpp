@@ -113,6 +113,22 @@ TEST_CASE_TEMPLATE("a flipped bit in a log never loses a key that was synced bef
         check_each_flipped_bit<S>(*ended.killed, path);
 }
 
+TEST_CASE_TEMPLATE("wiping out the cleaner's copy of a synced record is reported", S, MappedLog, WrittenLog) {
+    MemoryWorld world({.file_bytes_max = 64_MiB});
+    auto store = S::open("store", {.log = {.segment_bytes_min = 4_KiB}}, world.environment()).value();
+    store.put("key", "synced value", {.sync = true}).value();
+    for (int n = 0; n < 100; ++n) store.put("other", std::string(100, 'v')).value();
+    store.compact().value();
+    const auto damaged = world.kill();
+    for (const std::string& path : files_in(*damaged, "store", "log-")) {
+        std::string bytes = damaged->contents(path).value();
+        if (const std::size_t at = bytes.find("synced value"); at != bytes.npos)
+            damaged->replace(path, bytes.replace(at, bytes.npos, bytes.size() - at, '\0')).value();
+    }
+    const auto reopened = S::open("store", {}, damaged->environment());
+    CHECK((!reopened && reopened.error() == Errc::corruption));
+}
+
 TEST_CASE_TEMPLATE("an unfinished checkpoint cannot be opened", S, MappedTree, MappedLog, WrittenLog, Shards) {
     MemoryWorld world({.file_bytes_max = 64_MiB});
     auto store = S::open("store", {}, world.environment()).value();

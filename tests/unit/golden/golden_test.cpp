@@ -17,6 +17,7 @@ const std::string by_0_10_0 = "v10";  // groups of varying lengths
 const std::string by_0_14_0 = "v14";  // no notes in the catalogue, and no copy of it
 const std::string by_0_23_0 = "v23";  // other numbers for indexes
 const std::string by_0_24_0 = "v24";  // a tiny SSTable was rewritten for its erased range
+const std::string by_0_38_0 = "v38";  // the manifest's mark has no offset
 const std::string by_today = "present";
 
 Pairs expected(const std::string& store) {
@@ -34,7 +35,7 @@ TEST_CASE("the current code writes exactly the bytes of the golden files") {
 }
 
 TEST_CASE("the golden LSM tree is readable: both filters with versions and tombstones and an unclosed WAL") {
-    for (const std::string& writer : {by_0_1_0, by_today}) {
+    for (const std::string& writer : {by_0_1_0, by_0_38_0, by_today}) {
         const auto world = copy_of(writer, "tree");
         auto store = golden::Tree::open("tree", {}, world->environment()).value();
         CHECK(pairs_of(store) == expected("tree"));

@@ -377,7 +377,7 @@ public:
         const auto entered = state_->exclusive_use.enter();
         KVILT_TRY(resume_if_disk_was_full());
         const LogPosition end = state_->log->end();
-        if (State<P>::must_not_wait() && state_->log->synced() < end) return detail::would_wait();
+        if (State<P>::must_not_wait() && !state_->is_marked(end)) return detail::would_wait();
         KVILT_TRY(sync_to(end));
         return state_->check_present();
     }
@@ -696,7 +696,7 @@ public:
     Result<void> sync_to(LogPosition end)
         requires P::durable
     {
-        const auto done = [&] { return state_->log->synced() >= end; };
+        const auto done = [&] { return state_->is_marked(end); };
         if (done()) return {};
         if constexpr (P::Threads::many) detail::SyncObserver::notify();
         [[maybe_unused]] const Stall<P> stall(*state_, StallCause::sync);

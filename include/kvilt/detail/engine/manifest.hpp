@@ -114,14 +114,18 @@ public:
     // even during append() or rewrite(). keep() has opened the files, so this needs no free descriptor.
     KVILT_DECL Result<void> sync_kept() const noexcept;
 
-    // Notes the newest synced segment after the last edit, so that recovery notices if its file has been deleted or
-    // truncated. This costs one write for each segment. The mark holds no data, so it is not synced and errors are
-    // ignored. Any thread may call this without a lock, and does not wait for the sync of an edit.
-    KVILT_DECL void mark_synced(SegmentNumber number, std::size_t capacity) const noexcept;
+    // Notes the WAL's synced position after the last edit. Recovery then notices if the segment's file has been deleted
+    // or truncated, or if damage has wiped out its last frames together with the WAL's own mark. This costs one small
+    // write, and does nothing for a freed segment, whose capacity is 0. The mark holds no data, so it is not synced and
+    // errors are ignored. Any thread may call this without a lock, and does not wait for the sync of an edit.
+    // docs/decisions/0132-record-the-synced-position-in-the-manifest.md
+    KVILT_DECL void mark_synced(MarkedSegment segment) const noexcept;
     static constexpr std::size_t mark_bytes = 16;
-    // Differs from the check value of kvilt 0.35. Its marks are ignored, because its resume() wrote no trailer.
-    static std::uint64_t mark_check(std::uint64_t identity, std::uint64_t word) noexcept {
-        return mix(~identity, word);
+    // Returns the second word of a mark, which holds the synced offset `end` in its low half. If `end` is 0, it is the
+    // word that kvilt 0.36 to 0.38 wrote. The marks of 0.35 are ignored, because its resume() wrote no trailer.
+    static std::uint64_t mark_check(std::uint64_t identity, std::uint64_t word, std::uint32_t end) noexcept {
+        const std::uint64_t check = mix(~identity, word);
+        return end == 0 ? check : mix(check, end) << 32 | end;
     }
 
     // Returns true if keep() has succeeded on this object.
@@ -192,16 +196,18 @@ private:
     // last edit for a torn tail and discard it. It would then look for files that were deleted because of that edit.
     KVILT_DECL Result<void> write_edit(EditEncoder& edit, const ManifestState& next);
 
-    // The state of mark_synced(). Each edit overwrites the mark, and writes it again at the new end.
+    // The state of mark_synced(). Each edit overwrites the mark, so its write includes the mark at the new end.
     struct Mark {
         std::mutex mutex{};
         File* file = nullptr; // null while the end of the manifest is unknown
         std::uint64_t offset = 0;
         std::uint64_t identity = 0;
         SegmentNumber first_unlisted = 0; // the edits account for all earlier segments
-        LogPosition segment{};            // see LogState::marked
-        bool has_failed = false;          // the last write(), which the next sync then repeats
+        MarkedSegment segment{};
+        bool has_failed = false; // the last write(), which the next sync then repeats
 
+        // Stores mark_bytes at `to`, or returns false if the edits make a mark unnecessary.
+        KVILT_DECL bool encode(char* to) const noexcept;
         KVILT_DECL void write() noexcept;
     };
     KVILT_DECL void move_mark(File* file, std::uint64_t offset, const ManifestState& state) noexcept;

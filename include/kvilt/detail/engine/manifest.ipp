@@ -193,10 +193,13 @@ KVILT_DECL void Manifest::close_kept() const noexcept {
     std::swap(closed, unsynced_->files);
 }
 
-KVILT_DECL void Manifest::mark_synced(SegmentNumber number, std::size_t capacity) const noexcept {
+KVILT_DECL void Manifest::mark_synced(MarkedSegment segment) const noexcept {
+    const bool is_live = segment.capacity != 0;
+    KVILT_ASSERT(segment.end <= segment.capacity || !is_live);
     const std::lock_guard lock(mark_->mutex);
-    const bool is_new = number > mark_->segment.number && capacity != 0; // 0 if the segment has been freed
-    if (is_new) mark_->segment = {number, static_cast<std::uint32_t>(capacity)};
+    const bool is_new =
+        is_live && LogPosition{segment.number, segment.end} > LogPosition{mark_->segment.number, mark_->segment.end};
+    if (is_new) mark_->segment = segment;
     if (is_new || mark_->has_failed) mark_->write();
 }
 
@@ -209,13 +212,18 @@ KVILT_DECL void Manifest::move_mark(File* file, std::uint64_t offset, const Mani
     mark_->write();
 }
 
+KVILT_DECL bool Manifest::Mark::encode(char* to) const noexcept {
+    if (segment.number < first_unlisted) return false;
+    const std::uint64_t word = LogPosition{segment.number, segment.capacity}.packed();
+    coding::store(to, word);
+    coding::store(to + 8, mark_check(identity, word, segment.end));
+    return true;
+}
+
 KVILT_DECL void Manifest::Mark::write() noexcept {
     has_failed = false;
-    if (file == nullptr || segment.number < first_unlisted) return;
-    const std::uint64_t word = segment.packed();
     char encoded[mark_bytes];
-    coding::store(encoded, word);
-    coding::store(encoded + 8, mark_check(identity, word));
+    if (file == nullptr || !encode(encoded)) return;
     KVILT_TRY_BLOCK { has_failed = !file->write_at(offset, {encoded, mark_bytes}).ok(); }
     KVILT_CATCH(...) { has_failed = true; }
 }
@@ -315,7 +323,10 @@ KVILT_DECL Result<void> Manifest::replay(Bytes bytes) {
     offset_ = at.offset;
     coding::Reader mark(bytes.substr(at.offset));
     const auto word = mark.fixed<std::uint64_t>();
-    if (mark.fixed<std::uint64_t>() == mark_check(state_.identity, word)) state_.log.marked = LogPosition::unpack(word);
+    const auto check = mark.fixed<std::uint64_t>();
+    const auto [number, capacity] = LogPosition::unpack(word);
+    for (const std::uint32_t end : {std::uint32_t{0}, static_cast<std::uint32_t>(check)})
+        if (check == mark_check(state_.identity, word, end)) state_.log.marked = {number, end, capacity};
     return {};
 }
 
@@ -341,6 +352,10 @@ KVILT_DECL Result<void> Manifest::reserve(std::uint64_t end) {
 KVILT_DECL Result<void> Manifest::switch_to(std::uint32_t number, const ManifestState& state) {
     Manifest next({.files = files_}, directory_);
     next.number_ = number;
+    {
+        const std::lock_guard lock(mark_->mutex);
+        next.mark_->segment = mark_->segment;
+    }
     const bool was_broken = std::exchange(broken_, true); // stays set if anything below fails or throws
     Result<void> written = next.write_new_file(state);
     const std::uint32_t previous = std::exchange(number_, next.number_); // never reuse one that CURRENT may name
@@ -416,9 +431,16 @@ KVILT_DECL Bytes Manifest::encode_frames(EditEncoder& edit, std::uint64_t identi
 KVILT_DECL Result<void> Manifest::write_edit(EditEncoder& edit, const ManifestState& next) {
     const Bytes frames = encode_frames(edit, next.identity, offset_);
     KVILT_TRY(reserve(offset_ + frames.size()));
+    std::string bytes;
+    bytes.reserve(frames.size() + mark_bytes);
+    bytes += frames;
     move_mark(nullptr, 0, next);
+    if (char mark[mark_bytes]; offset_ + frames.size() + mark_bytes <= reserved_) {
+        const std::lock_guard lock(mark_->mutex);
+        if (mark_->encode(mark)) bytes.append(mark, mark_bytes); // the frames overwrite the old mark
+    }
     broken_ = true; // stays set if anything below fails or throws
-    KVILT_TRY(file_->write_at(offset_, frames));
+    KVILT_TRY(file_->write_at(offset_, bytes));
     move_mark(file_.get(), offset_ + frames.size(), next);
     KVILT_TRY(file_->sync());
     offset_ += frames.size();

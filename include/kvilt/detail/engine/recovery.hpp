@@ -100,6 +100,7 @@ public:
                 {Errc::read_only, 0, "write", "the store was opened with {.read_only = true}"});
         else
             KVILT_TRY(finish_recovery());
+        if constexpr (P::durable) state_->marked.store(state_->log->synced().packed()); // the manifest lists that much
         return std::move(state_);
     }
 

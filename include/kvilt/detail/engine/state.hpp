@@ -248,6 +248,7 @@ struct State {
     Atomic<Sequence> published{0};        // readers see every record up to this sequence
     Atomic<bool> may_erase_ranges{false}; // the manifest allows range tombstones
     Atomic<SuperVersion<P>*> view{nullptr};
+    Atomic<std::uint64_t> marked{0}; // a packed LogPosition, at most log->synced(); see is_marked()
     ReservedSpace reserved_space KVILT_GUARDED_BY(writer_lock){};
     using Space = std::conditional_t<P::tables && P::durable, SpaceManager, Absent>;
     Space space = make_space();
@@ -337,23 +338,35 @@ struct State {
     const SuperVersion<P>& current_view() const noexcept { return *view.load(std::memory_order_seq_cst); }
 
     // Syncs the commits made so far in segment `from` and all later segments, then records the synced position in the
-    // log.
+    // log and in the manifest.
     KVILT_EXCLUDES(writer_lock)
     Result<void> sync_log(SegmentNumber from = 0)
         requires P::durable
     {
-        auto synced = disk.manifest->sync_kept(); // first, because waiters return once the log's position advances
+        auto synced = disk.manifest->sync_kept(); // first, because recovery trusts the log's marks
         if (synced) synced = log->sync(from);
         if (!synced) return health.enter_read_only(std::move(synced).error());
         detail::UniqueLock lock(writer);
         log->mark_synced();
         const LogPosition durable = log->synced();
-        const SegmentNumber newest = durable.number - (durable.offset == 0 ? 1 : 0);
-        const std::size_t capacity = log->capacity_bytes(newest); // the lock keeps the segment from being freed
+        const MarkedSegment mark = mark_for(durable);
         lock.unlock();
-        disk.manifest->mark_synced(newest, capacity);
+        disk.manifest->mark_synced(mark);
+        for (std::uint64_t known = marked.load(); known < durable.packed();)
+            if (marked.compare_exchange_weak(known, durable.packed())) break;
         return {};
     }
+
+    // Returns the manifest's mark for a log that is durable up to `end`. The lock keeps the segment from being freed.
+    MarkedSegment mark_for(LogPosition end) const KVILT_REQUIRES(writer_lock) {
+        if (end.offset == 0) // nothing of this segment is durable, but all of the previous one is
+            end = {end.number - 1, static_cast<std::uint32_t>(log->used_bytes(end.number - 1))};
+        return {end.number, end.offset, static_cast<std::uint32_t>(log->capacity_bytes(end.number))};
+    }
+
+    // Returns whether a sync up to `end` may be acknowledged. The log's own position is not enough, because it advances
+    // before the marks are written, and also when a segment is freed or rewritten.
+    bool is_marked(LogPosition end) const noexcept { return end.packed() <= marked.load(); }
 
     // Creates the first memtable and publishes a SuperVersion that contains it. Needs no lock, because the state is
     // not shared yet.

@@ -148,6 +148,13 @@ struct SealedSegment {
     std::uint32_t end = 0;    // The byte offset of the end of the last valid frame.
 };
 
+// The newest segment that is known to have been synced; see Manifest::mark_synced().
+struct MarkedSegment {
+    SegmentNumber number = 0;   // The segment's number, or 0 if there is no mark.
+    std::uint32_t end = 0;      // The byte offset up to which it is durable, or 0 if that was not recorded.
+    std::uint32_t capacity = 0; // The length of its file, in bytes.
+};
+
 // The manifest's record of which segments belong to the log.
 //
 // A segment is live if it is listed in `sealed`, or if its number is at least `unlisted_from` and it is not listed
@@ -162,8 +169,8 @@ struct LogState {
     // The end of the last recovered segment, if recovery reopened that segment for writing instead of adding it to
     // `sealed`. As long as the segment is live, it is durable up to this position.
     LogPosition reopened{};
-    // The number and capacity of the newest synced segment when the manifest was read; see Manifest::mark_synced().
-    LogPosition marked{};
+    // The manifest's mark at the time when the manifest was read.
+    MarkedSegment marked{};
 
     // Returns whether segment `number` is live.
     bool counts(SegmentNumber number) const noexcept {

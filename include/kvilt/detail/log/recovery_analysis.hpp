@@ -42,8 +42,9 @@ KVILT_DECL FrameRun frames_anywhere(Bytes bytes, const File* file, std::uint64_t
 // 1. A segment that the manifest lists must be complete up to its recorded end. One that it marks must exist.
 // 2. Unlisted segments are numbered consecutively, apart from numbers that the manifest lists or records as freed. The
 //    log ends at the first missing segment or frame.
-// 3. Every frame and segment header records how far the log had been synced when it was written. If any of them, even
-//    one after the gap, shows a synced position beyond the gap, the gap is corruption. Otherwise it is a torn tail.
+// 3. Every frame and segment header, and the manifest's mark, records how far the log had been synced when it was
+//    written. If any of them, even one after the gap, shows a synced position beyond the gap, the gap is corruption.
+//    Otherwise it is a torn tail.
 template <class Segment>
 class RecoveryAnalysis {
 public:
@@ -96,7 +97,7 @@ private:
     }
 
     // A sync has made the length of this file durable.
-    Result<void> check_marked(LogPosition marked) {
+    Result<void> check_marked(MarkedSegment marked) {
         if (marked.number == 0 || !state_.counts(marked.number)) return {};
         KVILT_TRY(check_sealed({marked.number, FileHeader::bytes}));
         const Segment& segment = *found_.find(marked.number);
@@ -117,6 +118,10 @@ private:
             if (number != expected) mark({static_cast<SegmentNumber>(expected), 0}, segment->header.previous_end);
             const FrameRun run = check_unlisted(*segment, found_.find(number + 1));
             synced_ = std::max(synced_, segment->header.synced);
+            if (number == state_.marked.number) {
+                synced_ = std::max(synced_, LogPosition{number, state_.marked.end});
+                if (run.end < state_.marked.end) mark({number, run.end}, state_.marked.end);
+            }
             if (bad_ && bad_->number != number)
                 lost_bytes_ += run.bytes;
             else if (run.end > FileHeader::bytes)
@@ -202,7 +207,7 @@ private:
     const detail::LeanVector<std::shared_ptr<Segment>>& headerless_;
 
     LogScan scan_{};
-    LogPosition synced_{};             // the highest position recorded by any frame or header
+    LogPosition synced_{};             // the highest position recorded by any frame, header or mark
     std::optional<LogPosition> bad_{}; // the first gap, in commit order
     std::uint64_t lost_bytes_ = 0;
     // Whether the last segment ends with a seal. It starts as true, because there is no torn tail if the manifest lists

@@ -53,8 +53,8 @@ inline constexpr const char* new_file_suffix = ".new";
 // the file's length. Any other file that is shorter than the manifest's mark says has been truncated.
 inline constexpr std::size_t trailer_bytes = Frame::header_bytes + 8;
 KVILT_DECL void write_trailer(char* to, std::uint64_t identity, LogPosition frames_end) noexcept;
-// `marked` holds the number and the capacity of the segment in `file`.
-KVILT_DECL bool is_truncated(Bytes file, std::uint64_t identity, LogPosition marked) noexcept;
+// `marked` describes the segment in `file`.
+KVILT_DECL bool is_truncated(Bytes file, std::uint64_t identity, MarkedSegment marked) noexcept;
 
 // Returns the lowest offset that can share a page cache folio with `offset`. Folios are aligned and at most 2 MiB.
 inline std::size_t folio_begin(std::size_t offset) noexcept { return offset & ~std::size_t{2_MiB - 1}; }

@@ -66,8 +66,8 @@ KVILT_DECL void write_trailer(char* to, std::uint64_t identity, LogPosition fram
     coding::store(to + Frame::header_bytes, mix(identity, frames_end.packed()));
 }
 
-KVILT_DECL bool is_truncated(Bytes file, std::uint64_t identity, LogPosition marked) noexcept {
-    if (file.size() >= marked.offset) return false;
+KVILT_DECL bool is_truncated(Bytes file, std::uint64_t identity, MarkedSegment marked) noexcept {
+    if (file.size() >= marked.capacity) return false;
     if (file.size() < trailer_bytes) return true;
     const LogPosition frames_end{marked.number, static_cast<std::uint32_t>(file.size() - trailer_bytes)};
     return coding::load<std::uint64_t>(file.data() + file.size() - 8) != mix(identity, frames_end.packed());

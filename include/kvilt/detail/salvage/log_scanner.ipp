@@ -116,10 +116,12 @@ KVILT_DECL void LogScanner::walk(SegmentNumber number, const Segment& segment) {
     // If the segment's end is unknown, we cannot tell a damaged last commit from a torn write or stale data, so any
     // non-zero tail is reported as a loss.
     const Bytes tail = bytes.substr(std::min(at, bytes.size()), commit_bytes_min);
-    const std::size_t durable_end = state().reopened.number == number ? state().reopened.offset : 0;
+    const bool is_in_manifest = state().marked.number == number;
+    const std::size_t durable_end = std::max(state().reopened.number == number ? state().reopened.offset : 0,
+                                             is_in_manifest ? state().marked.end : 0);
     if (end != 0)
         skip_to(end);
-    else if (state().marked.number == number && log::detail::is_truncated(bytes, identity(), state().marked))
+    else if (is_in_manifest && log::detail::is_truncated(bytes, identity(), state().marked))
         add_gap(segment.path, at, {});
     else
         skip_to(std::max(durable_end, !marked && !sstable::zeros(tail) ? bytes.size() : 0));

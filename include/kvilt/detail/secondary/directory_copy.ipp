@@ -246,8 +246,9 @@ KVILT_DECL Result<void> DirectoryCopy::copy_if_damaged(Segment& segment) const {
     auto file = files_->open(detail::join_path(path_, segment.name), OpenMode::read);
     if (!file && file.error() == Errc::not_found) return {};
     if (!file) return std::unexpected(std::move(file).error());
-    const auto [marked, capacity] = state_.log.marked;
-    const bool is_whole = segment.header && (segment.header->number != marked || segment.capacity >= capacity);
+    const MarkedSegment marked = state_.log.marked;
+    const bool is_whole =
+        segment.header && (segment.header->number != marked.number || segment.capacity >= marked.capacity);
     KVILT_TRY_ASSIGN(damaged, is_whole ? has_gap(**file, segment) : true);
     if (!damaged) return {};
     auto whole = std::make_shared<FileCopy>(segment.capacity);

@@ -650,7 +650,7 @@ private:
     // The timer's task. It needs its own thread, because a compaction can keep the worker busy for a long time.
     void sync_now() {
         const std::lock_guard lock(state_.syncer);
-        if (state_.log->synced() == state_.log->end() || !state_.health.check_no_failure()) return;
+        if (state_.is_marked(state_.log->end()) || !state_.health.check_no_failure()) return;
         (void)state_.sync_log(); // a failure makes the store read-only, and each write reports it
     }
 

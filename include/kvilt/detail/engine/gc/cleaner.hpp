@@ -102,9 +102,11 @@ public:
     {
         std::vector<SegmentNumber> numbers;
         std::vector<SealedSegment> sealed;
+        MarkedSegment copies;
         {
             const detail::MutexLock lock(state_.writer);
             if (scanned_.empty()) return {};
+            copies = state_.mark_for(state_.log->end());
             numbers = scanned_;
             // The scanned segments need no sync, but all others do, even if they hold no copies. Recovery truncates the
             // log at the first gap, so an unsynced segment could cause the copies after it to be lost.
@@ -132,6 +134,7 @@ public:
             if (!state_.manifest().broken()) return edited; // no space or no descriptor, and nothing was written
             return state_.health.enter_read_only(std::move(edited).error());
         }
+        state_.manifest().mark_synced(copies); // the sync's own mark stopped at the first segment that it skipped
         {
             // Writers may have appended to scanned_ in the meantime, but the segments just freed are still at its
             // front.
