@@ -6,6 +6,8 @@
 
 #include "../../databases/every_store.hpp"
 #include "../env/temporary_directory.hpp"
+#include <algorithm>
+#include <atomic>
 #include <filesystem>
 #include <future>
 #include <string>
@@ -126,24 +128,113 @@ TEST_CASE_ON(disk, "the manifest keeps its mark at every step of an edit or a re
     world.on_call({});
 }
 
-TEST_CASE_ON(disk, "a sync that finds the WAL durable still waits for the marks") {
+// Makes a synced write at the call `step` of `change`, and then kills the process at each later call. Returns false if
+// there is no such step.
+bool check_sync_during(const databases::Site& site, int step, void (*change)(Database&)) {
+    MemoryWorld world;
+    Database db = site.open_in(world);
+    db.put("flushed", "", {.sync = true}).value();
+    bool is_synced = false;
+    world.on_call([&](const Call& call) {
+        const bool is_manifest = call.path.contains("manifest-") || call.path.contains("CURRENT");
+        if (is_manifest && call.kind != CallKind::write && step-- == 0) { // a sync waits for these writes
+            db.put("key", "synced value", {.sync = true}).value();
+            is_synced = true;
+        }
+        if (is_synced) check_wiping_is_reported(site, world.kill(), "synced value");
+    });
+    change(db);
+    world.on_call({});
+    return is_synced;
+}
+
+TEST_CASE_ON(disk, "a sync is marked at once, at whichever step of an edit or a rewrite it happens") {
+    const auto edit = [](Database& db) { db.flush().value(); };
+    const auto rewrite = [](Database& db) { db.put("ttl", "", {.expires_in = std::chrono::hours(1)}).value(); };
+    for (const auto change : {+edit, +rewrite}) {
+        int step = 0;
+        while (check_sync_during(site, step, change)) ++step;
+        CHECK(step >= 2);
+    }
+}
+
+TEST_CASE_ON(disk, "the next sync writes a mark that could not be written") {
     MemoryWorld& world = site.simulate();
     Database db = site.open();
     db.put("first", "", {.sync = true}).value();
-    db.put("key", "synced value").value();
-    std::future<std::unique_ptr<MemoryWorld>> follower;
-    bool has_started = false;
-    world.on_call([&](const Call& call) {
-        if (!call.path.contains("manifest-") || std::exchange(has_started, true)) return;
-        follower = std::async(std::launch::async, [&] {
-            db.sync().value();
-            return world.kill();
-        });
-        follower.wait_for(std::chrono::milliseconds(100)); // gives a follower that does not wait the time to return
-    });
+    world.inject({.kind = CallKind::write, .path = "manifest-"});
+    db.put("key", "synced value", {.sync = true}).value();
     db.sync().value();
-    check_wiping_is_reported(site, follower.get(), "synced value");
+    check_wiping_is_reported(site, world.kill(), "synced value");
+}
+
+TEST_CASE_ON(disk, "a WAL file that resume() has not renamed durably does not count as synced") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open();
+    db.put("flushed", "").value();
+    bool is_written = false;
+    world.on_call([&](const Call& call) {
+        if (call.path.contains("table-") && !std::exchange(is_written, true)) db.put("key", "value").value();
+    });
+    world.inject({.kind = CallKind::sync, .path = "manifest-"});
+    REQUIRE(!db.flush());
     world.on_call({});
+    world.inject({.kind = CallKind::sync_directory, .call = 2}); // the first is for the segment of the flush
+    REQUIRE(!db.resume());
+    const bool is_synced = db.sync().ok();
+    const CrashChoice only_manifest([](const Unsynced& change) { return change.path.contains("manifest-"); });
+    auto after = world.crash(only_manifest);
+    const bool has_survived = site.open_in(*after).get("key").value() == "value";
+    CHECK((has_survived || !is_synced));
+    db.resume().value();
+    after = world.crash(only_manifest);
+    CHECK(site.open_in(*after).get("key").value() == "value");
+}
+
+TEST_CASE_ON(shards, "closing a shard does not write to the WAL of one that is already closed") {
+    for (int large = 0; large < 8; ++large) {
+        MemoryWorld world;
+        Database db = site.open_in(world);
+        Batch batch;
+        for (int n = 0; n < 32; ++n) batch.put(std::to_string(n), std::string(n == large ? 400'000 : 1, 'v'));
+        db.apply(batch).value();
+        std::vector<std::string> closed; // their manifests have been synced since a seal
+        std::string sealed;
+        world.on_call([&](const Call& call) {
+            const std::string shard = call.path.substr(0, call.path.rfind('/'));
+            if (call.kind == CallKind::sync && call.path.contains("manifest-") && shard == sealed)
+                closed.push_back(shard);
+            if (call.kind != CallKind::write || !call.path.contains("log-")) return;
+            CHECK(std::ranges::count(closed, shard) == 0);
+            sealed = shard;
+        });
+        db.close().value();
+        world.on_call({});
+        REQUIRE(!closed.empty());
+    }
+}
+
+TEST_CASE_ON(disk, "a sync waits for its mark while another thread writes a mark or an edit") {
+    for (const bool is_edit : {false, true}) {
+        MemoryWorld world;
+        Database db = site.open_in(world);
+        db.put("first", "", {.sync = true}).value();
+        if (!is_edit) db.put("key", "synced value").value(); // the follower then finds the WAL durable already
+        std::future<std::unique_ptr<MemoryWorld>> follower;
+        std::atomic<bool> has_started = false;
+        world.on_call([&](const Call& call) {
+            if (call.kind != CallKind::write || !call.path.contains("manifest-") || has_started.exchange(true)) return;
+            if (is_edit) db.put("key", "synced value").value();
+            follower = std::async(std::launch::async, [&] {
+                db.sync().value();
+                return world.kill();
+            });
+            follower.wait_for(std::chrono::milliseconds(100)); // gives a follower that does not wait the time to return
+        });
+        (is_edit ? db.flush() : db.sync()).value();
+        check_wiping_is_reported(site, follower.get(), "synced value");
+        world.on_call({});
+    }
 }
 
 TEST_CASE_ON(disk, "salvage reports a last commit that has turned to zeros without a trace") {
@@ -259,6 +350,7 @@ TEST_CASE_ON(disk, "open() reports a deleted WAL file that was first synced duri
     std::string key;
     for (const char* file : {"table-", "manifest-"})
         for (const CallKind kind : {CallKind::write, CallKind::sync}) {
+            if (kind == CallKind::write && Bytes(file) == "manifest-") continue; // a sync would wait for this thread
             db.put("flushed", "").value();
             bool is_written = false;
             world.on_call([&](const Call& call) {

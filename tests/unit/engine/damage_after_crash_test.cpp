@@ -118,15 +118,20 @@ TEST_CASE_TEMPLATE("wiping out the cleaner's copy of a synced record is reported
     auto store = S::open("store", {.log = {.segment_bytes_min = 4_KiB}}, world.environment()).value();
     store.put("key", "synced value", {.sync = true}).value();
     for (int n = 0; n < 100; ++n) store.put("other", std::string(100, 'v')).value();
+    const auto kill_and_wipe = [&](const Call&) {
+        const auto damaged = world.kill();
+        for (const std::string& path : files_in(*damaged, "store", "log-")) {
+            std::string bytes = damaged->contents(path).value();
+            if (const std::size_t at = bytes.find("synced value"); at != bytes.npos)
+                damaged->replace(path, bytes.replace(at, bytes.npos, bytes.size() - at, '\0')).value();
+        }
+        const auto reopened = S::open("store", {}, damaged->environment());
+        CHECK((!reopened && reopened.error() == Errc::corruption));
+    };
+    world.on_call(kill_and_wipe);
     store.compact().value();
-    const auto damaged = world.kill();
-    for (const std::string& path : files_in(*damaged, "store", "log-")) {
-        std::string bytes = damaged->contents(path).value();
-        if (const std::size_t at = bytes.find("synced value"); at != bytes.npos)
-            damaged->replace(path, bytes.replace(at, bytes.npos, bytes.size() - at, '\0')).value();
-    }
-    const auto reopened = S::open("store", {}, damaged->environment());
-    CHECK((!reopened && reopened.error() == Errc::corruption));
+    world.on_call({});
+    kill_and_wipe({});
 }
 
 TEST_CASE_TEMPLATE("an unfinished checkpoint cannot be opened", S, MappedTree, MappedLog, WrittenLog, Shards) {

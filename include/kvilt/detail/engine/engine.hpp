@@ -379,6 +379,7 @@ public:
         const LogPosition end = state_->log->end();
         if (State<P>::must_not_wait() && !state_->is_marked(end)) return detail::would_wait();
         KVILT_TRY(sync_to(end));
+        if (!State<P>::must_not_wait()) state_->retry_mark();
         return state_->check_present();
     }
 
@@ -1033,6 +1034,8 @@ private:
             state_->reserved_space.shrink(closed_reserve_bytes(), state_->disk, log); // also deletes the spare files
             auto sealed = log.seal();
             if (!sealed) return state_->health.enter_read_only(std::move(sealed).error());
+            // Closing another shard may sync this one, which must not write a mark after the seal.
+            state_->marked.store(log.synced().packed());
             ManifestEdit edit{.unlisted_from = log.next_number()};
             for (const SegmentNumber number : log.segments())
                 edit.sealed.push_back({number, static_cast<std::uint32_t>(log.used_bytes(number))});

@@ -33,6 +33,8 @@ namespace kvilt::inline KVILT_ABI::detail::engine {
 // 7. Older manifests are deleted only after CURRENT durably names the new one. keep() takes their absence as proof.
 // 8. rewrite() cancels the deferred syncs after the new manifest is durable and before it deletes the kept one.
 // 9. A rewrite that fails transiently or finds no room before CURRENT is replaced changes nothing, not even broken().
+// 10. Unless a write has failed, the newest mark follows the last edit that recovery would read, at every step.
+// 11. An edit's duplicate never becomes valid before the edit itself, because a secondary reads only the latter.
 class Manifest {
 public:
     static constexpr std::uint32_t version = 4; // the newest format, which has RequiredFlags; see version_of()
@@ -90,10 +92,14 @@ public:
     // Applies the edit and makes it durable. After an error or exception, state() is unchanged. If broken() is false at
     // that point, nothing was written (there was no room) and the caller may retry. If it is true, the edit may or may
     // not be on disk, so the caller must keep everything that the edit would free.
-    KVILT_DECL Result<void> append(ManifestEdit edit);
+    //
+    // `durable` is a position up to which the WAL is durable only once the edit has freed its unsynced segments. It is
+    // marked together with the edit.
+    KVILT_DECL Result<void> append(ManifestEdit edit, MarkedSegment durable = {});
 
-    // Writes `state` to a new manifest, makes it durable, points CURRENT at it, and deletes the old manifest.
-    KVILT_DECL Result<void> rewrite(ManifestState state);
+    // Writes `state` to a new manifest, makes it durable, points CURRENT at it, and deletes the old manifest. See
+    // append() for `durable`.
+    KVILT_DECL Result<void> rewrite(ManifestState state, MarkedSegment durable = {});
 
     // Adopts `state` in memory only, because recovery had no room to write it, or to undo a bulk load. This is an
     // exception to invariant 5, so append() fails until rewrite() has succeeded.
@@ -116,8 +122,9 @@ public:
 
     // Notes the WAL's synced position after the last edit. Recovery then notices if the segment's file has been deleted
     // or truncated, or if damage has wiped out its last frames together with the WAL's own mark. This costs one small
-    // write, and does nothing for a freed segment, whose capacity is 0. The mark holds no data, so it is not synced and
-    // errors are ignored. Any thread may call this without a lock, and does not wait for the sync of an edit.
+    // write, and does nothing for a freed segment, whose capacity is 0. The mark holds no data, so it is not synced.
+    // If it cannot be written, the next call tries again. Any thread may call this without a lock, and does not wait
+    // for the sync of an edit.
     // docs/decisions/0132-record-the-synced-position-in-the-manifest.md
     KVILT_DECL void mark_synced(MarkedSegment segment) const noexcept;
     static constexpr std::size_t mark_bytes = 16;
@@ -173,10 +180,10 @@ private:
     // Preallocates space after the last edit, so that edits that free space can still be written on a full device.
     KVILT_DECL Result<void> reserve(std::uint64_t end);
 
-    KVILT_DECL Result<void> switch_to(std::uint32_t number, const ManifestState& state);
+    KVILT_DECL Result<void> switch_to(std::uint32_t number, const ManifestState& state, MarkedSegment durable);
 
     // Creates the file with the first free number from number_ on, and makes it durable.
-    KVILT_DECL Result<void> write_new_file(const ManifestState& state);
+    KVILT_DECL Result<void> write_new_file(const ManifestState& state, MarkedSegment durable);
 
     KVILT_DECL std::string encode_header(const ManifestState& state) const;
 
@@ -194,23 +201,34 @@ private:
 
     // Writes two copies of an edit, using one write and one sync. With a single copy, recovery would mistake a damaged
     // last edit for a torn tail and discard it. It would then look for files that were deleted because of that edit.
-    KVILT_DECL Result<void> write_edit(EditEncoder& edit, const ManifestState& next);
+    KVILT_DECL Result<void> write_edit(EditEncoder& edit, const ManifestState& next, MarkedSegment durable);
 
-    // The state of mark_synced(). Each edit overwrites the mark, so its write includes the mark at the new end.
+    // The state of mark_synced(). An edit overwrites the mark, so it holds the mutex during its write, which includes
+    // the mark at the new end. While CURRENT is replaced, from prepare() to advance(), both manifests get the mark.
     struct Mark {
-        std::mutex mutex{};
-        File* file = nullptr; // null while the end of the manifest is unknown
-        std::uint64_t offset = 0;
-        std::uint64_t identity = 0;
-        SegmentNumber first_unlisted = 0; // the edits account for all earlier segments
-        MarkedSegment segment{};
-        bool has_failed = false; // the last write(), which the next sync then repeats
+        struct Place {
+            File* file = nullptr; // null if there is no such place
+            std::uint64_t offset = 0;
+            std::uint64_t identity = 0;
+            SegmentNumber first_unlisted = 0; // the edits account for all earlier segments
+            MarkedSegment durable{};          // holds only if the edit before this place is valid; see append()
+        };
 
-        // Stores mark_bytes at `to`, or returns false if the edits make a mark unnecessary.
-        KVILT_DECL bool encode(char* to) const noexcept;
-        KVILT_DECL void write() noexcept;
+        std::mutex mutex{};
+        Place current{};
+        Place next{};
+        MarkedSegment segment{};
+        bool has_failed = false; // a place may be out of date
+
+        KVILT_DECL void prepare(const Place& place) noexcept;
+        KVILT_DECL void advance() noexcept;
+        // These need the mutex. encode() stores mark_bytes at `to`, or returns false if the edits make a mark needless.
+        KVILT_DECL bool encode(const Place& place, char* to) const noexcept;
+        KVILT_DECL bool write(const Place& place) const noexcept;
     };
-    KVILT_DECL void move_mark(File* file, std::uint64_t offset, const ManifestState& state) noexcept;
+    Mark::Place place_at(std::uint64_t offset, const ManifestState& state, MarkedSegment durable) const noexcept {
+        return {file_.get(), offset, state.identity, state.log.unlisted_from, durable};
+    }
 
     // The syncs that keep() has deferred.
     struct Unsynced {

@@ -75,7 +75,7 @@ KVILT_DECL Result<void> Manifest::point_to_first_manifest(const Environment& env
     return Manifest(environment, directory).write_current(current_text(1));
 }
 
-KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
+KVILT_DECL Result<void> Manifest::append(ManifestEdit edit, MarkedSegment durable) {
     if (deferred_) return failure(Errc::full, "write", directory_ + ": free some disk space", detail::os::no_space);
     edited_ = true;
     EditEncoder encoded;
@@ -89,7 +89,7 @@ KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
     ManifestState next = state_;
     next.apply(std::move(edit));
     if (broken_ || offset_ >= std::max(rewrite_bytes, 2 * first_edit_end_) || crowds_disk(next)) {
-        auto written = rewrite(next);
+        auto written = rewrite(next, durable);
         if (written || broken_) return written; // otherwise the old file may still take the edit
     }
     if (!only_frees) encoded.add(next.log);
@@ -98,15 +98,17 @@ KVILT_DECL Result<void> Manifest::append(ManifestEdit edit) {
         broken_ = !os::is_out_of_descriptors(synced.error().os_code);
         return synced;
     }
-    KVILT_TRY(write_edit(encoded, next));
+    KVILT_TRY(write_edit(encoded, next, durable));
+    mark_synced(durable);
     state_ = std::move(next);
     broken_ = false;
     return {};
 }
 
-KVILT_DECL Result<void> Manifest::rewrite(ManifestState state) {
+KVILT_DECL Result<void> Manifest::rewrite(ManifestState state, MarkedSegment durable) {
     KVILT_TRY(state.required.check_write(directory_)); // the new manifest would lack the extensions
-    KVILT_TRY(switch_to(number_ + 1, state));
+    KVILT_TRY(switch_to(number_ + 1, state, durable));
+    mark_synced(durable);
     first_edit_end_ = offset_;
     state_ = std::move(state);
     broken_ = deferred_ = false;
@@ -139,7 +141,8 @@ KVILT_DECL bool Manifest::keep(const ManifestState& state) {
     unsynced_->number.store(number_);
     unsynced_->files[0] = std::move(*second);
     unsynced_->files[1] = std::move(*current);
-    move_mark(file_.get(), offset_, state);
+    mark_->prepare(place_at(offset_, state, {}));
+    mark_->advance();
     return true;
 }
 
@@ -197,35 +200,39 @@ KVILT_DECL void Manifest::mark_synced(MarkedSegment segment) const noexcept {
     const bool is_live = segment.capacity != 0;
     KVILT_ASSERT(segment.end <= segment.capacity || !is_live);
     const std::lock_guard lock(mark_->mutex);
-    const bool is_new =
-        is_live && LogPosition{segment.number, segment.end} > LogPosition{mark_->segment.number, mark_->segment.end};
+    const bool is_new = is_live && segment.position() > mark_->segment.position();
     if (is_new) mark_->segment = segment;
-    if (is_new || mark_->has_failed) mark_->write();
+    if (is_new || mark_->has_failed) {
+        mark_->has_failed = !mark_->write(mark_->next);
+        if (!mark_->write(mark_->current)) mark_->has_failed = true;
+    }
 }
 
-KVILT_DECL void Manifest::move_mark(File* file, std::uint64_t offset, const ManifestState& state) noexcept {
-    const std::lock_guard lock(mark_->mutex);
-    mark_->file = file;
-    mark_->offset = offset;
-    mark_->identity = state.identity;
-    mark_->first_unlisted = state.log.unlisted_from;
-    mark_->write();
+KVILT_DECL void Manifest::Mark::prepare(const Place& place) noexcept {
+    const std::lock_guard lock(mutex);
+    next = place;
+    if (!write(next)) has_failed = true;
 }
 
-KVILT_DECL bool Manifest::Mark::encode(char* to) const noexcept {
-    if (segment.number < first_unlisted) return false;
-    const std::uint64_t word = LogPosition{segment.number, segment.capacity}.packed();
+KVILT_DECL void Manifest::Mark::advance() noexcept {
+    const std::lock_guard lock(mutex);
+    current = std::exchange(next, {});
+}
+
+KVILT_DECL bool Manifest::Mark::encode(const Place& place, char* to) const noexcept {
+    const MarkedSegment newest = place.durable.position() > segment.position() ? place.durable : segment;
+    if (newest.number < place.first_unlisted) return false;
+    const std::uint64_t word = LogPosition{newest.number, newest.capacity}.packed();
     coding::store(to, word);
-    coding::store(to + 8, mark_check(identity, word, segment.end));
+    coding::store(to + 8, mark_check(place.identity, word, newest.end));
     return true;
 }
 
-KVILT_DECL void Manifest::Mark::write() noexcept {
-    has_failed = false;
+KVILT_DECL bool Manifest::Mark::write(const Place& place) const noexcept {
     char encoded[mark_bytes];
-    if (file == nullptr || !encode(encoded)) return;
-    KVILT_TRY_BLOCK { has_failed = !file->write_at(offset, {encoded, mark_bytes}).ok(); }
-    KVILT_CATCH(...) { has_failed = true; }
+    if (place.file == nullptr || !encode(place, encoded)) return true;
+    KVILT_TRY_BLOCK { return place.file->write_at(place.offset, {encoded, mark_bytes}).ok(); }
+    KVILT_CATCH(...) { return false; }
 }
 
 KVILT_DECL std::uint32_t Manifest::version_of(const Formats& formats) noexcept {
@@ -349,7 +356,7 @@ KVILT_DECL Result<void> Manifest::reserve(std::uint64_t end) {
     return end <= reserved_ ? Result<void>() : done;
 }
 
-KVILT_DECL Result<void> Manifest::switch_to(std::uint32_t number, const ManifestState& state) {
+KVILT_DECL Result<void> Manifest::switch_to(std::uint32_t number, const ManifestState& state, MarkedSegment durable) {
     Manifest next({.files = files_}, directory_);
     next.number_ = number;
     {
@@ -357,9 +364,15 @@ KVILT_DECL Result<void> Manifest::switch_to(std::uint32_t number, const Manifest
         next.mark_->segment = mark_->segment;
     }
     const bool was_broken = std::exchange(broken_, true); // stays set if anything below fails or throws
-    Result<void> written = next.write_new_file(state);
+    Result<void> written = next.write_new_file(state, durable);
+    struct CancelOnExit { // the mark must not outlive the file of `next`
+        Mark& mark;
+        ~CancelOnExit() { mark.prepare({}); }
+    } const cancel{*mark_};
+    if (written) mark_->prepare(next.place_at(next.offset_, state, durable));
     const std::uint32_t previous = std::exchange(number_, next.number_); // never reuse one that CURRENT may name
     if (written) written = replace_current(current_text(number_));
+    if (!written) mark_->prepare({});
     const int os_code = written ? 0 : written.error().os_code;
     if (os::is_transient(os_code) || os::is_disk_full(os_code)) { // invariant 9
         if (next.file_ != nullptr) remove_if_possible(*files_, next.path());
@@ -367,7 +380,7 @@ KVILT_DECL Result<void> Manifest::switch_to(std::uint32_t number, const Manifest
         broken_ = was_broken;
         return written;
     }
-    move_mark(written ? next.file_.get() : nullptr, next.offset_, state);
+    mark_->advance();
     file_ = std::move(next.file_);
     offset_ = next.offset_;
     reserved_ = next.reserved_;
@@ -375,7 +388,7 @@ KVILT_DECL Result<void> Manifest::switch_to(std::uint32_t number, const Manifest
     return written ? files_->sync_directory(directory_) : written;
 }
 
-KVILT_DECL Result<void> Manifest::write_new_file(const ManifestState& state) {
+KVILT_DECL Result<void> Manifest::write_new_file(const ManifestState& state, MarkedSegment durable) {
     auto file = detail::recreate(*files_, path());
     for (; !file && file.error() == Errc::exists; file = detail::recreate(*files_, path())) ++number_;
     if (!file) return std::unexpected(std::move(file).error());
@@ -384,7 +397,7 @@ KVILT_DECL Result<void> Manifest::write_new_file(const ManifestState& state) {
     offset_ = FileHeader::bytes;
     EditEncoder encoded;
     state.encode(encoded);
-    KVILT_TRY(write_edit(encoded, state));
+    KVILT_TRY(write_edit(encoded, state, durable));
     return files_->sync_directory(directory_);
 }
 
@@ -428,20 +441,23 @@ KVILT_DECL Bytes Manifest::encode_frames(EditEncoder& edit, std::uint64_t identi
     return {frame, 2 * frame_bytes};
 }
 
-KVILT_DECL Result<void> Manifest::write_edit(EditEncoder& edit, const ManifestState& next) {
+KVILT_DECL Result<void> Manifest::write_edit(EditEncoder& edit, const ManifestState& next, MarkedSegment durable) {
     const Bytes frames = encode_frames(edit, next.identity, offset_);
     KVILT_TRY(reserve(offset_ + frames.size()));
+    const Mark::Place place = place_at(offset_ + frames.size(), next, durable);
     std::string bytes;
     bytes.reserve(frames.size() + mark_bytes);
     bytes += frames;
-    move_mark(nullptr, 0, next);
-    if (char mark[mark_bytes]; offset_ + frames.size() + mark_bytes <= reserved_) {
-        const std::lock_guard lock(mark_->mutex);
-        if (mark_->encode(mark)) bytes.append(mark, mark_bytes); // the frames overwrite the old mark
-    }
     broken_ = true; // stays set if anything below fails or throws
-    KVILT_TRY(file_->write_at(offset_, bytes));
-    move_mark(file_.get(), offset_ + frames.size(), next);
+    {
+        const std::lock_guard lock(mark_->mutex);
+        const bool has_room = place.offset + mark_bytes <= reserved_; // a mark must not make the edit fail
+        if (char mark[mark_bytes]; has_room && mark_->encode(place, mark)) bytes.append(mark, mark_bytes);
+        mark_->current = {};
+        KVILT_TRY(file_->write_at(offset_, bytes));
+        mark_->current = place;
+        mark_->has_failed = !has_room && !mark_->write(place);
+    }
     KVILT_TRY(file_->sync());
     offset_ += frames.size();
     return {};

@@ -357,6 +357,13 @@ struct State {
         return {};
     }
 
+    // Writes the manifest's mark again if that failed. An idle store has no next commit that would do so.
+    void retry_mark() const noexcept
+        requires P::durable
+    {
+        disk.manifest->mark_synced({});
+    }
+
     // Returns the manifest's mark for a log that is durable up to `end`. The lock keeps the segment from being freed.
     MarkedSegment mark_for(LogPosition end) const KVILT_REQUIRES(writer_lock) {
         if (end.offset == 0) // nothing of this segment is durable, but all of the previous one is

@@ -153,6 +153,8 @@ struct MarkedSegment {
     SegmentNumber number = 0;   // The segment's number, or 0 if there is no mark.
     std::uint32_t end = 0;      // The byte offset up to which it is durable, or 0 if that was not recorded.
     std::uint32_t capacity = 0; // The length of its file, in bytes.
+
+    LogPosition position() const noexcept { return {number, end}; }
 };
 
 // The manifest's record of which segments belong to the log.

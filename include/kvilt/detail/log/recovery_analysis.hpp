@@ -119,7 +119,7 @@ private:
             const FrameRun run = check_unlisted(*segment, found_.find(number + 1));
             synced_ = std::max(synced_, segment->header.synced);
             if (number == state_.marked.number) {
-                synced_ = std::max(synced_, LogPosition{number, state_.marked.end});
+                synced_ = std::max(synced_, state_.marked.position());
                 if (run.end < state_.marked.end) mark({number, run.end}, state_.marked.end);
             }
             if (bad_ && bad_->number != number)

@@ -650,7 +650,8 @@ private:
     // The timer's task. It needs its own thread, because a compaction can keep the worker busy for a long time.
     void sync_now() {
         const std::lock_guard lock(state_.syncer);
-        if (state_.is_marked(state_.log->end()) || !state_.health.check_no_failure()) return;
+        if (!state_.health.check_no_failure()) return;
+        if (state_.is_marked(state_.log->end())) return state_.retry_mark();
         (void)state_.sync_log(); // a failure makes the store read-only, and each write reports it
     }
 

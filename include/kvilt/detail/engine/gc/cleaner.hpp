@@ -123,18 +123,17 @@ public:
         if (state_.shard_group != nullptr) KVILT_TRY(state_.shard_group->make_durable());
         state_.prepare_to_free(numbers);
         const ManifestEdit edit{.sequence = settled, .sealed = sealed, .freed = numbers};
-        auto edited = state_.manifest().append(edit);
+        auto edited = state_.manifest().append(edit, copies); // the sync's mark stopped at the first skipped segment
         if (!edited && edited.error() == Errc::full && !state_.manifest().broken()) {
             const detail::MutexLock lock(state_.writer);
             const std::size_t held = state_.reserved_space.bytes();
             state_.reserved_space.shrink(held - std::min<std::size_t>(held, 16_KiB), state_.disk, *state_.log);
-            edited = state_.manifest().append(edit);
+            edited = state_.manifest().append(edit, copies);
         }
         if (!edited) {
             if (!state_.manifest().broken()) return edited; // no space or no descriptor, and nothing was written
             return state_.health.enter_read_only(std::move(edited).error());
         }
-        state_.manifest().mark_synced(copies); // the sync's own mark stopped at the first segment that it skipped
         {
             // Writers may have appended to scanned_ in the meantime, but the segments just freed are still at its
             // front.
