@@ -158,7 +158,7 @@ TEST_CASE_ON(disk, "a sync is marked at once, at whichever step of an edit or a 
     }
 }
 
-TEST_CASE_ON(disk, "the next sync writes a mark that could not be written") {
+TEST_CASE_ON(unreplicated, "the next sync writes a mark that could not be written") {
     MemoryWorld& world = site.simulate();
     Database db = site.open();
     db.put("first", "", {.sync = true}).value();
@@ -212,6 +212,17 @@ TEST_CASE_ON(shards, "closing a shard does not write to the WAL of one that is a
         world.on_call({});
         REQUIRE(!closed.empty());
     }
+}
+
+TEST_CASE_ON(shards, "no shard has background work left when the first one is closed") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open();
+    for (int n = 0; world.executor().pending() < 2; ++n) db.put(std::to_string(n), std::string(100'000, 'v')).value();
+    std::size_t pending_max = 0; // a worker syncs all shards, so it could write to one that is closed
+    world.on_call([&](const Call&) { pending_max = std::max(pending_max, world.executor().pending()); });
+    db.close().value();
+    world.on_call({});
+    CHECK(pending_max == 0);
 }
 
 TEST_CASE_ON(disk, "a sync waits for its mark while another thread writes a mark or an edit") {

@@ -246,6 +246,7 @@ public:
         const auto entered = exclusive_use_.enter();
         KVILT_TRY(resume_after_full_disk());
         KVILT_TRY(make_durable());
+        for (auto& shard : shards_) shard->state().retry_mark();
         return check_present();
     }
     Result<void> flush()
@@ -286,6 +287,8 @@ public:
     Result<void> close() {
         stop_expiry();
         static_cast<void>(resume_after_full_disk()); // a shard that stays read-only reports that below
+        // A shard's worker syncs all shards, and must not write to one that is being sealed.
+        for (auto& shard : shards_) shard->maintenance().stop();
         auto closed = each([](Engine& shard) { return shard.close(); });
         if (closed) closed = check_present();
         if constexpr (expires) shards_.front()->expiry().settle_clock();
