@@ -8,9 +8,11 @@
 #include "../env/temporary_directory.hpp"
 #include <algorithm>
 #include <atomic>
+#include <cerrno>
 #include <filesystem>
 #include <future>
 #include <string>
+#include <thread>
 #include <vector>
 
 namespace {
@@ -158,14 +160,24 @@ TEST_CASE_ON(disk, "a sync is marked at once, at whichever step of an edit or a 
     }
 }
 
-TEST_CASE_ON(unreplicated, "the next sync writes a mark that could not be written") {
-    MemoryWorld& world = site.simulate();
-    Database db = site.open();
-    db.put("first", "", {.sync = true}).value();
-    world.inject({.kind = CallKind::write, .path = "manifest-"});
-    db.put("key", "synced value", {.sync = true}).value();
-    db.sync().value();
-    check_wiping_is_reported(site, world.kill(), "synced value");
+// Checks that `sync` repairs a mark that an earlier sync could not write, whichever shard it belongs to.
+void check_mark_is_retried(const databases::Site& site, void (*sync)(Database&)) {
+    for (int n = 0; n < 8; ++n) {
+        MemoryWorld world;
+        Database db = site.open_in(world);
+        db.put("first", "", {.sync = true}).value();
+        world.inject({.kind = CallKind::write, .path = "manifest-"});
+        db.put(std::to_string(n), "synced value", {.sync = true}).value();
+        sync(db);
+        check_wiping_is_reported(site, world.kill(), "synced value");
+    }
+}
+
+TEST_CASE_ON(unreplicated, "the next sync of any kind writes a mark that could not be written") {
+    check_mark_is_retried(site, [](Database& db) { db.sync().value(); });
+    check_mark_is_retried(site, [](Database& db) { db.put("other", "", {.sync = true}).value(); });
+    check_mark_is_retried(site, [](Database& db) { db.erase("first", {.sync = true}).value(); });
+    check_mark_is_retried(site, [](Database& db) { db.apply(Batch(), {.sync = true}).value(); });
 }
 
 TEST_CASE_ON(disk, "a WAL file that resume() has not renamed durably does not count as synced") {
@@ -214,15 +226,37 @@ TEST_CASE_ON(shards, "closing a shard does not write to the WAL of one that is a
     }
 }
 
-TEST_CASE_ON(shards, "no shard has background work left when the first one is closed") {
-    MemoryWorld& world = site.simulate();
-    Database db = site.open();
-    for (int n = 0; world.executor().pending() < 2; ++n) db.put(std::to_string(n), std::string(100'000, 'v')).value();
-    std::size_t pending_max = 0; // a worker syncs all shards, so it could write to one that is closed
-    world.on_call([&](const Call&) { pending_max = std::max(pending_max, world.executor().pending()); });
-    db.close().value();
-    world.on_call({});
-    CHECK(pending_max == 0);
+// A worker syncs all shards, so it could write to one that is closed, or make them read-only after they have resumed.
+TEST_CASE_ON(shards, "no shard has background work left when close() resumes or closes the first one") {
+    for (const bool was_full : {false, true}) {
+        MemoryWorld world({.capacity_bytes = 1 << 30}); // a store resumes only if the disk reports its free space
+        Database db = site.open_in(world);
+        for (int n = 0; world.executor().pending() < 2; ++n)
+            db.put(std::to_string(n), std::string(100'000, 'v')).value();
+        if (was_full) {
+            world.inject({.kind = CallKind::sync, .os_code = ENOSPC, .path = "log-"});
+            REQUIRE(!db.sync());
+        }
+        std::size_t pending_max = 0;
+        world.on_call([&](const Call&) { pending_max = std::max(pending_max, world.executor().pending()); });
+        db.close().value();
+        world.on_call({});
+        CHECK(pending_max == 0);
+    }
+}
+
+// Only TSan can fail this test.
+TEST_CASE_ON(shards, "a worker that runs while open() is still slow does not race with the rest of it") {
+    MemoryWorld world;
+    Environment environment = world.environment();
+    environment.executor = Environment::system().executor;
+    std::atomic<bool> has_waited = false;
+    world.on_call([&](const Call& call) {
+        if (call.path.contains("store/CURRENT") && call.kind == CallKind::rename && !has_waited.exchange(true))
+            std::this_thread::sleep_for(std::chrono::milliseconds(2'200)); // two ticks of each worker
+    });
+    site.open("store", {.environment = &environment}).close().value();
+    CHECK(has_waited);
 }
 
 TEST_CASE_ON(disk, "a sync waits for its mark while another thread writes a mark or an edit") {

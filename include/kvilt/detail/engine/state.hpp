@@ -216,7 +216,8 @@ struct State {
     EngineOptions<P> options;
     detail::CreatorProcess creator{};
     [[KVILT_NO_UNIQUE_ADDRESS]] StoreDirectoryOf<P> disk{};
-    ShardGroup* shard_group = nullptr; // null for a store with one shard
+    // Null for a store with one shard. It is set once, before the first commit but after the worker has started.
+    std::atomic<ShardGroup*> shard_group{nullptr};
     // Created on first use; see detail/collections/schema/collections_in_use.hpp.
     std::shared_ptr<void> collections_in_use{};
     Health<Threads> health{};
@@ -309,7 +310,7 @@ struct State {
     // See ShardGroup::released_bytes. Null if this engine has its disk to itself.
     std::atomic<std::size_t>* released_on_disk() const noexcept {
         if (options.node_device != nullptr) return &options.node_device->released_bytes;
-        return shard_group != nullptr ? &shard_group->released_bytes : nullptr;
+        return shard_group != nullptr ? &shard_group.load()->released_bytes : nullptr;
     }
 
     // Whether the calling thread must fail with would_wait() rather than wait for the device; see no_wait.hpp.

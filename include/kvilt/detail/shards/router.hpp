@@ -245,8 +245,7 @@ public:
     {
         const auto entered = exclusive_use_.enter();
         KVILT_TRY(resume_after_full_disk());
-        KVILT_TRY(make_durable());
-        for (auto& shard : shards_) shard->state().retry_mark();
+        KVILT_TRY(sync_and_retry_marks());
         return check_present();
     }
     Result<void> flush()
@@ -286,9 +285,10 @@ public:
     }
     Result<void> close() {
         stop_expiry();
-        static_cast<void>(resume_after_full_disk()); // a shard that stays read-only reports that below
-        // A shard's worker syncs all shards, and must not write to one that is being sealed.
+        // A shard's worker syncs all shards, and must not write to one that is being sealed. Stopping it also frees the
+        // disk space of its unfinished jobs, which resuming may need.
         for (auto& shard : shards_) shard->maintenance().stop();
+        static_cast<void>(resume_after_full_disk()); // a shard that stays read-only reports that below
         auto closed = each([](Engine& shard) { return shard.close(); });
         if (closed) closed = check_present();
         if constexpr (expires) shards_.front()->expiry().settle_clock();
@@ -395,8 +395,16 @@ private:
         unsynced.sync = false;
         auto written = write(unsynced);
         if (!written.ok()) return written;
-        KVILT_TRY(make_durable());
+        KVILT_TRY(sync_and_retry_marks());
         return written;
+    }
+
+    // make_durable() cannot retry the marks itself, because closing one shard calls it after others have been sealed.
+    Result<void> sync_and_retry_marks() {
+        KVILT_TRY(make_durable());
+        if constexpr (P::durable)
+            for (auto& shard : shards_) shard->state().retry_mark();
+        return {};
     }
 
     // If one shard fails to sync, all become read-only, because they may hold parts of a batch that the failed shard

@@ -62,7 +62,8 @@ public:
             measure_space();
             // The flush makes this shard's part of a cross-shard batch durable, so the other parts must be durable
             // first.
-            if (flushing_->has_parts && state_.shard_group != nullptr) KVILT_TRY(state_.shard_group->make_durable());
+            if (flushing_->has_parts && state_.shard_group != nullptr)
+                KVILT_TRY(state_.shard_group.load()->make_durable());
             flush_ = state_.tables->plan_flush(FlushSource<P>(state_, *flushing_, synced_), state_.snapshots.list(),
                                                erased_ranges_.droppable_until(std::max(flushing_->highest, synced_)));
         }
@@ -671,7 +672,7 @@ private:
         KVILT_TRY(state_.health.check_writable());
         const Sequence published = state_.published.load();
         if (state_.shard_group != nullptr) {
-            KVILT_TRY(state_.shard_group->make_durable());
+            KVILT_TRY(state_.shard_group.load()->make_durable());
         } else {
             const std::lock_guard lock(state_.syncer);
             KVILT_TRY(state_.sync_log());

@@ -335,7 +335,7 @@ private:
         // The other shards keep running, so a merge in one of them can take the space for a moment.
         for (int round = 0; round < 3 && state_.shard_group != nullptr && !has_enough; ++round) {
             lock.unlock(); // no thread may hold the maintainer locks of two shards here
-            state_.shard_group->reclaim_space(wanted_bytes);
+            state_.shard_group.load()->reclaim_space(wanted_bytes);
             lock.lock();
             has_enough = waiting_writes_fit();
         }

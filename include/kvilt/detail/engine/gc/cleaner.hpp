@@ -120,7 +120,7 @@ public:
         // After the sync, every commit up to this sequence is durable, even if its records have left the log.
         const Sequence settled = state_.published.load();
         KVILT_TRY(state_.sync_log(copied_to));
-        if (state_.shard_group != nullptr) KVILT_TRY(state_.shard_group->make_durable());
+        if (state_.shard_group != nullptr) KVILT_TRY(state_.shard_group.load()->make_durable());
         state_.prepare_to_free(numbers);
         const ManifestEdit edit{.sequence = settled, .sealed = sealed, .freed = numbers};
         auto edited = state_.manifest().append(edit, copies); // the sync's mark stopped at the first skipped segment

@@ -53,7 +53,7 @@ template <class P>
     if constexpr (P::durable) {
         if (State<P>::must_not_wait() && !state.health.healthy()) return detail::would_wait();
         if (!state.resumes_by_itself()) return {};
-        if (state.shard_group != nullptr) return state.shard_group->resume_after_full_disk();
+        if (state.shard_group != nullptr) return state.shard_group.load()->resume_after_full_disk();
         const detail::MutexLock lock(state.maintainer);
         if (!state.resumes_by_itself()) return {}; // another thread was first
         KVILT_TRY(prepare_to_resume(state));
