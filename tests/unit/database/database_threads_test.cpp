@@ -2,6 +2,9 @@
 #include "../../compositions/collections/transactions_of_threads.hpp"
 #include "../../compositions/threads/threads.hpp"
 #include "../../databases/every_store.hpp"
+#include <atomic>
+#include <chrono>
+#include <thread>
 
 using namespace kvilt;
 
@@ -18,4 +21,18 @@ TEST_CASE_ON(every_store, "concurrent readers of a Database see atomic batches a
 
 TEST_CASE_ON(every_store, "concurrent transactions on a Database are serializable") {
     CHECK(transactions::play(site.open(), transactions::run_count(10)) == "");
+}
+
+// Only TSan can fail this test.
+TEST_CASE_ON(shards, "a worker that runs while open() is still slow does not race with the rest of it") {
+    testing::MemoryWorld world;
+    Environment environment = world.environment();
+    environment.executor = Environment::system().executor;
+    std::atomic<bool> has_waited = false;
+    world.on_call([&](const testing::Call& call) {
+        if (call.path.contains("store/CURRENT") && call.kind == testing::CallKind::rename && !has_waited.exchange(true))
+            std::this_thread::sleep_for(std::chrono::milliseconds(2'200)); // two ticks of each worker
+    });
+    site.open("store", {.environment = &environment}).close().value();
+    CHECK(has_waited);
 }

@@ -12,7 +12,6 @@
 #include <filesystem>
 #include <future>
 #include <string>
-#include <thread>
 #include <vector>
 
 namespace {
@@ -243,20 +242,6 @@ TEST_CASE_ON(shards, "no shard has background work left when close() resumes or 
         world.on_call({});
         CHECK(pending_max == 0);
     }
-}
-
-// Only TSan can fail this test.
-TEST_CASE_ON(shards, "a worker that runs while open() is still slow does not race with the rest of it") {
-    MemoryWorld world;
-    Environment environment = world.environment();
-    environment.executor = Environment::system().executor;
-    std::atomic<bool> has_waited = false;
-    world.on_call([&](const Call& call) {
-        if (call.path.contains("store/CURRENT") && call.kind == CallKind::rename && !has_waited.exchange(true))
-            std::this_thread::sleep_for(std::chrono::milliseconds(2'200)); // two ticks of each worker
-    });
-    site.open("store", {.environment = &environment}).close().value();
-    CHECK(has_waited);
 }
 
 TEST_CASE_ON(disk, "a sync waits for its mark while another thread writes a mark or an edit") {
