@@ -267,6 +267,22 @@ TEST_CASE_ON(disk, "a sync waits for its mark while another thread writes a mark
     }
 }
 
+TEST_CASE_ON(shards, "a synced write does not wait for the manifest of a shard that has nothing to sync") {
+    MemoryWorld& world = site.simulate();
+    Database db = site.open();
+    db.put("first", "", {.sync = true}).value();
+    std::future<bool> follower;
+    std::atomic<bool> has_started = false;
+    world.on_call([&](const Call& call) {
+        if (call.kind != CallKind::write || !call.path.contains("manifest-") || has_started.exchange(true)) return;
+        follower = std::async(std::launch::async, [&] { return db.apply(Batch(), {.sync = true}).has_value(); });
+        CHECK(follower.wait_for(std::chrono::minutes(1)) == std::future_status::ready); // ends a deadlock
+    });
+    db.flush().value();
+    world.on_call({});
+    CHECK(follower.get());
+}
+
 TEST_CASE_ON(disk, "salvage reports a last commit that has turned to zeros without a trace") {
     MemoryWorld& world = site.simulate();
     Database db = site.open();

@@ -218,7 +218,7 @@ private:
         Place current{};
         Place next{};
         MarkedSegment segment{};
-        bool has_failed = false; // a place may be out of date
+        std::atomic<bool> has_failed{false}; // a place may be out of date; written under the mutex
 
         KVILT_DECL void prepare(const Place& place) noexcept;
         KVILT_DECL void advance() noexcept;

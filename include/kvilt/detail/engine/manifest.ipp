@@ -199,12 +199,13 @@ KVILT_DECL void Manifest::close_kept() const noexcept {
 KVILT_DECL void Manifest::mark_synced(MarkedSegment segment) const noexcept {
     const bool is_live = segment.capacity != 0;
     KVILT_ASSERT(segment.end <= segment.capacity || !is_live);
+    if (!is_live && !mark_->has_failed) return; // another shard's commit must not wait for this shard's edit
     const std::lock_guard lock(mark_->mutex);
     const bool is_new = is_live && segment.position() > mark_->segment.position();
     if (is_new) mark_->segment = segment;
     if (is_new || mark_->has_failed) {
-        mark_->has_failed = !mark_->write(mark_->next);
-        if (!mark_->write(mark_->current)) mark_->has_failed = true;
+        const bool next_is_marked = mark_->write(mark_->next);
+        mark_->has_failed = !mark_->write(mark_->current) || !next_is_marked;
     }
 }
 
