@@ -82,6 +82,16 @@ TEST_CASE_TEMPLATE("on a full disk new keys reuse the space of erased keys", S, 
     for (int key = begin; key < device.end; ++key) REQUIRE(store.get(std::to_string(key)).value() == value);
 }
 
+TEST_CASE("a range is erased on a full disk although all keys are in one shard") {
+    MemoryWorld world({.capacity_bytes = 16_MiB});
+    const Shards::Options options{.partition = {.splits = {"a", "b", "c"}}};
+    Shards::open("store", options, world.environment()).value().put("key", value).value();
+    world.set_capacity(world.used_bytes());
+    auto store = Shards::open("store", options, world.environment()).value();
+    CHECK(why(store.erase_range(prefix("k"))) == "");
+    CHECK(why(store.close()) == "");
+}
+
 TEST_CASE("retrying a rejected put does not copy the log each time") {
     FullDevice<OneLog> device;
     const std::string large(30'000, 'x');

@@ -80,6 +80,7 @@ public:
         for (auto& shard : shards_) {
             shard->state().shard_group = this;
             shard->state().exclusive_use.share_with(exclusive_use_);
+            if (!shard->state().health.failed_for_space()) has_been_writable_ = true;
         }
     }
     // A shard's maintenance calls into the other shards, so all maintenance must stop before any shard is destroyed.
@@ -288,8 +289,9 @@ public:
         // A shard's worker syncs all shards, and must not write to one that is being sealed. Stopping it also frees the
         // disk space of its unfinished jobs, which resuming may need.
         for (auto& shard : shards_) shard->maintenance().stop();
-        static_cast<void>(resume_after_full_disk()); // a shard that stays read-only reports that below
-        auto closed = each([](Engine& shard) { return shard.close(); });
+        const auto resumed = resume_after_full_disk(); // a shard that stays read-only reports that below
+        const bool has_nothing_to_save = !resumed && resumed.error() == Errc::full && !has_been_writable_;
+        auto closed = has_nothing_to_save ? Result<void>() : each([](Engine& shard) { return shard.close(); });
         if (closed) closed = check_present();
         if constexpr (expires) shards_.front()->expiry().settle_clock();
         return closed;
@@ -350,8 +352,25 @@ private:
                                                  StoreDirectory disk) {
         static_assert(Backend<Router>);
         auto router = std::make_unique<Router>(std::move(map), std::move(shards), std::move(disk));
+        router->reserve_space();
         for (auto& shard : router->shards_) KVILT_TRY(shard->start_timers());
         return router;
+    }
+    // An engine allocates its reserve when it is written to. But to open or to erase a range on a full disk, the store
+    // needs every shard, including the idle ones. Space that is already scarce is left to the shards that reclaim it.
+    void reserve_space() {
+        if constexpr (P::durable)
+            for (auto& shard : shards_) {
+                engine::State<P>& state = shard->state();
+                const std::size_t bytes = engine::ReservedSpace::bytes_for_erases(0);
+                const detail::MutexLock lock(state.writer);
+                if (!state.health.healthy() || state.options.log.spare_bytes_max == 0 ||
+                    state.disk.free_bytes().value_or(0) / shards_.size() < 2 * bytes)
+                    continue;
+                engine::ReservedSpace file; // the engine's own would take a sparse file for allocated from now on
+                file.adopt(state.disk);
+                file.refill(bytes, state.disk);
+            }
     }
     void stop_expiry() noexcept {
         if constexpr (expires)
@@ -439,7 +458,9 @@ private:
         if constexpr (P::tables) // invariant 3 of LoadMarker
             if (failed.size() == shards_.size())
                 KVILT_TRY(LoadMarker(*disk_.environment.files, disk_.directory).remove());
+        has_been_writable_ = true;
         for (const std::size_t number : failed) shards_[number]->state().health.clear_failure();
+        reserve_space(); // prepare_to_resume() releases it
         return {};
     }
 
@@ -461,8 +482,14 @@ private:
             for (auto& shard : shards_) {
                 const auto& health = shard->state().health;
                 if (!health.failed_for_space() && !health.failed_transiently()) KVILT_TRY(health.check_no_failure());
-                KVILT_TRY(engine::prepare_to_resume(shard->state()));
             }
+            std::vector<Engine*> without_room; // these may fit into the reserves that later shards release
+            for (auto& shard : shards_) {
+                const auto prepared = engine::prepare_to_resume(shard->state());
+                if (!prepared && prepared.error() != Errc::full) return prepared;
+                if (!prepared) without_room.push_back(shard.get());
+            }
+            for (Engine* const shard : without_room) KVILT_TRY(engine::prepare_to_resume(shard->state()));
             for (auto& shard : shards_) shard->state().health.reject_writes(cause.error());
             return rewrite_failed_logs();
         }
@@ -525,6 +552,7 @@ private:
     std::vector<std::unique_ptr<Engine>> shards_;
     BatchWriter<P> batches_{shards_};
     typename P::Threads::Mutex resuming_{}; // acquired before any lock of a shard
+    bool has_been_writable_ = false; // guarded by resuming_; false while a full disk has refused every write since open
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::shards

@@ -23,6 +23,8 @@ template <class P>
     if constexpr (P::tables)
         if (was_deferred) state.tables->remove_leftovers();
     if constexpr (P::keeps_history) KVILT_TRY(state.log->save_timeline());
+    // A shard that no key has reached leaves the room to those that have something to erase.
+    if (state.shard_group != nullptr && state.published.load() == 0 && state.log->active() == 0) return {};
     return writer.begin_segment();
 }
 
