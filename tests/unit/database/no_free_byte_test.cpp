@@ -85,6 +85,30 @@ TEST_CASE_ON(shards, "shards without a reserve resume in that of another, whiche
         }
 }
 
+TEST_CASE_ON(shards, "an attempt to resume on a full disk leaves the reserves for the next run") {
+    int resumed = 0;
+    for (const std::size_t value_bytes : {1'000U, 1'000'000U}) // the larger WAL has no room to be rewritten
+        for (int n = 0; n < 6; ++n) {
+            CAPTURE(value_bytes);
+            MemoryWorld world({.capacity_bytes = ample_bytes});
+            Database db = site.open_in(world);
+            db.put("k" + std::to_string(n), std::string(value_bytes, 'v')).value();
+            fill(world);
+            world.inject({.kind = CallKind::sync, .os_code = ENOSPC, .path = "log-"});
+            REQUIRE(!db.sync());
+            resumed += db.close().has_value();
+            for (int run = 0; run < 2; ++run) {
+                fill(world);
+                db = site.open_in(world);
+                CHECK(db.stats().writable);
+                REQUIRE(why(erase_batch(db)) == "");
+                REQUIRE(why(db.close()) == "");
+            }
+        }
+    CHECK(resumed > 0);
+    CHECK(resumed <= 6);
+}
+
 TEST_CASE_ON(unreplicated, "close() on a full disk succeeds if there is nothing to save, and only then") {
     for (const bool writes : {false, true}) {
         MemoryWorld world({.capacity_bytes = ample_bytes});

@@ -5,6 +5,7 @@
 #include <doctest/doctest.h>
 
 #include "../../stores.hpp"
+#include <cerrno>
 #include <map>
 #include <optional>
 #include <string>
@@ -90,6 +91,21 @@ TEST_CASE("a range is erased on a full disk although all keys are in one shard")
     auto store = Shards::open("store", options, world.environment()).value();
     CHECK(why(store.erase_range(prefix("k"))) == "");
     CHECK(why(store.close()) == "");
+}
+
+TEST_CASE_TEMPLATE("a store that has resumed on a full disk closes with a reserve", S, OneLog, Shards) {
+    MemoryWorld world({.capacity_bytes = 64_MiB});
+    typename S::Options options{};
+    if constexpr (requires { options.partition.splits; }) options.partition.splits = {"a", "b", "c"};
+    auto store = S::open("store", options, world.environment()).value();
+    for (int key = 0; key < 100; ++key) store.put(std::to_string(key), value).value();
+    world.set_capacity(world.used_bytes());
+    world.inject({.kind = CallKind::sync, .os_code = ENOSPC, .path = "log-"});
+    REQUIRE(!store.sync());
+    REQUIRE(why(store.close()) == "");
+    world.set_capacity(world.used_bytes());
+    store = S::open("store", options, world.environment()).value();
+    CHECK(why(store.erase("0")) == "");
 }
 
 TEST_CASE("retrying a rejected put does not copy the log each time") {

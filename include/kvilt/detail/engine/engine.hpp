@@ -1022,6 +1022,17 @@ private:
         return ReservedSpace::bytes_for_erases(state_->live_bytes);
     }
 
+    // A put that starts a segment allocates the reserve. But a short run may only have continued the last segment, and
+    // resuming releases the reserve.
+    void refill_closed_reserve() KVILT_REQUIRES(writer_lock) {
+        if constexpr (P::tables) {
+            state_->space.refill_reserve(writer_.usage());
+        } else if (state_->options.node_device == nullptr) { // a node takes only its share; see Cleaner
+            state_->reserved_space.adopt(state_->disk);
+            state_->reserved_space.refill(ReservedSpace::bytes_for_erases(0), state_->disk);
+        }
+    }
+
     // Seals the log and lists its segments in the manifest, so that recovery treats missing data as corruption rather
     // than as a torn tail. It edits the manifest without the maintainer lock, because the worker has stopped and no
     // other call may overlap close().
@@ -1047,10 +1058,7 @@ private:
                 known.describes(edit.sealed))
                 return {};
             auto appended = manifest.append(edit);
-            // Starting a segment allocates the reserve, but a short run may only have continued the last segment.
-            if constexpr (P::tables)
-                if (appended && last_sequence() != 0 && closed_reserve_bytes() != 0)
-                    state_->space.refill_reserve(writer_.usage());
+            if (appended && last_sequence() != 0 && closed_reserve_bytes() != 0) refill_closed_reserve();
             if (appended || appended.error() != Errc::full || manifest.broken()) return appended;
             state_->reserved_space.shrink(state_->reserved_space.bytes() / 2, state_->disk);
             return manifest.append(edit);

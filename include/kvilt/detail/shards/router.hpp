@@ -10,11 +10,13 @@
 #include <kvilt/detail/shards/concatenated_scan.hpp>
 #include <kvilt/detail/shards/merged_scan.hpp>
 #include <kvilt/detail/shards/shard_opener.hpp>
+#include <kvilt/detail/shards/shard_reserves.hpp>
 #include <kvilt/partition/concept.hpp>
 
 #include <algorithm>
 #include <memory>
 #include <mutex>
+#include <numeric>
 #include <optional>
 #include <string>
 #include <type_traits>
@@ -293,6 +295,8 @@ public:
         const bool has_nothing_to_save = !resumed && resumed.error() == Errc::full && !has_been_writable_;
         auto closed = has_nothing_to_save ? Result<void>() : each([](Engine& shard) { return shard.close(); });
         if (closed) closed = check_present();
+        if constexpr (P::durable)
+            if (closed && has_been_writable_ && has_released_reserves_) ShardReserves<P>(shards_).allocate_closed();
         if constexpr (expires) shards_.front()->expiry().settle_clock();
         return closed;
     }
@@ -352,25 +356,9 @@ private:
                                                  StoreDirectory disk) {
         static_assert(Backend<Router>);
         auto router = std::make_unique<Router>(std::move(map), std::move(shards), std::move(disk));
-        router->reserve_space();
+        if constexpr (P::durable) ShardReserves<P>(router->shards_).allocate();
         for (auto& shard : router->shards_) KVILT_TRY(shard->start_timers());
         return router;
-    }
-    // An engine allocates its reserve when it is written to. But to open or to erase a range on a full disk, the store
-    // needs every shard, including the idle ones. Space that is already scarce is left to the shards that reclaim it.
-    void reserve_space() {
-        if constexpr (P::durable)
-            for (auto& shard : shards_) {
-                engine::State<P>& state = shard->state();
-                const std::size_t bytes = engine::ReservedSpace::bytes_for_erases(0);
-                const detail::MutexLock lock(state.writer);
-                if (!state.health.healthy() || state.options.log.spare_bytes_max == 0 ||
-                    state.disk.free_bytes().value_or(0) / shards_.size() < 2 * bytes)
-                    continue;
-                engine::ReservedSpace file; // the engine's own would take a sparse file for allocated from now on
-                file.adopt(state.disk);
-                file.refill(bytes, state.disk);
-            }
     }
     void stop_expiry() noexcept {
         if constexpr (expires)
@@ -460,7 +448,6 @@ private:
                 KVILT_TRY(LoadMarker(*disk_.environment.files, disk_.directory).remove());
         has_been_writable_ = true;
         for (const std::size_t number : failed) shards_[number]->state().health.clear_failure();
-        reserve_space(); // prepare_to_resume() releases it
         return {};
     }
 
@@ -483,17 +470,30 @@ private:
                 const auto& health = shard->state().health;
                 if (!health.failed_for_space() && !health.failed_transiently()) KVILT_TRY(health.check_no_failure());
             }
-            std::vector<Engine*> without_room; // these may fit into the reserves that later shards release
-            for (auto& shard : shards_) {
-                const auto prepared = engine::prepare_to_resume(shard->state());
-                if (!prepared && prepared.error() != Errc::full) return prepared;
-                if (!prepared) without_room.push_back(shard.get());
-            }
-            for (Engine* const shard : without_room) KVILT_TRY(engine::prepare_to_resume(shard->state()));
-            for (auto& shard : shards_) shard->state().health.reject_writes(cause.error());
-            return rewrite_failed_logs();
+            const ShardReserves<P> reserves(shards_);
+            const auto held = reserves.sizes();
+            has_released_reserves_ = true;
+            auto resumed = resume_in_reserves(held, cause.error());
+            if (resumed)
+                reserves.allocate();
+            else
+                reserves.refill(held);
+            return resumed;
         }
         return {};
+    }
+
+    // The largest reserves are released first, so that a shard without one can use their room.
+    Result<void> resume_in_reserves(const std::vector<std::size_t>& held, const Error& cause)
+        requires P::durable
+    {
+        std::vector<std::size_t> order(shards_.size());
+        std::iota(order.begin(), order.end(), std::size_t{0});
+        std::sort(order.begin(), order.end(),
+                  [&](std::size_t a, std::size_t b) { return held[a] != held[b] ? held[a] > held[b] : a < b; });
+        for (const std::size_t shard : order) KVILT_TRY(engine::prepare_to_resume(shards_[shard]->state()));
+        for (auto& shard : shards_) shard->state().health.reject_writes(cause);
+        return rewrite_failed_logs();
     }
 
     // Checks that the directories of the store and of every shard still exist.
@@ -552,7 +552,9 @@ private:
     std::vector<std::unique_ptr<Engine>> shards_;
     BatchWriter<P> batches_{shards_};
     typename P::Threads::Mutex resuming_{}; // acquired before any lock of a shard
-    bool has_been_writable_ = false; // guarded by resuming_; false while a full disk has refused every write since open
+    // These two are guarded by resuming_ until close() has stopped the workers.
+    bool has_been_writable_ = false; // false while a full disk has refused every write since open()
+    bool has_released_reserves_ = false;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::shards
