@@ -108,6 +108,27 @@ TEST_CASE_TEMPLATE("a store that has resumed on a full disk closes with a reserv
     CHECK(why(store.erase("0")) == "");
 }
 
+TEST_CASE("a shard whose WAL exceeds its reserve leaves the next run able to erase") {
+    using TreeShards = test_stores::RangeShards<test_stores::Tree>;
+    // Only the last shard finds the room that the others have released.
+    for (const auto& [busy, unsynced] : {std::pair<std::string, int>{"7", 300}, {"0", 600}, {"0", 900}}) {
+        MemoryWorld world({.capacity_bytes = 256_MiB});
+        const TreeShards::Options options{.partition = {.splits = {"1", "2", "3", "4", "5", "6", "7"}}};
+        auto store = TreeShards::open("store", options, world.environment()).value();
+        for (int key = 0; key < 10'000 + unsynced; ++key) {
+            if (key == 10'000) store.flush().value(); // this shard then has the largest reserve
+            store.put(busy + std::to_string(key), value).value();
+        }
+        world.set_capacity(world.used_bytes());
+        world.inject({.kind = CallKind::sync, .os_code = ENOSPC, .path = "log-"});
+        REQUIRE(!store.sync());
+        CHECK(store.close().has_value() == (busy == "7"));
+        world.set_capacity(world.used_bytes());
+        store = TreeShards::open("store", options, world.environment()).value();
+        CHECK(why(store.erase(busy + "0")) == "");
+    }
+}
+
 TEST_CASE("retrying a rejected put does not copy the log each time") {
     FullDevice<OneLog> device;
     const std::string large(30'000, 'x');

@@ -1027,7 +1027,7 @@ private:
     void refill_closed_reserve() KVILT_REQUIRES(writer_lock) {
         if constexpr (P::tables) {
             state_->space.refill_reserve(writer_.usage());
-        } else if (state_->options.node_device == nullptr) { // a node takes only its share; see Cleaner
+        } else if (!is_shard() && state_->options.node_device == nullptr) { // shards and nodes must share the space
             state_->reserved_space.adopt(state_->disk);
             state_->reserved_space.refill(ReservedSpace::bytes_for_erases(0), state_->disk);
         }

@@ -16,7 +16,6 @@
 #include <algorithm>
 #include <memory>
 #include <mutex>
-#include <numeric>
 #include <optional>
 #include <string>
 #include <type_traits>
@@ -473,7 +472,7 @@ private:
             const ShardReserves<P> reserves(shards_);
             const auto held = reserves.sizes();
             has_released_reserves_ = true;
-            auto resumed = resume_in_reserves(held, cause.error());
+            auto resumed = resume_in_reserves(cause.error());
             if (resumed)
                 reserves.allocate();
             else
@@ -483,15 +482,21 @@ private:
         return {};
     }
 
-    // The largest reserves are released first, so that a shard without one can use their room.
-    Result<void> resume_in_reserves(const std::vector<std::size_t>& held, const Error& cause)
+    // A shard with no WAL to rewrite may lack a reserve, and then tries again after the others have released theirs.
+    // Any other shard fails at once, because its rewrite could use up all reserves and still not fit.
+    Result<void> resume_in_reserves(const Error& cause)
         requires P::durable
     {
-        std::vector<std::size_t> order(shards_.size());
-        std::iota(order.begin(), order.end(), std::size_t{0});
-        std::sort(order.begin(), order.end(),
-                  [&](std::size_t a, std::size_t b) { return held[a] != held[b] ? held[a] > held[b] : a < b; });
-        for (const std::size_t shard : order) KVILT_TRY(engine::prepare_to_resume(shards_[shard]->state()));
+        std::vector<engine::State<P>*> without_room;
+        for (auto& shard : shards_) {
+            engine::State<P>& state = shard->state();
+            const auto prepared = engine::prepare_to_resume(state);
+            if (prepared) continue;
+            const detail::MutexLock lock(state.writer);
+            if (prepared.error() != Errc::full || !state.log->segments_to_rewrite().empty()) return prepared;
+            without_room.push_back(&state);
+        }
+        for (engine::State<P>* const state : without_room) KVILT_TRY(engine::prepare_to_resume(*state));
         for (auto& shard : shards_) shard->state().health.reject_writes(cause);
         return rewrite_failed_logs();
     }
