@@ -108,6 +108,21 @@ TEST_CASE_TEMPLATE("a store that has resumed on a full disk closes with a reserv
     CHECK(why(store.erase("0")) == "");
 }
 
+TEST_CASE("the last shard gets a part of the space that resuming has left") {
+    MemoryWorld world({.capacity_bytes = 256_MiB});
+    const Shards::Options options{.partition = {.splits = {"1", "2", "3", "4", "5", "6", "7"}}};
+    auto store = Shards::open("store", options, world.environment()).value();
+    for (int shard = 0; shard < 8; ++shard) store.put(std::to_string(shard), value, {.sync = true}).value();
+    for (int key = 0; key < 700; ++key) store.put(std::to_string(7'000 + key), value).value();
+    world.set_capacity(world.used_bytes());
+    world.inject({.kind = CallKind::sync, .os_code = ENOSPC, .path = "log-"});
+    REQUIRE(!store.sync());
+    REQUIRE(why(store.close()) == "");
+    world.set_capacity(world.used_bytes());
+    store = Shards::open("store", options, world.environment()).value();
+    CHECK(why(store.erase("7000")) == "");
+}
+
 TEST_CASE("a shard whose WAL exceeds its reserve leaves the next run able to erase") {
     using TreeShards = test_stores::RangeShards<test_stores::Tree>;
     // Only the last shard finds the room that the others have released.
