@@ -93,55 +93,77 @@ TEST_CASE("a range is erased on a full disk although all keys are in one shard")
     CHECK(why(store.close()) == "");
 }
 
-TEST_CASE_TEMPLATE("a store that has resumed on a full disk closes with a reserve", S, OneLog, Shards) {
-    MemoryWorld world({.capacity_bytes = 64_MiB});
-    typename S::Options options{};
-    if constexpr (requires { options.partition.splits; }) options.partition.splits = {"a", "b", "c"};
-    auto store = S::open("store", options, world.environment()).value();
-    for (int key = 0; key < 100; ++key) store.put(std::to_string(key), value).value();
-    world.set_capacity(world.used_bytes());
-    world.inject({.kind = CallKind::sync, .os_code = ENOSPC, .path = "log-"});
-    REQUIRE(!store.sync());
-    REQUIRE(why(store.close()) == "");
-    world.set_capacity(world.used_bytes());
-    store = S::open("store", options, world.environment()).value();
-    CHECK(why(store.erase("0")) == "");
-}
+// A sync fails for lack of space, and another program takes every free byte before and after the store's run.
+template <class S>
+struct FailedSync {
+    struct Case {
+        bool maps_files;
+        char busy_shard; // every shard has a key, and this one has all the others
+        int unsynced;
+    };
 
-TEST_CASE("the last shard gets a part of the space that resuming has left") {
-    MemoryWorld world({.capacity_bytes = 256_MiB});
-    const Shards::Options options{.partition = {.splits = {"1", "2", "3", "4", "5", "6", "7"}}};
-    auto store = Shards::open("store", options, world.environment()).value();
-    for (int shard = 0; shard < 8; ++shard) store.put(std::to_string(shard), value, {.sync = true}).value();
-    for (int key = 0; key < 700; ++key) store.put(std::to_string(7'000 + key), value).value();
-    world.set_capacity(world.used_bytes());
-    world.inject({.kind = CallKind::sync, .os_code = ENOSPC, .path = "log-"});
-    REQUIRE(!store.sync());
-    REQUIRE(why(store.close()) == "");
-    world.set_capacity(world.used_bytes());
-    store = Shards::open("store", options, world.environment()).value();
-    CHECK(why(store.erase("7000")) == "");
-}
-
-TEST_CASE("a shard whose WAL exceeds its reserve leaves the next run able to erase") {
-    using TreeShards = test_stores::RangeShards<test_stores::Tree>;
-    // Only the last shard finds the room that the others have released.
-    for (const auto& [busy, unsynced] : {std::pair<std::string, int>{"7", 300}, {"0", 600}, {"0", 900}}) {
-        MemoryWorld world({.capacity_bytes = 256_MiB});
-        const TreeShards::Options options{.partition = {.splits = {"1", "2", "3", "4", "5", "6", "7"}}};
-        auto store = TreeShards::open("store", options, world.environment()).value();
-        for (int key = 0; key < 10'000 + unsynced; ++key) {
-            if (key == 10'000) store.flush().value(); // this shard then has the largest reserve
-            store.put(busy + std::to_string(key), value).value();
-        }
+    explicit FailedSync(const Case& chosen) : busy(1, chosen.busy_shard) {
+        options.log.map_files = chosen.maps_files;
+        if constexpr (requires { options.partition.splits; }) options.partition.splits = {"1", "2", "3"};
+        store = S::open("store", options, world.environment()).value();
+        for (int shard = 0; shard < 4; ++shard) store->put(std::to_string(shard), value, {.sync = true}).value();
+        for (int key = 0; key < chosen.unsynced; ++key) store->put(busy + std::to_string(key), value).value();
         world.set_capacity(world.used_bytes());
         world.inject({.kind = CallKind::sync, .os_code = ENOSPC, .path = "log-"});
-        REQUIRE(!store.sync());
-        CHECK(store.close().has_value() == (busy == "7"));
-        world.set_capacity(world.used_bytes());
-        store = TreeShards::open("store", options, world.environment()).value();
-        CHECK(why(store.erase(busy + "0")) == "");
+        REQUIRE(!store->sync());
     }
+
+    void check_next_run(MemoryWorld& next) const {
+        next.set_capacity(next.used_bytes());
+        auto reopened = S::open("store", options, next.environment()).value();
+        CHECK(reopened.get("0").value() == value);
+        CHECK(why(reopened.erase(busy)) == "");
+        CHECK(why(reopened.erase_range(prefix(busy))) == "");
+        CHECK(why(reopened.close()) == "");
+    }
+
+    const std::string busy;
+    MemoryWorld world{{.capacity_bytes = 256_MiB}};
+    typename S::Options options{};
+    std::optional<S> store;
+};
+
+using TreeShards = test_stores::RangeShards<test_stores::Tree>;
+
+TEST_CASE_TEMPLATE("resuming on a full disk leaves the next run able to erase", S, test_stores::ArtLog, Shards,
+                   test_stores::Tree, TreeShards) {
+    for (const bool maps_files : {false, true})
+        for (const char busy_shard : {'0', '3'})
+            for (const int unsynced : {1, 100, 300, 400, 1'500}) {
+                INFO("maps files ", maps_files, ", shard ", busy_shard, ", puts ", unsynced);
+                FailedSync<S> run({maps_files, busy_shard, unsynced});
+                const auto erased = run.store->erase(run.busy + "0");
+                if (!maps_files && unsynced <= 100) CHECK(why(erased) == "");
+                const auto killed = run.world.kill();
+                CHECK(run.store->close().has_value() == erased.has_value());
+                run.check_next_run(*killed);
+                run.check_next_run(run.world);
+            }
+}
+
+TEST_CASE_TEMPLATE("a write that cannot resume the store releases no reserve", S, test_stores::Tree, TreeShards) {
+    for (const bool maps_files : {false, true}) {
+        FailedSync<S> run({maps_files, '3', 1'500});
+        int released = 0;
+        run.world.on_call([&](const Call& call) { released += call.kind == CallKind::remove; });
+        CHECK(!run.store->erase("3"));
+        run.world.on_call(nullptr);
+        CHECK(released == 0);
+    }
+}
+
+TEST_CASE("an attempt to resume that fails halfway gives the reserves back") {
+    FailedSync<TreeShards> run({false, '3', 100});
+    run.world.inject({.kind = CallKind::sync, .os_code = ENOSPC, .for_ever = true, .path = "shard-3/log-"});
+    REQUIRE(!run.store->erase("3"));
+    REQUIRE(!run.store->close());
+    run.world.clear_faults();
+    run.check_next_run(run.world);
 }
 
 TEST_CASE("retrying a rejected put does not copy the log each time") {

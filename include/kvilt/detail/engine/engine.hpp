@@ -1023,7 +1023,7 @@ private:
     }
 
     // A put that starts a segment allocates the reserve. But a short run may only have continued the last segment, and
-    // resuming releases the reserve.
+    // erases may have used the reserve.
     void refill_closed_reserve() KVILT_REQUIRES(writer_lock) {
         if constexpr (P::tables) {
             state_->space.refill_reserve(writer_.usage());

@@ -26,6 +26,7 @@ public:
           sizes_(options.segment_bytes_min, options.segment_bytes_max, context.segment_bytes_cap) {}
 
     const LogContext& context() const noexcept { return context_; }
+    bool maps_files() const noexcept { return Policy::maps_files && maps_files_; }
     void limit(std::size_t cap) noexcept {
         const detail::MutexLock lock(mutex_);
         sizes_.limit(cap);

@@ -236,6 +236,8 @@ public:
         return numbers;
     }
 
+    bool maps_files() const noexcept { return store_.maps_files(); }
+
     [[KVILT_NOINLINE]] Result<void> rewrite_to_new_file() {
         FileSystem& files = *context().environment.files;
         const detail::MutexLock replacing(replacing_);

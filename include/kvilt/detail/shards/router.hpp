@@ -277,7 +277,9 @@ public:
             if (!shards_.front()->opened_read_only()) {
                 const auto entered = exclusive_use_.enter();
                 const std::lock_guard resuming(resuming_);
-                KVILT_TRY(rewrite_failed_logs());
+                const std::vector<std::size_t> failed = failed_shards();
+                KVILT_TRY(rewrite_logs(failed));
+                accept_writes(failed);
             }
         return each([](Engine& shard) { return shard.resume(); });
     }
@@ -294,8 +296,6 @@ public:
         const bool has_nothing_to_save = !resumed && resumed.error() == Errc::full && !has_been_writable_;
         auto closed = has_nothing_to_save ? Result<void>() : each([](Engine& shard) { return shard.close(); });
         if (closed) closed = check_present();
-        if constexpr (P::durable)
-            if (closed && has_been_writable_ && has_released_reserves_) ShardReserves<P>(shards_).allocate_closed();
         if constexpr (expires) shards_.front()->expiry().settle_clock();
         return closed;
     }
@@ -355,7 +355,7 @@ private:
                                                  StoreDirectory disk) {
         static_assert(Backend<Router>);
         auto router = std::make_unique<Router>(std::move(map), std::move(shards), std::move(disk));
-        if constexpr (P::durable) ShardReserves<P>(router->shards_).allocate();
+        if constexpr (P::durable) allocate_reserves<P>(router->shards_);
         for (auto& shard : router->shards_) KVILT_TRY(shard->start_timers());
         return router;
     }
@@ -432,10 +432,9 @@ private:
 
     // No failed shard accepts writes until all of their logs have been rewritten, because any of them may hold a part
     // of a failed batch (see invariant 4 of BatchWriter). The caller holds resuming_.
-    [[KVILT_COLD]] Result<void> rewrite_failed_logs()
+    [[KVILT_COLD]] Result<void> rewrite_logs(const std::vector<std::size_t>& failed)
         requires P::durable
     {
-        const std::vector<std::size_t> failed = failed_shards();
         for (const std::size_t number : failed) {
             Engine& shard = *shards_[number];
             const detail::MutexLock lock(shard.state().maintainer);
@@ -445,9 +444,11 @@ private:
         if constexpr (P::tables) // invariant 3 of LoadMarker
             if (failed.size() == shards_.size())
                 KVILT_TRY(LoadMarker(*disk_.environment.files, disk_.directory).remove());
-        has_been_writable_ = true;
-        for (const std::size_t number : failed) shards_[number]->state().health.clear_failure();
         return {};
+    }
+    void accept_writes(const std::vector<std::size_t>& rewritten) {
+        has_been_writable_ = true;
+        for (const std::size_t number : rewritten) shards_[number]->state().health.clear_failure();
     }
 
     std::vector<std::size_t> failed_shards() const {
@@ -469,36 +470,17 @@ private:
                 const auto& health = shard->state().health;
                 if (!health.failed_for_space() && !health.failed_transiently()) KVILT_TRY(health.check_no_failure());
             }
-            const ShardReserves<P> reserves(shards_);
-            const auto held = reserves.sizes();
-            has_released_reserves_ = true;
-            auto resumed = resume_in_reserves(cause.error());
-            if (resumed)
-                reserves.allocate();
-            else
-                reserves.refill(held);
-            return resumed;
+            std::vector<engine::State<P>*> states;
+            for (auto& shard : shards_) states.push_back(&shard->state());
+            std::vector<std::size_t> failed;
+            KVILT_TRY(engine::BorrowedReserves<P>::lend(states, [&] {
+                for (engine::State<P>* const state : states) state->health.reject_writes(cause.error());
+                failed = failed_shards();
+                return rewrite_logs(failed);
+            }));
+            accept_writes(failed);
         }
         return {};
-    }
-
-    // A shard with no WAL to rewrite may lack a reserve, and then tries again after the others have released theirs.
-    // Any other shard fails at once, because its rewrite could use up all reserves and still not fit.
-    Result<void> resume_in_reserves(const Error& cause)
-        requires P::durable
-    {
-        std::vector<engine::State<P>*> without_room;
-        for (auto& shard : shards_) {
-            engine::State<P>& state = shard->state();
-            const auto prepared = engine::prepare_to_resume(state);
-            if (prepared) continue;
-            const detail::MutexLock lock(state.writer);
-            if (prepared.error() != Errc::full || !state.log->segments_to_rewrite().empty()) return prepared;
-            without_room.push_back(&state);
-        }
-        for (engine::State<P>* const state : without_room) KVILT_TRY(engine::prepare_to_resume(*state));
-        for (auto& shard : shards_) shard->state().health.reject_writes(cause);
-        return rewrite_failed_logs();
     }
 
     // Checks that the directories of the store and of every shard still exist.
@@ -557,9 +539,8 @@ private:
     std::vector<std::unique_ptr<Engine>> shards_;
     BatchWriter<P> batches_{shards_};
     typename P::Threads::Mutex resuming_{}; // acquired before any lock of a shard
-    // These two are guarded by resuming_ until close() has stopped the workers.
-    bool has_been_writable_ = false; // false while a full disk has refused every write since open()
-    bool has_released_reserves_ = false;
+    // False while a full disk has refused every write since open(). Guarded by resuming_ until the workers stop.
+    bool has_been_writable_ = false;
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::shards

@@ -2,6 +2,7 @@
 // docs/decisions/0080-let-reclamation-follow-the-free-space.md
 #pragma once
 
+#include <kvilt/detail/engine/space/borrowed_reserves.hpp>
 #include <kvilt/detail/engine/write/writer.hpp>
 
 namespace kvilt::inline KVILT_ABI::detail::engine {
@@ -28,24 +29,6 @@ template <class P>
     return writer.begin_segment();
 }
 
-// Checks that rewrite_log() is safe without an operator and is likely to fit, and releases the reserve for it.
-template <class P>
-    requires P::durable
-[[KVILT_COLD]] Result<void> prepare_to_resume(State<P>& state) KVILT_EXCLUDES(writer_lock) {
-    KVILT_TRY(state.check_present());
-    const detail::MutexLock lock(state.writer);
-    auto& log = *state.log;
-    const std::vector<SegmentNumber> rewritten = log.segments_to_rewrite();
-    std::size_t bytes = 0;
-    for (const SegmentNumber number : rewritten) bytes = std::max(bytes, log.used_bytes(number));
-    state.free_ready();
-    KVILT_TRY(state.reserved_space.template reserve<P::keeps_history>(bytes + 128_KiB, state.disk, log));
-    state.reserved_space.shrink(0, state.disk, log);
-    // The kernel may have dropped mapped pages that it failed to write.
-    for (const SegmentNumber number : rewritten) KVILT_TRY(log.verify_frames({number, 0}));
-    return {};
-}
-
 // Resumes an engine if State::resumes_by_itself(), and does nothing to any other. Returns Errc::full if there is still
 // no room.
 template <class P>
@@ -58,8 +41,8 @@ template <class P>
         if (state.shard_group != nullptr) return state.shard_group.load()->resume_after_full_disk();
         const detail::MutexLock lock(state.maintainer);
         if (!state.resumes_by_itself()) return {}; // another thread was first
-        KVILT_TRY(prepare_to_resume(state));
-        KVILT_TRY(rewrite_log(state, writer));
+        const auto attempt = [&]() KVILT_UNCHECKED { return rewrite_log(state, writer); }; // runs under `lock`
+        KVILT_TRY(BorrowedReserves<P>::lend({&state}, attempt));
         state.health.clear_failure();
     } else if constexpr (P::on_disk) {
         if (!state.resumes_by_itself()) return {};
