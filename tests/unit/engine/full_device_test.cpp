@@ -166,6 +166,33 @@ TEST_CASE("an attempt to resume that fails halfway gives the reserves back") {
     run.check_next_run(run.world);
 }
 
+TEST_CASE("shards whose WAL is intact keep their reserves over many runs that are not closed") {
+    FailedSync<Shards> run({false, '0', 10});
+    for (int number = 0; number < 20; ++number) {
+        REQUIRE(why(run.store->erase(std::to_string(number % 4))) == "");
+        run.store.reset();
+        run.world.set_capacity(run.world.used_bytes());
+        run.store = Shards::open("store", run.options, run.world.environment()).value();
+    }
+}
+
+TEST_CASE_TEMPLATE("shards that have lost their reserves get them when they resume", S, Shards, TreeShards) {
+    for (const bool is_killed : {false, true}) {
+        FailedSync<S> run({false, '0', 10});
+        run.store.reset();
+        for (int shard = 0; shard < 4; ++shard)
+            run.world.files().remove("store/shard-" + std::to_string(shard) + "/ballast").value();
+        run.world.set_capacity(run.world.used_bytes());
+        run.store = S::open("store", run.options, run.world.environment()).value();
+        REQUIRE(!run.store->stats().writable);
+        run.world.set_capacity(run.world.used_bytes() + (is_killed ? 64_MiB : 700_KiB));
+        REQUIRE(why(run.store->erase("1")) == "");
+        const auto killed = run.world.kill();
+        REQUIRE(why(run.store->close()) == "");
+        run.check_next_run(is_killed ? *killed : run.world);
+    }
+}
+
 TEST_CASE("retrying a rejected put does not copy the log each time") {
     FullDevice<OneLog> device;
     const std::string large(30'000, 'x');

@@ -248,6 +248,7 @@ public:
             const std::uint32_t end = segment.end.load();
             KVILT_TRY(
                 segment.rewrite_to_new_file(files, context().identity, end, [this] { return store_.unused_path(); }));
+            if (&segment == active_) close_active(); // the new file has no room for more
             auto renamed = without_throwing([&] { return files.sync_directory(context().directory); });
             const detail::MutexLock lock(mutex_);
             // A power loss may bring back the old file, so a sync of the new one must not count.
@@ -255,7 +256,7 @@ public:
             if (!renamed) return renamed;
             segment.written = {};
             segment.synced_end = end;
-            if (&segment != active_ && !segment.file->keep_open()) segment.close_file();
+            if (!segment.file->keep_open()) segment.close_file();
             advance_synced();
         }
         return {};

@@ -296,6 +296,8 @@ public:
         const bool has_nothing_to_save = !resumed && resumed.error() == Errc::full && !has_been_writable_;
         auto closed = has_nothing_to_save ? Result<void>() : each([](Engine& shard) { return shard.close(); });
         if (closed) closed = check_present();
+        if constexpr (P::durable) // a closed store has no other use for scarce space
+            if (closed && has_resumed_) allocate_reserves<P>(shards_, 0);
         if constexpr (expires) shards_.front()->expiry().settle_clock();
         return closed;
     }
@@ -478,6 +480,8 @@ private:
                 failed = failed_shards();
                 return rewrite_logs(failed);
             }));
+            has_resumed_ = true;
+            allocate_reserves<P>(shards_); // some may have had none, or lost it to another program
             accept_writes(failed);
         }
         return {};
@@ -539,8 +543,9 @@ private:
     std::vector<std::unique_ptr<Engine>> shards_;
     BatchWriter<P> batches_{shards_};
     typename P::Threads::Mutex resuming_{}; // acquired before any lock of a shard
-    // False while a full disk has refused every write since open(). Guarded by resuming_ until the workers stop.
-    bool has_been_writable_ = false;
+    // These two are guarded by resuming_ until close() has stopped the workers.
+    bool has_been_writable_ = false; // false while a full disk has refused every write since open()
+    bool has_resumed_ = false;       // by itself, with the help of the reserves
 };
 
 } // namespace kvilt::inline KVILT_ABI::detail::shards

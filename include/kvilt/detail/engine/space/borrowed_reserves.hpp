@@ -47,7 +47,7 @@ private:
         ReservedSpace::remove_spares(*state.log);
         ReservedSpace file; // the engine's own object would take a sparse file for allocated
         file.adopt(state.disk);
-        Part& part = parts_.emplace_back(Part{.state = &state, .held_bytes = file.bytes()});
+        Part& part = parts_.emplace_back(Part{&state, std::max(file.bytes(), state.reserved_space.bytes())});
         for (const SegmentNumber number : state.log->segments_to_rewrite()) {
             const std::size_t copy = round_up(state.log->used_bytes(number), 4_KiB) + 4_KiB;
             if (state.log->maps_files())
@@ -73,6 +73,9 @@ private:
         const std::size_t needed = lasting + std::max(largest->passing_bytes, kept);
         if (needed <= held) return {};
         State<P>& state = *largest->state;
+        const std::size_t free = state.disk.free_bytes().value_or(0);
+        for (const Part& part : parts_) // the sums mean nothing if the shards are on different disks
+            if (part.state != &state && part.state->disk.free_bytes().value_or(0) >= free + needed - held) return {};
         const detail::MutexLock lock(state.writer);
         return allocate(state, largest->held_bytes + needed - held);
     }
@@ -81,6 +84,7 @@ private:
     Result<void> release() const {
         for (const Part& part : parts_) {
             const detail::MutexLock lock(part.state->writer);
+            part.state->reserved_space.adopt(part.state->disk); // it may have its second name
             part.state->reserved_space.shrink(0, part.state->disk);
         }
         for (const Part& part : parts_) {

@@ -24,8 +24,8 @@ template <class P>
     if constexpr (P::tables)
         if (was_deferred) state.tables->remove_leftovers();
     if constexpr (P::keeps_history) KVILT_TRY(state.log->save_timeline());
-    // A shard that no key has reached leaves the room to those that have something to erase.
-    if (state.shard_group != nullptr && state.published.load() == 0 && state.log->active() == 0) return {};
+    // A new segment may come out of the reserve, so it is not begun beside an intact one, or in a shard without keys.
+    if (state.log->active() != 0 || (state.shard_group != nullptr && state.published.load() == 0)) return {};
     return writer.begin_segment();
 }
 
@@ -40,7 +40,7 @@ template <class P>
         if (!state.resumes_by_itself()) return {};
         if (state.shard_group != nullptr) return state.shard_group.load()->resume_after_full_disk();
         const detail::MutexLock lock(state.maintainer);
-        if (!state.resumes_by_itself()) return {}; // another thread was first
+        if (!state.resumes_by_itself()) return {};                                         // another thread was first
         const auto attempt = [&]() KVILT_UNCHECKED { return rewrite_log(state, writer); }; // runs under `lock`
         KVILT_TRY(BorrowedReserves<P>::lend({&state}, attempt));
         state.health.clear_failure();
