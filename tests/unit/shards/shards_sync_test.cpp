@@ -4,6 +4,9 @@
 #include <doctest/doctest.h>
 
 #include "../../stores.hpp"
+#include <cerrno>
+#include <set>
+#include <string>
 
 using namespace kvilt;
 using namespace kvilt::testing;
@@ -127,4 +130,78 @@ TEST_CASE("no shard flushes its part of a batch while another has failed to writ
     store.flush().value();
     world.on_call({});
     CHECK(parts_after_kill() == 2);
+}
+
+namespace {
+
+// Writes batches to two shards and single keys to a third, and resumes after every error. The WAL of a shard is then
+// either rewritten or continued.
+template <class S>
+class ResumedWrites {
+public:
+    ResumedWrites() { store_.put("z", "before", {.sync = true}).value(); }
+
+    // Returns false if no call failed.
+    bool run(std::uint64_t call, std::uint64_t calls_later, int os_code) {
+        const std::uint64_t before = world_.calls();
+        world_.inject({.call = call, .os_code = os_code});
+        if (calls_later != 0) world_.inject({.call = call + calls_later, .os_code = os_code});
+        for (int round = 0; round < rounds; ++round) write_round(round);
+        if (world_.calls() - before < call) return false;
+        world_.clear_faults();
+        store_.resume().value();
+        write_round(rounds);
+        REQUIRE(synced_.contains("z" + std::to_string(rounds)));
+        for (const std::uint64_t seed : {1U, 2U}) check(*world_.crash(CrashChoice::seeded(call + seed, 50)));
+        check(*world_.crash(CrashChoice::nothing_unsynced()));
+        return true;
+    }
+
+private:
+    static constexpr int rounds = 3;
+
+    bool succeeds(const Result<void>& result) {
+        if (result) return true;
+        if (store_.resume()) check(*world_.crash(CrashChoice::nothing_unsynced()));
+        return false;
+    }
+
+    void write_round(int round) {
+        const std::string number = std::to_string(round);
+        Batch batch;
+        for (const char* shard : {"a", "n"}) batch.put(shard + number, "in the batch");
+        if (succeeds(store_.apply(batch))) accepted_.insert({"a" + number, "n" + number});
+        if (round == 1) succeeds(store_.compact());
+        if (succeeds(store_.put("z" + number, "synced", {.sync = true}))) {
+            accepted_.insert("z" + number);
+            synced_ = accepted_;
+        }
+    }
+
+    void check(MemoryWorld& next) const {
+        const auto again = S::open("store", split_, next.environment()).value();
+        for (const std::string& key : synced_) REQUIRE(again.contains(key).value());
+        for (int round = 0; round <= rounds; ++round) {
+            const std::string number = std::to_string(round);
+            REQUIRE(again.contains("a" + number).value() == again.contains("n" + number).value());
+        }
+    }
+
+    const typename S::Options split_{.partition = {.splits = {"m", "y"}}};
+    MemoryWorld world_{{.capacity_bytes = 64_MiB}};
+    S store_ = S::open("store", split_, world_.environment()).value();
+    std::set<std::string> accepted_{"z"};
+    std::set<std::string> synced_{"z"};
+};
+
+} // namespace
+
+TEST_CASE_TEMPLATE("synced writes survive a power loss after any failed call and resume()", S, Shards,
+                   test_stores::RangeShards<test_stores::SharedWrittenTree>) {
+    for (const int os_code : {EIO, ENOSPC})                   // the store resumes by itself only after the second
+        for (const std::uint64_t calls_later : {0U, 7U, 19U}) // a second failure interrupts resuming
+            for (std::uint64_t call = 1;; ++call) {
+                INFO("error ", os_code, " in call ", call, " and ", calls_later, " calls later");
+                if (!ResumedWrites<S>().run(call, calls_later, os_code)) break;
+            }
 }
