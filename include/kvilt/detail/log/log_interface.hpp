@@ -67,8 +67,7 @@
 // - `Result<void> rewrite_to_new_file()` repairs the log after a failure. It writes the commits of each such segment
 //   to a new file with the same name and number, and syncs that file. The records stay where they are in memory. The
 //   caller holds the writer and sync locks. A rewritten segment is no longer active. It can be retried after an error.
-// - `bool maps_files() const` (files) tells whether a file that was replaced keeps its space until its segment is
-// freed.
+// - `bool maps_files() const` (files) tells whether a replaced file keeps its space until its segment is freed.
 // - `Result<void> seal()` closes the log cleanly: it syncs, appends a seal, and syncs again.
 // - `LogPosition end() const` and `LogPosition synced() const` return the last committed position and the last synced
 //   position. Any thread may call them.

@@ -40,8 +40,9 @@ template <class P>
         if (!state.resumes_by_itself()) return {};
         if (state.shard_group != nullptr) return state.shard_group.load()->resume_after_full_disk();
         const detail::MutexLock lock(state.maintainer);
-        if (!state.resumes_by_itself()) return {};                                         // another thread was first
-        const auto attempt = [&]() KVILT_UNCHECKED { return rewrite_log(state, writer); }; // runs under `lock`
+        if (!state.resumes_by_itself()) return {}; // another thread was first
+        // The analysis cannot see that this runs under `lock`.
+        const auto attempt = [&]() KVILT_UNCHECKED { return rewrite_log(state, writer); };
         KVILT_TRY(BorrowedReserves<P>::lend({&state}, attempt));
         state.health.clear_failure();
     } else if constexpr (P::on_disk) {
