@@ -93,6 +93,57 @@ TEST_CASE("a range is erased on a full disk although all keys are in one shard")
     CHECK(why(store.close()) == "");
 }
 
+TEST_CASE_TEMPLATE("a store that has resumed on a full disk closes with a reserve", S, OneLog, Shards) {
+    MemoryWorld world({.capacity_bytes = 64_MiB});
+    typename S::Options options{};
+    if constexpr (requires { options.partition.splits; }) options.partition.splits = {"a", "b", "c"};
+    auto store = S::open("store", options, world.environment()).value();
+    for (int key = 0; key < 100; ++key) store.put(std::to_string(key), value).value();
+    world.set_capacity(world.used_bytes());
+    world.inject({.kind = CallKind::sync, .os_code = ENOSPC, .path = "log-"});
+    REQUIRE(!store.sync());
+    REQUIRE(why(store.close()) == "");
+    world.set_capacity(world.used_bytes());
+    store = S::open("store", options, world.environment()).value();
+    CHECK(why(store.erase("0")) == "");
+}
+
+TEST_CASE("the last shard gets a part of the space that resuming has left") {
+    MemoryWorld world({.capacity_bytes = 256_MiB});
+    const Shards::Options options{.partition = {.splits = {"1", "2", "3", "4", "5", "6", "7"}}};
+    auto store = Shards::open("store", options, world.environment()).value();
+    for (int shard = 0; shard < 8; ++shard) store.put(std::to_string(shard), value, {.sync = true}).value();
+    for (int key = 0; key < 700; ++key) store.put(std::to_string(7'000 + key), value).value();
+    world.set_capacity(world.used_bytes());
+    world.inject({.kind = CallKind::sync, .os_code = ENOSPC, .path = "log-"});
+    REQUIRE(!store.sync());
+    REQUIRE(why(store.close()) == "");
+    world.set_capacity(world.used_bytes());
+    store = Shards::open("store", options, world.environment()).value();
+    CHECK(why(store.erase("7000")) == "");
+}
+
+TEST_CASE("a shard whose WAL exceeds its reserve leaves the next run able to erase") {
+    using TreeShards = test_stores::RangeShards<test_stores::Tree>;
+    // Only the last shard finds the room that the others have released.
+    for (const auto& [busy, unsynced] : {std::pair<std::string, int>{"7", 300}, {"0", 600}, {"0", 900}}) {
+        MemoryWorld world({.capacity_bytes = 256_MiB});
+        const TreeShards::Options options{.partition = {.splits = {"1", "2", "3", "4", "5", "6", "7"}}};
+        auto store = TreeShards::open("store", options, world.environment()).value();
+        for (int key = 0; key < 10'000 + unsynced; ++key) {
+            if (key == 10'000) store.flush().value(); // this shard then has the largest reserve
+            store.put(busy + std::to_string(key), value).value();
+        }
+        world.set_capacity(world.used_bytes());
+        world.inject({.kind = CallKind::sync, .os_code = ENOSPC, .path = "log-"});
+        REQUIRE(!store.sync());
+        CHECK(store.close().has_value() == (busy == "7"));
+        world.set_capacity(world.used_bytes());
+        store = TreeShards::open("store", options, world.environment()).value();
+        CHECK(why(store.erase(busy + "0")) == "");
+    }
+}
+
 // A sync fails for lack of space, and another program takes every free byte before and after the store's run.
 template <class S>
 struct FailedSync {
