@@ -224,7 +224,9 @@ public:
     /// Atomically adds all loaded entries to the store. The object cannot be used again afterwards.
     ///
     /// On success, the entries and all earlier writes are durable against power loss. On failure, the store is
-    /// unchanged, except that an AutoIncrement table may skip the loaded ids.
+    /// unchanged, except that an AutoIncrement table may skip the loaded ids. If the failure has made the store
+    /// read-only, the whole load may have reached the disk, like any failed write. A secondary or a reopened store can
+    /// then have it, unless Maintenance::resume() succeeds first.
     ///
     /// @retval Errc::invalid_argument An entry is too large or has a reserved key, a batch contained an erase, an
     ///     earlier call threw an exception, the load was already committed, or this thread is running a transaction on
