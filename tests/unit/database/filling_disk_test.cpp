@@ -47,7 +47,7 @@ Content after(Content content, const Writes& writes) {
     return content;
 }
 
-// What the runs achieved, so that a run in which everything is refused does not pass.
+// Counts the outcomes of all runs. The test fails if any of them never occurred.
 struct Tally {
     int refused = 0, resumed = 0, copies = 0, loads = 0, delivered = 0;
 };
